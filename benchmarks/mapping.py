@@ -145,7 +145,12 @@ def _calibration_loop(_: bytes) -> None:
 def _encoded_page(policy: KindMapping, side: Side, count: int, seed: int) -> bytes:
     """Return an encoded page, after verifying that both readers agree on its fields and problems."""
     docs = documents(policy, side, count, seed=seed)
-    differing = [number for number, doc in enumerate(docs) if policy.read(side, doc) != READERS[side](doc)]
+    readings = ((policy.read(side, doc), READERS[side](doc)) for doc in docs)
+    differing = [
+        number
+        for number, (mapped, expected) in enumerate(readings)
+        if (mapped.fields, set(mapped.errors)) != (expected.fields, set(expected.problems))
+    ]
     if differing:
         raise AssertionError(f"{side}: record {differing[0]} of page {seed} differs between the readers")
     return orjson.dumps(docs)

@@ -64,6 +64,7 @@ tests:
       - {series: 'medmost_system_reachable{system="emias"}', values: 0x120}
       - {series: 'medmost_deliveries{state="due"}', values: 10000+100x120}
       - {series: 'medmost_deliveries{state="dead"}', values: 1x120}
+      - {series: medmost_outdated_copies, values: 1x120}
       - {series: 'medmost_system_maintenance{system="emias"}', values: 0x120}
       - {series: 'medmost_commits_stalled{code="MM-STATE-STANDBY"}', values: 1x120}
       - {series: medmost_broker_failing, values: 1x120}
@@ -78,6 +79,7 @@ tests:
           - {labels: '{alertname="MedmostSystemAway",system="emias"}', value: 1}
           - {labels: '{alertname="MedmostDeadDeliveries"}', value: 1}
           - {labels: '{alertname="MedmostBacklogGrows"}', value: 1}
+          - {labels: '{alertname="MedmostOutdatedCopies"}', value: 1}
           - {labels: '{alertname="MedmostBrake"}', value: 1}
           - {labels: '{alertname="MedmostStateGrows",table="journal"}', value: 1}
           - {labels: '{alertname="MedmostCommitsStalled"}', value: 1}

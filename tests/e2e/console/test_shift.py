@@ -20,9 +20,8 @@ async def env(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
         yield server
 
 
-async def record_event(env: ConsoleEnv, hours_ago: float, *event: str) -> None:
+async def record_event(env: ConsoleEnv, hours_ago: float, name: str, system="", kind="", code="") -> None:
     at = env.app.context.clock.now() - hours_ago * HOUR
-    name, system, kind, code = event
     await env.app.database.write(
         lambda tx: events.add_event(tx, at, name, system=system, kind=kind, code=code)
     )

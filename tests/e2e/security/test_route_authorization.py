@@ -45,6 +45,7 @@ SAMPLE_PARAMETERS = {
     "side": "emias",
     "place": "poll",
     "act": "retry",
+    "task": "unknown",
     "what": "audit",
     "sheet": "conflicts",
     "name": "troubleshooting",

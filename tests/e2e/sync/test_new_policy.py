@@ -29,7 +29,6 @@ ANNA: dict[str, Any] = {
     "snils": "11223344595",
     "sex": "female",
 }
-CONSENT = {"text": "на бумаге"}
 
 
 def _example(kind: str) -> dict[str, Any]:
@@ -60,7 +59,7 @@ class Clinic:
         return {system.doc("result", ref)["Номер документа"] for ref in system.refs("result")}
 
     async def link(self, number: str, oid: str = "1000000001") -> dict[str, Any]:
-        row = {"oid": oid, "policy_number": number, "consent": CONSENT}
+        row = {"oid": oid, "policy_number": number, "consent": {"text": f"на бумаге: {oid}, {number}"}}
         return dict((await self.env.operate("link.import", rows=[row]))[1])
 
     async def held_policies(self) -> list[dict[str, Any]]:

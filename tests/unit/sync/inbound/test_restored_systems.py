@@ -427,7 +427,8 @@ async def test_tombstone_with_a_reused_version_needs_a_decision(env: MemoryEnv, 
     assert restored.put("visit", visit(side, BORIS, 10)) == lost
     restored.remove("visit", lost)
     await env.synchronize()
-    assert (visits(env, side.other), await env.states("visit")) == ([(ANNA, 9, "booked")], {"conflict": 1})
+    status = "cancelled" if side is E else "booked"  # the portal never shows a booking that the clinic lacks
+    assert (visits(env, side.other), await env.states("visit")) == ([(ANNA, 9, status)], {"conflict": 1})
 
 
 @pytest.mark.parametrize("patient", [ANNA, BORIS])

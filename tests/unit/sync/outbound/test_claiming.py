@@ -122,11 +122,13 @@ def test_kind_waits_while_its_records_are_merged_again(due: Bench, side: Side) -
     assert waits(due) == ([WaitReason.HELD_FIELD] if side is E else [])
 
 
-def test_nothing_is_sent_after_link_ends(bench: Bench) -> None:
+def test_booking_is_rejected_instead_of_sent_after_link_ends(bench: Bench) -> None:
     """The delivery became due before the link ended (rule: linked-only)."""
     visits(bench, 1)
     bench.database.write_sync(lambda tx: tx.execute("DELETE FROM link"))
-    assert (claims(bench), bench.due()) == ([], [])
+    assert (claims(bench), bench.due()) == ([], [("gosuslugi", "due")])
+    (rejection,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5)).requests
+    assert rejection.op == "put"
 
 
 def test_visit_requested_by_patient_is_sent_without_link(bench: Bench) -> None:

@@ -8,6 +8,7 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.systems.adapter.record_headers import headers_only_for
+from medmost.systems.clock import MachineClock
 from medmost.systems.contract import Cursor, no_records
 from support.memory.fhir_clinic import (
     BOOKING,
@@ -33,7 +34,9 @@ async def poll(clinic: Clinic, cursor: Cursor | None) -> tuple[Cursor | None, li
 
 
 @pytest.mark.parametrize("count", [40, 400])
-async def test_requests_per_new_and_unchanged_report(count: int) -> None:
+async def test_requests_per_new_and_unchanged_report(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    # The server's clock advances only on writes. During a slow cycle, it would appear to have been set back.
+    monkeypatch.setattr(MachineClock, "monotonic", lambda _: 0.0)
     clinic = Clinic(patient(), overlap=1800.0, page_size=200)
     server = clinic.server
     server.tick, server.page_size, server.lists_updates = timedelta(milliseconds=10), 200, True

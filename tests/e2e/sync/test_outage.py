@@ -136,7 +136,8 @@ async def run_double_outage(directory: Path) -> tuple[float, list[str], list[str
         async with simulator_process(directory, people=60, seed=18, apart=True) as systems:
             add_contact(systems, mailbox(port))
             linked = {str(citizen["policy_number"]) for citizen in await link_all_citizens(systems)}
-            async with medmost(systems) as service:
+            # With the default, the outage would become critical just as it ends.
+            async with medmost(systems, MEDMOST_NOTICES__CRITICAL_AFTER="300") as service:
                 await wait_until_in_sync(systems, service, linked)
                 for system in OTHER:
                     await systems.life(system, 5)
@@ -151,10 +152,10 @@ async def run_double_outage(directory: Path) -> tuple[float, list[str], list[str
                 seconds = await wait_until_in_sync(systems, service, linked)
 
                 async def all_notified() -> bool:
-                    return len(letters.messages) >= 4
+                    return len(letters.messages) >= 6
 
-                await until(all_notified, "a notice and an all-clear of each", 120)
-                await asyncio.sleep(QUIET_SECONDS)  # check that no fifth email arrives
+                await until(all_notified, "a warning, a critical notice and an all-clear of each", 120)
+                await asyncio.sleep(QUIET_SECONDS)  # check that no further email arrives
                 assert await service.process.stop() == 0
             return (
                 seconds,
@@ -172,7 +173,7 @@ async def test_systems_converge_after_ten_minute_outage_of_both(
     with capsys.disabled():
         print(f"\nin sync {seconds:.1f} s after an outage of 600 s; emails: {subjects}")  # noqa: T201  # measured
     assert duplicates == []
-    phrases = ("нет связи", "связь восстановлена")
+    phrases = ("нет связи", "нет связи", "связь восстановлена")
     assert sorted(subjects) == sorted(
         f"medmost: {TITLES[system]}: {phrase}" for system in OTHER for phrase in phrases
     )

@@ -90,6 +90,8 @@ async def test_clinic_data_round_trips_through_third_party_server(
             for row in simulator_fields.get("observations") or ():
                 if not re.fullmatch(r"-?[\d.]+", row["value"]):
                     row["unit"] = None  # FHIR has no unit for a text value
+            if kind == "vaccination":
+                simulator_fields["source_remarks"] = None  # only the FHIR mapping has this field
             assert reading.fields == simulator_fields, (kind, ref)
 
 

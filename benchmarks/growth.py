@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import Any
+from uuid import uuid4
 
 import psycopg
 
@@ -89,7 +90,8 @@ class _Subject:
 
     async def relink(self, patient: int) -> float:
         """Link an erased patient again. The cost includes the polling cycle that restores their records."""
-        return await self.cost(self.link(self.links[patient : patient + 1]))
+        row = {**self.links[patient], "consent": {"text": f"new consent {uuid4()}"}}
+        return await self.cost(self.link([row]))
 
     async def link(self, rows: list[dict[str, Any]]) -> None:
         for start in range(0, len(rows), LINKS_PER_REQUEST):

@@ -117,13 +117,14 @@ def refresh_keys(tx: Transaction, cipher: Cipher) -> None:
     if tx.execute("SELECT 1 FROM key_ring LIMIT 1").fetchone() is None:
         cipher.use_keys(cipher.keys, version)  # this also evicts destroyed keys from the caches
         return
-    row = tx.execute("SELECT body FROM key_ring WHERE outside = ?", (cipher.master_key.name,)).fetchone()
+    master_key = cipher.master_key  # read once, because a rotation replaces it from another thread
+    row = tx.execute("SELECT body FROM key_ring WHERE outside = ?", (master_key.name,)).fetchone()
     boundary = tx.execute("SELECT value FROM setting WHERE name = ?", (CONVERTED_UNTIL,)).fetchone()
     converted_until = bytes.fromhex(boundary[0]) if boundary else b""
     if row is not None:
         cached = cipher.last_decrypted
         if cached is None or cached[0] != row[0]:
-            cached = cipher.last_decrypted = row[0], _decrypt_keys(cipher.master_key, row[0])
+            cached = cipher.last_decrypted = row[0], _decrypt_keys(master_key, row[0])
         cipher.use_keys(cached[1], version, converted_until)
         return
     # Another process has rotated the master key and removed the previous one. The data keys that this process

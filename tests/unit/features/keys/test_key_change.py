@@ -496,3 +496,22 @@ async def test_file_copy_of_a_running_database_is_restored_completely(tmp_path: 
     async with memory_env(tmp_path, systems=systems) as env:
         after = await env.database.read(lambda tx: snapshot(tx, env.context.cipher))
         assert [link.state for link in after["links"]] == ["active", "revoked"]
+
+
+async def test_keys_load_while_the_master_key_is_replaced(tmp_path: Path) -> None:
+    """A rotation replaces the master key from another thread, after the row of the old one was selected."""
+    async with memory_env(tmp_path) as env:
+        cipher, new = Cipher(MASTER_KEY), LocalKey(b"n" * 32)
+        await env.database.write(lambda tx: key_ring.write(tx, cipher.keys, [cipher.master_key, new], 0.0))
+        version = cipher.version
+
+        def execute(tx, query, *parameters):
+            if query.startswith("SELECT body FROM key_ring"):
+                cipher.master_key = new
+            return tx.execute(query, *parameters)
+
+        await env.database.read(
+            lambda tx: key_ring.refresh_keys(SimpleNamespace(execute=partial(execute, tx)), cipher)
+        )
+        assert cipher.master_key is new
+        assert cipher.version > version

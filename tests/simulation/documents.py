@@ -194,7 +194,7 @@ def natural_key(side: str, collection: str, doc: Doc) -> Any:
     if collection == "results":
         return doc.get("Номер документа" if is_gosuslugi else "documentId")
     if collection == "requests":
-        return str(doc["order"]["id"]) if is_gosuslugi else doc.get("orderId")
+        return str(doc["order"]["id"] if is_gosuslugi else doc["orderId"])
     if collection == "vaccinations":
         if is_gosuslugi:
             day, dose = "-".join(reversed(doc["Дата вакцинации"].split("."))), doc["Доза"]

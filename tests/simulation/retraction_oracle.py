@@ -115,10 +115,14 @@ def _changed_fields(before: Doc, after: Doc) -> set[str]:
 
 
 def _ends_visit(side: str, before: Doc, after: Doc, sources: list[list[Effect]]) -> bool:
-    """Return whether an update only reports the other system's cancellation or rejects a portal booking."""
+    """Return whether an update only reports a cancellation or a removed booking, or rejects a booking."""
     changed, status = _changed_fields(before, after), status_of(side, after)
     if changed == {STATUS[side]} and status == "cancelled":
-        return any(status_of(e.side, e.after or {}) in ENDED for source in sources for e in source)
+        return any(
+            status_of(e.side, e.after) in ENDED if e.after else (e.side, e.by) == ("gosuslugi", "person")
+            for source in sources
+            for e in source
+        )
     if side != "gosuslugi" or changed != {STATUS[side], REASON[side]} or status != "rejected":
         return False
     visits = [doc for source in sources if (doc := source[-1].after) is not None]

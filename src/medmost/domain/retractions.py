@@ -9,13 +9,14 @@ from typing import Final
 
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import PlannedWrite
-from medmost.domain.record import Fields, Pair, Side
+from medmost.domain.record import Fields, Pair, Side, Summary
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import CANCELLED, STATUS, is_cancelled, summary_of
 from medmost.domain.visibility import FORBIDDING, Display, Reason, Visibility
 from medmost.translation import gettext as _
 
 NOT_BOOKED: Final = _("The policy's link is under review or has ended. Please book at the clinic.")
+BOOKED_TWICE: Final = _("You have already booked this time.")
 _CANCEL: Final = PlannedWrite("put", {STATUS: CANCELLED})
 _DELETE: Final = PlannedWrite("delete", {})
 
@@ -62,36 +63,74 @@ def _is_linked_appointment(pair: Pair, kind: Kind, visible: Visibility) -> bool:
 
 def _plan_for_appointment(pair: Pair, kind: Kind, visible: Visibility) -> dict[Side, PlannedWrite]:
     """Plan for a record that both the clinic and the citizen can cancel or move."""
-    clinic, portal = summary_of(kind, pair.emias), summary_of(kind, pair.gosuslugi)
-    if clinic is None or (portal is not None and portal.is_cancelled and clinic.is_cancelled):
+    clinic = summary_of(kind, pair.emias)
+    if clinic is None:
         return {}
+    if is_cancelled(kind, pair.gosuslugi):
+        return {Side.EMIAS: _CANCEL} if _may_cancel_at_clinic(pair, clinic, visible) else {}
     if clinic.is_cancelled:
         return {Side.GOSUSLUGI: _CANCEL}
-    if portal is not None and portal.is_cancelled:
-        # The clinic may have taken back a cancellation, and a held record may be another person's.
-        is_new = clinic.booked_until and clinic.delivered_digest and not clinic.was_cancelled
-        may_write = (
-            not pair.hold
-            and not pair.disputed
-            and (pair.emias.origin or Reason.NO_CONSENT not in visible.reasons)
-        )
-        return {Side.EMIAS: _CANCEL} if is_new and may_write else {}
-    if not kind.is_remote(Side.GOSUSLUGI) or pair.hold == Hold.DUPLICATE:
-        return {}  # deleting a booking at the hub cancels it, and duplicates are usually a swap in progress
+    if not kind.is_remote(Side.GOSUSLUGI):
+        return {}  # deleting a booking at the hub cancels it
     if visible.display is Display.CORRECTING:
         return {Side.GOSUSLUGI: _DELETE}
-    baseline = pair.gosuslugi.baseline
-    was_moved = portal is not None and portal.digest not in (clinic.digest, portal.delivered_digest)
-    if baseline and was_moved and visible.is_withheld and pair.emias.sent is None:
-        previous = {
-            field.name: baseline[field.name]
-            for field in kind.fields
-            if field.name in baseline and kind.describes_slot(field.name)
-        }
+    previous = slot_before_move(pair, kind)
+    if previous and visible.is_withheld and not may_reach_clinic(pair):
         if name := kind.rejected_move_field:
-            previous[name] = with_move_note((pair.gosuslugi.current or baseline).get(name))
+            previous[name] = with_move_note(
+                (pair.gosuslugi.current or pair.gosuslugi.baseline or {}).get(name)
+            )
         return {Side.GOSUSLUGI: PlannedWrite("put", previous)}
     return {}
+
+
+def plan_removed_booking(pair: Pair, kind: Kind, visible: Visibility, now: float) -> dict[Side, PlannedWrite]:
+    """Cancel the clinic's appointment if the citizen has removed a blocked booking that is still upcoming."""
+    review = kind.review.get(Side.GOSUSLUGI)
+    if (
+        pair.gosuslugi.presence != Presence.GONE
+        or not kind.is_appointment
+        or kind.source is not None
+        or visible.reasons & FORBIDDING
+        or (review is not None and review.deletes == "all")
+    ):
+        return {}
+    clinic = summary_of(kind, pair.emias)
+    if clinic is None or clinic.digest != clinic.delivered_digest or (clinic.booked_until or 0) <= now:
+        return {}
+    return {Side.EMIAS: _CANCEL} if _may_cancel_at_clinic(pair, clinic, visible) else {}
+
+
+def _may_cancel_at_clinic(pair: Pair, clinic: Summary, visible: Visibility) -> bool:
+    """Return False if the clinic has taken back a cancellation, or the record may be another person's."""
+    is_new = clinic.booked_until and clinic.delivered_digest and not clinic.was_cancelled
+    is_doubtful = pair.holds - {Hold.DUPLICATE} or pair.owner_unclear or pair.disputed
+    return bool(
+        is_new and not is_doubtful and (pair.emias.origin or Reason.NO_CONSENT not in visible.reasons)
+    )
+
+
+def may_reach_clinic(pair: Pair) -> bool:
+    """Return whether EMIAS may have applied a write whose result medmost has not seen."""
+    clinic = pair.emias
+    return clinic.sent is not None and clinic.version == clinic.sent.expected
+
+
+def slot_before_move(pair: Pair, kind: Kind) -> Fields | None:
+    """Return the slot that the citizen has left, or None unless the clinic still lacks the new one."""
+    baseline = pair.gosuslugi.baseline
+    if not baseline or kind.source is not None or not kind.is_remote(Side.GOSUSLUGI):
+        return None
+    clinic, portal = summary_of(kind, pair.emias), summary_of(kind, pair.gosuslugi)
+    if clinic is None or portal is None or portal.is_cancelled:
+        return None
+    if portal.digest in (clinic.digest, portal.delivered_digest):
+        return None
+    return {
+        field.name: baseline[field.name]
+        for field in kind.fields
+        if field.name in baseline and kind.describes_slot(field.name)
+    }
 
 
 def with_move_note(text: str | None) -> str:
@@ -100,7 +139,7 @@ def with_move_note(text: str | None) -> str:
     return f"{(text or '').removesuffix(note).rstrip()} {note}".lstrip()
 
 
-def rejection_of_booking(pair: Pair, kind: Kind, now: float) -> Fields | None:
+def rejection_of_booking(pair: Pair, kind: Kind, now: float, reason: str = NOT_BOOKED.ru) -> Fields | None:
     """Return the fields that reject an upcoming portal booking, or None if it may have reached the clinic."""
     values = kind.write_back_fields(Side.EMIAS, "", "slot_taken")
     clinic = pair.emias
@@ -109,4 +148,4 @@ def rejection_of_booking(pair: Pair, kind: Kind, now: float) -> Fields | None:
     booking = summary_of(kind, pair.gosuslugi)
     if booking is None or (booking.booked_until or 0) <= now or not kind.is_remote(Side.GOSUSLUGI):
         return None
-    return {name: NOT_BOOKED.ru if value is None else value for name, value in values.items()}
+    return {name: reason if value is None else value for name, value in values.items()}

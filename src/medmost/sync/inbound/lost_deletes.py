@@ -47,7 +47,7 @@ def review_possible_own_delete(work: UnitOfWork, row: PairRow) -> bool:
     """
     if not may_be_own_delete(work.tx, work.context, row):
         return False
-    row.pair.emias.baseline = None
+    row.pair.emias.baseline = row.pair.emias.summary = None
     return True
 
 

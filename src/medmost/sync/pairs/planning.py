@@ -8,8 +8,18 @@ from medmost.domain.consent import Suspension
 from medmost.domain.merge import MergeResult, PlannedWrite, merge
 from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import BOTH, Pair, Side
-from medmost.domain.retractions import is_reread, plan_retractions, rejection_of_booking
+from medmost.domain.retractions import (
+    BOOKED_TWICE,
+    NOT_BOOKED,
+    is_reread,
+    may_reach_clinic,
+    plan_removed_booking,
+    plan_retractions,
+    rejection_of_booking,
+    slot_before_move,
+)
 from medmost.domain.states import Hold, Presence
+from medmost.domain.summaries import is_cancelled
 from medmost.domain.visibility import Consent, Reason, Visibility
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.authorization import consent_of, visibility_of
@@ -23,7 +33,7 @@ class Plan(NamedTuple):
     Attributes:
         visibility: None for a record without a patient.
         retracts: The copy needs a retraction. It is the only write, unless a system has rejected it.
-        seeks_booking: EMIAS may have received a booking, which cannot be rejected until a search has failed.
+        seeks_booking: EMIAS may have received a booking or move, which is rejected only if a read lacks it.
     """
 
     merged: MergeResult
@@ -58,37 +68,60 @@ def plan_pair(work: WorkingSet, row: PairRow) -> Plan:
         return Plan(merged, consent, visible)
     if side_to_delete(pair, kind) is None:
         kind = work.context.mappings[pair.kind].kind  # summaries also cover the fields that are on hold
-        merged.writes = plan_retractions(pair, kind, visible) or _reject_booking(work, row, visible)
+        merged.writes = (
+            plan_retractions(pair, kind, visible)
+            or plan_removed_booking(pair, kind, visible, work.now)
+            or _reject_booking(work, row, visible)
+        )
     retracts, merged.conflicts, merged.decided = bool(merged.writes), {}, []
     if pair.retraction is not None:
         merged.writes = {}
-    is_unconfirmed = pair.emias.presence == Presence.NEVER and pair.emias.sent is not None
-    seeks_booking = kind.is_appointment and is_unconfirmed and consent is Consent.SUSPENDED
+    seeks_booking = (
+        kind.is_appointment
+        and consent is Consent.SUSPENDED
+        and may_reach_clinic(pair)
+        and (pair.emias.presence == Presence.NEVER or slot_before_move(pair, kind) is not None)
+    )
     return Plan(merged, consent, visible, retracts, seeks_booking)
 
 
 def _reject_booking(work: WorkingSet, row: PairRow, visible: Visibility) -> dict[Side, PlannedWrite]:
-    """Reject a portal booking that cannot reach the clinic until an operator has identified its patient."""
-    pair = row.pair
-    fields = rejection_of_booking(pair, work.context.mappings[pair.kind].kind, work.now)
+    """Reject a portal booking that cannot reach the clinic without an operator."""
+    pair, kind = row.pair, work.context.mappings[row.pair.kind].kind
+    if not kind.is_appointment or pair.emias.presence != Presence.NEVER or row.key_index is None:
+        return {}
+    is_unidentified = _awaits_identification(work, row, visible)
+    fields = rejection_of_booking(pair, kind, work.now, (NOT_BOOKED if is_unidentified else BOOKED_TWICE).ru)
     if fields is None or (Hold.QUARANTINED in pair.holds and not is_reread(pair)):
         return {}
-    if Reason.NO_CONSENT in visible.reasons:
-        needs_operator = not pair.emias.create_sent  # a booking is known only if it was made under a link
-    elif Reason.LINK_SUSPENDED in visible.reasons:
-        status = work.link_status(row.patient_index)
-        needs_operator = status is None or status.suspension != Suspension.UNCHECKED
-    else:
-        needs_operator = pair.hold in (Hold.IDENTITY, Hold.QUARANTINED) or pair.misplaced
-    # A held booking is not matched with the clinic's own record of the same appointment.
-    keys = [row.key_index] if needs_operator and row.key_index else []
-    work.preload_keys(pair.kind, keys)
-    if not keys or any(
-        other.pair.emias.presence == Presence.HERE and (other.key_live or other.pair.hold)
+    work.preload_keys(pair.kind, [row.key_index])
+    rivals = [
+        other.pair
         for other in work.with_key(pair.kind, row.key_index)
-    ):
+        if other is not row
+        and (other.key_live or other.pair.hold)
+        and not is_cancelled(kind, other.pair.emias)
+    ]
+    # A held booking is not matched with the clinic's own record of the same appointment.
+    if any(rival.emias.presence == Presence.HERE for rival in rivals):
         return {}
-    return {Side.GOSUSLUGI: PlannedWrite("put", fields)}
+    is_repeated = pair.hold == Hold.DUPLICATE and any(
+        rival.id < pair.id
+        and rival.gosuslugi.presence == Presence.HERE
+        and not is_cancelled(kind, rival.gosuslugi)
+        for rival in rivals
+    )
+    return {Side.GOSUSLUGI: PlannedWrite("put", fields)} if is_unidentified or is_repeated else {}
+
+
+def _awaits_identification(work: WorkingSet, row: PairRow, visible: Visibility) -> bool:
+    """Return whether a booking is blocked until its patient has been identified or has consented again."""
+    if Reason.NO_CONSENT in visible.reasons:
+        return not row.pair.emias.create_sent  # a booking is known only if it was made under a link
+    if Reason.LINK_SUSPENDED in visible.reasons:
+        status = work.link_status(row.patient_index)
+        return status is None or status.suspension != Suspension.UNCHECKED
+    return row.pair.hold in (Hold.IDENTITY, Hold.QUARANTINED) or row.pair.misplaced
 
 
 def drop_past_creates(context: Context, pair: Pair, merged: MergeResult, now: float) -> None:

@@ -15,7 +15,7 @@ from medmost.domain.kinds import POLICY, Kind
 from medmost.domain.merge import MergeResult, plan_create, update_baselines
 from medmost.domain.pairing import field_visible_again, is_single, recreate_side
 from medmost.domain.record import BOTH, Fields, Pair, Side, SideState
-from medmost.domain.retractions import was_synchronized
+from medmost.domain.retractions import slot_before_move, was_synchronized
 from medmost.domain.states import DeliveryState, Hold, PairState, Presence
 from medmost.domain.summaries import summary_of
 from medmost.domain.visibility import Consent, Reason
@@ -63,9 +63,12 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
     if merged.finished:
         _close(work, row)
         return
-    _track_retraction(work, row, plan)
     if plan.consent is Consent.MISSING:
         _erase_bodies(pair, work.context.mappings[pair.kind].kind, retracts=plan.retracts)
+        if pair.gosuslugi.baseline:  # the undoing of a move no longer waits for an unconfirmed write
+            plan = plan_pair(work, row)
+            merged = plan.merged
+    _track_retraction(work, row, plan)
     _update_conflicts(work, pair, merged)
     for side in BOTH:
         _update_delivery(
@@ -178,7 +181,7 @@ def _handle_key_collision(work: UnitOfWork, row: PairRow, kind: Kind) -> bool:
     """Handle another live pair with the same natural key.
 
     Two complementary halves are merged into one pair. Otherwise, both pairs are held for manual review.
-    Return True if `row` was closed or held.
+    Return True if `row` was closed.
     """
     if not row.key_live:
         return False
@@ -190,14 +193,10 @@ def _handle_key_collision(work: UnitOfWork, row: PairRow, kind: Kind) -> bool:
         for duplicate in (row, other):
             duplicate.pair.holds.add(Hold.DUPLICATE)
             duplicate.key_live = False
-            duplicate.state = PairState.AMBIGUOUS
-            work.dirty.add(duplicate.pair.id)
-            for side in BOTH:
-                if duplicate.pair.side(side).sent is None:
-                    work.drop_delivery(duplicate.pair.id, side)
         if any(_has_local_origin(work, row, side) and _has_local_origin(work, other, side) for side in BOTH):
             trials.count_never_event(work.tx, kind.name)  # medmost created the same record twice
-        return True
+        replan(work, other)
+        return row.pair.closed
     return False
 
 
@@ -326,9 +325,11 @@ def _close(work: UnitOfWork, row: PairRow) -> None:
 def _erase_bodies(pair: Pair, kind: Kind, *, retracts: bool) -> None:
     """Erase the record data of an unlinked patient, leaving only refs, versions and blind indexes.
 
-    If medmost has made a copy, the summaries remain too, so that the copy can still be retracted.
+    If medmost has made a copy, the summaries remain too, so that the copy can still be retracted. The
+    slot that a citizen has left remains until the move is undone.
     """
     has_copy = retracts or was_synchronized(pair)
+    previous_slot = None if pair.retraction == "confirmed" else slot_before_move(pair, kind)
     for side in BOTH:
         state = pair.side(side)
         if has_copy:
@@ -337,6 +338,7 @@ def _erase_bodies(pair: Pair, kind: Kind, *, retracts: bool) -> None:
             state.sent = None
         state.doc = state.current = state.baseline = None
         state.late_values, state.problems, state.omitted_fields, state.dropped_fields = {}, (), (), ()
+    pair.gosuslugi.baseline = previous_slot
     pair.review_fields, pair.pending_decisions, pair.rejection = [], {}, None
 
 

@@ -1,0 +1,78 @@
+"""The portal and the clinic agree on an appointment even while it is blocked (rule: booking-is-true)."""
+
+from __future__ import annotations
+
+import pytest
+
+from medmost.domain.record import BOTH
+from medmost.store.records import pairs
+from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.pairs.link_review import report_death
+from support.memory.clinic import FIRST
+from support.memory.patients import records, visit, visits
+
+G, E = BOTH
+BLOCKS = {
+    "suspended": lambda tx, context: report_death(tx, context, 1),
+    "revoked": lambda tx, context: close_link(tx, context, 1, "citizen"),
+}
+
+
+async def block(env, cause):
+    await env.database.write(lambda tx: BLOCKS[cause](tx, env.context))
+
+
+async def book(clinic, side, hour):
+    ref = clinic.env.systems[side].put("visit", visit(side, FIRST, hour))
+    await clinic.sync()
+    return ref
+
+
+@pytest.mark.parametrize("cause", BLOCKS)
+async def test_move_that_is_undelivered_when_the_block_begins_is_undone(clinic, card, cause):
+    env = clinic.env
+    env.gosuslugi.put("visit", visit(G, FIRST, 10), await book(clinic, G, 9))
+    await env.engine.poll_once(["visit"])
+    await block(env, cause)
+    await clinic.wait_minutes(2)
+    assert visits(env, G) == visits(env, E) == [(FIRST, 9, "booked")]
+    assert "поликлиник" in records(env, G, "visit")[0]["comment"]
+    rows = await env.database.read(
+        lambda tx: pairs.by_ids(tx, env.context.cipher, pairs.ids_in_states(tx, ["visit"], pairs.OPEN, 9))
+    )
+    assert [row.pair.gosuslugi.baseline is None for row in rows.values()] == [cause == "revoked"]
+
+
+@pytest.mark.parametrize("cause", BLOCKS)
+@pytest.mark.parametrize(("status", "expected"), [("booked", "cancelled"), ("fulfilled", "fulfilled")])
+async def test_removing_a_booking_frees_its_slot_but_spares_the_history(
+    clinic, card, cause, status, expected
+):
+    env, ref = clinic.env, await book(clinic, G, 9)
+    env.emias.edit("visit", *env.emias.refs("visit"), status=status.upper())
+    await clinic.sync()
+    await block(env, cause)
+    env.gosuslugi.remove("visit", ref)
+    await clinic.wait_minutes(2)
+    assert visits(env, E) == [(FIRST, 9, expected)]
+
+
+async def test_visit_that_is_moved_onto_a_duplicate_leaves_its_old_time(clinic, card):
+    env, ref = clinic.env, await book(clinic, E, 9)
+    await book(clinic, E, 10)
+    env.emias.put("visit", visit(E, FIRST, 10), ref)
+    await clinic.wait_minutes(2)
+    assert (visits(env, G), await env.states("visit")) == ([(FIRST, 10, "booked")], {"ambiguous": 2})
+
+
+async def test_booking_that_is_submitted_twice_reaches_the_clinic_once(clinic, card):
+    env = clinic.env
+    env.gosuslugi.put("visit", visit(G, FIRST, 9))
+    await book(clinic, G, 9)
+    await clinic.wait_minutes(2)
+    assert visits(env, E) == [(FIRST, 9, "booked")]
+    assert [(fields["status"], fields["cancel_reason"]) for fields in records(env, G, "visit")] == [
+        ("booked", None),
+        ("rejected", "Вы уже записаны на это время."),
+    ]
+    assert await env.states("visit") == {"level": 2}

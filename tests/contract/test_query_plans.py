@@ -15,9 +15,10 @@ import pytest
 from medmost.app import App
 from medmost.config.horizons import horizons_of
 from medmost.dispatch import operate
-from medmost.features.keys import reindex, rotation
+from medmost.features.keys import rotation
 from medmost.features.patients import store as patient_store
 from medmost.server.jobs import jobs
+from medmost.store import reindex
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.leader import SoleProcess
 from medmost.store.records import horizon

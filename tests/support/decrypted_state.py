@@ -14,8 +14,7 @@ from typing import Any
 from medmost.crypto.cipher import Cipher
 from medmost.crypto.patient_key_file import PatientKeyFile
 from medmost.domain.errors import Fatal
-from medmost.features.keys import reencrypt
-from medmost.store import erasure, key_ring, settings
+from medmost.store import erasure, key_ring, reencrypt, settings
 from medmost.store.controls import bulk_proposals
 from medmost.store.records import compression, links, patients
 from support.leak_check import PersonalData

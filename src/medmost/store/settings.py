@@ -81,6 +81,10 @@ def with_prefix(tx: Transaction, prefix: str) -> list[str]:
     return [value for (value,) in tx.execute("SELECT value FROM setting WHERE name LIKE ?", (f"{prefix}%",))]
 
 
+def names_with_prefix(tx: Transaction, prefix: str) -> list[str]:
+    return [name for (name,) in tx.execute("SELECT name FROM setting WHERE name LIKE ?", (f"{prefix}%",))]
+
+
 def delete(tx: Transaction, name: str) -> None:
     tx.execute("DELETE FROM setting WHERE name = ?", (name,))
 

@@ -10,9 +10,9 @@ from medmost.domain.consent import Suspension, age
 from medmost.domain.identity import compare_with_consenter
 from medmost.domain.states import PairState
 from medmost.features.links.matching import person_of_holder
-from medmost.store.records import links
+from medmost.store.records import links, pair_queries
 from medmost.store.records.links import StoredLink
-from medmost.store.transaction import Transaction, query_in
+from medmost.store.transaction import Transaction
 from medmost.sync.inbound.link_extension import can_extend_account_link
 from medmost.sync.inbound.patient_links import personal_kinds
 from medmost.sync.pairs.authorization import Access, authorize, expiry_of
@@ -85,8 +85,7 @@ def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHo
 
 def _progress(work: WorkingSet, numbers: frozenset[bytes]) -> tuple[int, int] | None:
     """Return how many of a linked patient's records were read and their total, or None if all were read."""
-    query = "SELECT kind, state FROM pair WHERE patient_index IN (?…)"
-    kinds, rows = personal_kinds(work.context), query_in(work.tx, query, (), sorted(numbers))
+    kinds, rows = personal_kinds(work.context), pair_queries.kinds_and_states(work.tx, sorted(numbers))
     read = [
         state != PairState.NO_CONSENT for kind, state in rows if kind in kinds and state != PairState.CLOSED
     ]

@@ -19,8 +19,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.crypto.data_keys import rotated_keys
 from medmost.crypto.master_key import MasterKey
 from medmost.domain.errors import Fatal
-from medmost.features.keys import reencrypt, reindex
-from medmost.store import erasure, key_ring, settings
+from medmost.store import erasure, key_ring, reencrypt, reindex, settings
 from medmost.store.controls import bulk_proposals
 from medmost.store.database import Database
 from medmost.store.history import journal

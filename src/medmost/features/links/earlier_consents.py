@@ -14,14 +14,13 @@ from medmost.domain.consent_papers import EXPLICIT
 from medmost.domain.errors import Refused
 from medmost.features.links.row_dates import NOT_IN_EFFECT
 from medmost.features.links.row_validation import ConsentRow
-from medmost.store.records import links, patients
+from medmost.store.records import link_queries, links, patients
 from medmost.store.records.ended_consents import ConsentHistory, Paper
 from medmost.store.records.links import StoredLink
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
 _NO_LAST_DAY: Final = "9999-12-31"
-_SCAN_BATCH: Final = 10_000
 
 
 class Screened(msgspec.Struct):
@@ -97,21 +96,8 @@ def _with_listed_dates(stored: dict[str, Any], listed: dict[str, Any]) -> dict[s
 
 def recreated_links(tx: Transaction, cipher: Cipher) -> list[int]:
     """Return the active links that an import created from a consent which had already ended."""
-    query = (
-        "SELECT later.id FROM link AS ended JOIN link AS later ON later.{0} = ended.{0} "
-        "WHERE ended.state = 'revoked' AND later.state = 'active'"
-    )
-    ids = {id_ for column in ("account_index", "policy_index") for (id_,) in tx.execute(query.format(column))}
-    query = (
-        "SELECT id, policy_index FROM link WHERE id > ? AND state = 'active' "
-        "AND created_at > (SELECT MIN(at) FROM erasure) ORDER BY id LIMIT ?"
-    )
-    after = 0
-    while cipher.has_erasures and (batch := tx.execute(query, (after, _SCAN_BATCH)).fetchall()):
-        ids.update(id_ for id_, patient in batch if cipher.was_erased(patient))
-        after = batch[-1][0]
     found = []
-    for id_ in sorted(ids):
+    for id_ in sorted(link_queries.ids_linked_again(tx, cipher)):
         link = links.by_id(tx, cipher, id_)
         # `medmost link add` stores the name of a file.
         if link is None or link.consent.get("by") == "esia" or link.consent.keys() & {"file", EXPLICIT}:

@@ -4,27 +4,19 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import Final
 
 from medmost.domain.kinds import POLICY
 from medmost.features.links.create import LinkRequest
-from medmost.store.records import links, pairs, patients
+from medmost.store.records import link_queries, links, pairs, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
-from medmost.store.transaction import Transaction, lock_exclusive, query_in
+from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.inbound.link_extension import compare_policies, with_similar_policies
 from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.link_review import LinkReview
 from medmost.sync.pairs.policy_identity import is_deleted
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-
-_NUMBER_HISTORY: Final = (
-    "SELECT policy_index FROM link WHERE policy_index IN (?…)",
-    "SELECT patient_index FROM number_history WHERE patient_index IN (?…)",
-    "SELECT patient_index FROM number_assignment WHERE patient_index IN (?…)",
-)
-_ACCOUNT_HISTORY: Final = "SELECT account_index FROM link WHERE account_index IN (?…)"
 
 
 def open_first_links(tx: Transaction, context: Context, requests: Sequence[LinkRequest]) -> dict[str, int]:
@@ -64,9 +56,7 @@ def _without_history(work: UnitOfWork, requests: Sequence[LinkRequest]) -> list[
     tx, cipher = work.tx, work.context.cipher
     numbers = [links.patient_index(cipher, request.policy_number) for request in requests]
     accounts = [cipher.blind("account", request.account) for request in requests]
-    found = [query_in(tx, query, (), numbers) for query in _NUMBER_HISTORY]
-    found.append(query_in(tx, _ACCOUNT_HISTORY, (), accounts))
-    excluded = {index for rows in found for (index,) in rows} | patients.with_relations(tx, numbers)
+    excluded = link_queries.with_history(tx, numbers, accounts) | patients.with_relations(tx, numbers)
     ids = pairs.ids_of_patients(tx, numbers, [POLICY])
     work.load(ids)
     stored = [work.rows[id_] for id_ in ids]

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Final
 
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
+from medmost.store.filters import RecordFilter
 from medmost.store.records import pairs
-from medmost.store.transaction import Transaction, query_in
+from medmost.store.transaction import Deferred, Transaction, query_in
+
+_NUMBERS_PER_QUERY: Final = 500
 
 
 def any_exist(tx: Transaction) -> bool:
@@ -89,3 +92,46 @@ def ids_deleted_or_rekeyed(
         "WHERE former_key.pair = pair.id AND former_key.key_index != pair.key_index)) LIMIT ?"
     )
     return [id_ for (id_,) in tx.execute(query, (kind, *period_ms, limit))]
+
+
+def kinds_and_states(tx: Transaction, patients: Sequence[bytes]) -> list[tuple[str, str]]:
+    """Return the kind and state of each pair of these patients."""
+    return list(query_in(tx, "SELECT kind, state FROM pair WHERE patient_index IN (?…)", (), patients))
+
+
+def paired_refs(tx: Transaction, ids: Sequence[int]) -> list[tuple[str, str]]:
+    """Return the Gosuslugi and EMIAS record IDs of those pairs that have both."""
+    rows = query_in(tx, "SELECT g_ref, e_ref FROM pair WHERE id IN (?…)", (), ids)
+    return [(g_ref, e_ref) for g_ref, e_ref in rows if g_ref and e_ref]
+
+
+def emias_refs(tx: Transaction, ids: Sequence[int]) -> list[str]:
+    """Return the IDs of these pairs' records that exist in EMIAS."""
+    query = "SELECT e_ref FROM pair WHERE e_presence = 'here' AND id IN (?…)"
+    return [ref for (ref,) in query_in(tx, query, (), ids)]
+
+
+def open_among(tx: Transaction, kind: str, ids: Sequence[int]) -> list[int]:
+    query = "SELECT id FROM pair WHERE kind = ? AND state != 'closed' AND id IN (?…)"
+    return [id_ for (id_,) in query_in(tx, query, (kind,), ids)]
+
+
+def query_released_keys(tx: Transaction, kind: str, keys: Sequence[bytes]) -> Deferred[set[bytes]]:
+    """Submit a query for those keys that a pair has but no longer reserves."""
+    query = "SELECT key_index FROM pair WHERE kind = ? AND key_live = 0 AND key_index IN (?…)"
+    rows = query_in(tx, query, (kind,), keys)
+    return lambda: {key for (key,) in rows}
+
+
+def without_consent(
+    tx: Transaction, patients: Sequence[bytes], record_filter: RecordFilter
+) -> list[tuple[int, str]]:
+    """Return the ID and kind of these patients' pairs in the state `no_consent`."""
+    where, values = record_filter.where("id")
+    rows: list[tuple[Any, ...]] = []
+    for start in range(0, len(patients), _NUMBERS_PER_QUERY):
+        batch = patients[start : start + _NUMBERS_PER_QUERY]
+        placeholders = ",".join("?" * len(batch))
+        query = f"SELECT id, kind, state FROM pair WHERE patient_index IN ({placeholders}) {where}"
+        rows += tx.execute(query, (*batch, *values)).fetchall()
+    return [(id_, kind) for id_, kind, state in rows if state == PairState.NO_CONSENT]

@@ -16,8 +16,8 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store import settings
 from medmost.store.history import journal
 from medmost.store.history.journal import JournalPosition
-from medmost.store.records import conflicts, wakeups
-from medmost.store.transaction import Transaction, query_in
+from medmost.store.records import conflicts, pair_queries, wakeups
+from medmost.store.transaction import Transaction
 from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
@@ -96,8 +96,7 @@ def _process_batch(work: UnitOfWork, task: Task) -> Task | None:
         return None
     # Skip the entries of earlier batches, which are in the range if `until` is in the future.
     pair_ids, position = journal.pairs_after(work.tx, task.after, task.until, BATCH_SIZE, ACTION)
-    query = "SELECT id FROM pair WHERE kind = ? AND state != 'closed' AND id IN (?…)"
-    ids = [row[0] for row in query_in(work.tx, query, (task.kind,), sorted(pair_ids))]
+    ids = pair_queries.open_among(work.tx, task.kind, sorted(pair_ids))
     work.load(ids)
     work.preload_keys(task.kind, [key for id_ in ids if (key := work.rows[id_].key_index)])
     for id_ in ids:

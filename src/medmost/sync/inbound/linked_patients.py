@@ -8,8 +8,8 @@ from typing import Final
 from medmost.domain.record import Doc, Side
 from medmost.domain.states import Presence
 from medmost.store.database import Database
-from medmost.store.records import links, pairs, patients, refs
-from medmost.store.transaction import Transaction, query_in
+from medmost.store.records import link_queries, links, pair_queries, pairs, patients, refs
+from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.adapter.patients import Patient, PatientBatch
 
@@ -23,8 +23,7 @@ class LinkedPatients:
         self._context, self._database = context, database
 
     async def count(self) -> int:
-        query = "SELECT COUNT(*) FROM link WHERE state = 'active'"
-        return await self._database.read(lambda tx: int(tx.execute(query).fetchone()[0]))
+        return await self._database.read(link_queries.count_active)
 
     async def batch(self, kind: str, after: int) -> PatientBatch:
         return await self._database.read(partial(self._batch, kind=kind, after=after))
@@ -35,8 +34,7 @@ class LinkedPatients:
         for link in batch:
             numbers = sorted(patients.group(tx, links.patient_index(cipher, link.policy_number)))
             cards = self._cards(tx, _pair_ids(tx, numbers, "policy")) or [Patient(None, link.policy_number)]
-            query = "SELECT e_ref FROM pair WHERE e_presence = 'here' AND id IN (?…)"
-            records = [ref for (ref,) in query_in(tx, query, (), _pair_ids(tx, numbers, kind))]
+            records = pair_queries.emias_refs(tx, _pair_ids(tx, numbers, kind))
             stored |= dict.fromkeys(cards, records)
         return PatientBatch(list(stored), stored, batch[-1].id if len(batch) == LINKS_PER_BATCH else None)
 

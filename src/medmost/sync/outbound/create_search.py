@@ -15,9 +15,8 @@ from medmost.domain.horizon import parse_time
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
 from medmost.store import settings
-from medmost.store.records import cursors, horizon, refs, unknown_keys
+from medmost.store.records import cursors, horizon, pair_queries, refs, unknown_keys
 from medmost.store.records.pairs import PairRow
-from medmost.store.transaction import query_in
 from medmost.sync.inbound.restored_records import RESCAN_INTERVAL_SECONDS, rescan_setting
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -86,9 +85,9 @@ class CreateSearch:
         if kind not in self._shared_keys:
             tx = self._work.tx
             keys = sorted({row.key_index for row in self._claimed if row.pair.kind == kind and row.key_index})
-            query = "SELECT key_index FROM pair WHERE kind = ? AND key_live = 0 AND key_index IN (?…)"
-            released, previous = query_in(tx, query, (kind,), keys), refs.query_previous_keys(tx, kind, keys)
-            self._shared_keys[kind] = {key for (key,) in released} | previous().keys()
+            released = pair_queries.query_released_keys(tx, kind, keys)
+            previous = refs.query_previous_keys(tx, kind, keys)
+            self._shared_keys[kind] = released() | previous().keys()
         return self._shared_keys[kind]
 
 

@@ -35,12 +35,12 @@ def set_waiting(tx: Transaction, key: tuple[str, str, str], created_at: float, *
     if waits:
         settings.set_setting(tx, name, "1")
     else:
-        tx.execute("DELETE FROM setting WHERE name = ?", (name,))
+        settings.delete(tx, name)
 
 
 def waiting(tx: Transaction) -> Waiting:
     found: Waiting = {}
-    for (name,) in tx.execute("SELECT name FROM setting WHERE name LIKE 'recovery.report.%'").fetchall():
+    for name in settings.names_with_prefix(tx, PREFIX):
         kind, side, ref, created_at = orjson.loads(name.removeprefix(PREFIX))
         found.setdefault((kind, side, ref), []).append(created_at)
     return found

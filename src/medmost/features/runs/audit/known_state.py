@@ -18,7 +18,7 @@ from medmost.domain.states import PairState
 from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS, WaitReason
 from medmost.store.records import conflicts, deliveries, gaps, pair_queries, pairs
 from medmost.store.records import refs as record_refs
-from medmost.store.transaction import Transaction, query_in
+from medmost.store.transaction import Transaction
 
 OPEN_STATES = frozenset(
     ("invalid", "foreign", "refused", "ambiguous", "quarantined", "no_consent", "withheld")
@@ -85,8 +85,7 @@ def _load_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
 def paired_refs(tx: Transaction, kind: str, after: int, limit: int) -> tuple[list[tuple[str, str]], int]:
     """Return a page of paired (Gosuslugi, EMIAS) references, and the next cursor (0 at the end)."""
     ids = pairs.open_ids(tx, kind, after, limit)
-    rows = query_in(tx, "SELECT g_ref, e_ref FROM pair WHERE id IN (?…)", (), ids)
-    return [(g, e) for g, e in rows if g and e], ids[-1] if ids else 0
+    return pair_queries.paired_refs(tx, ids), ids[-1] if ids else 0
 
 
 def stored_documents(

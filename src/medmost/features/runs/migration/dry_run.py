@@ -20,7 +20,6 @@ from medmost.domain.merge import MergeResult, merge
 from medmost.domain.record import BOTH, SYSTEM_NAMES, Side
 from medmost.domain.states import PairState, Presence
 from medmost.features.mappings.coverage import Sample, absence_warning, coverage_of
-from medmost.features.runs.migration.scratch_copy import copy_for_dry_run
 from medmost.features.runs.schemas import Fate, OutcomeGroup, SampleObject
 from medmost.files.tempdir import PrivateDirectory
 from medmost.queue.embedded import Wakeup
@@ -28,6 +27,7 @@ from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
+from medmost.store.scratch_copy import copy_for_dry_run
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.linked_patients import LinkedPatients
 from medmost.sync.inbound.poll import Poller

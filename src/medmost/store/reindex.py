@@ -80,14 +80,14 @@ def _parts(tx: Transaction) -> Iterator[_IndexRange]:
 
 def _kinds(tx: Transaction, table: str) -> Iterator[str]:
     """Yield the distinct kinds in a table, with one index lookup for each."""
-    query, kind = f"SELECT MIN(kind) FROM {table} WHERE kind > ?", ""  # noqa: S608  # identifiers are constants
+    query, kind = f"SELECT MIN(kind) FROM {table} WHERE kind > ?", ""
     while (kind := tx.execute(query, (kind,)).fetchone()[0]) is not None:
         yield kind
 
 
 def _batch_end(tx: Transaction, part: _IndexRange, start: bytes) -> bytes:
     table, column, scope, values = part
-    query = f"SELECT {column} FROM {table} WHERE {scope}{column} > ? ORDER BY {column} LIMIT 1 OFFSET ?"  # noqa: S608  # identifiers are constants
+    query = f"SELECT {column} FROM {table} WHERE {scope}{column} > ? ORDER BY {column} LIMIT 1 OFFSET ?"
     row = tx.execute(query, (*values, start, BATCH_SIZE - 1)).fetchone()
     return END if row is None else bytes(row[0])
 
@@ -95,11 +95,11 @@ def _batch_end(tx: Transaction, part: _IndexRange, start: bytes) -> bytes:
 def _convert(tx: Transaction, cipher: Cipher, part: _IndexRange, start: bytes, end: bytes) -> None:
     """Convert the indexes in a range. It also contains indexes that earlier batches have produced."""
     table, column, scope, values = part
-    query = f"SELECT DISTINCT {column} FROM {table} WHERE {scope}{column} > ? AND {column} <= ?"  # noqa: S608  # identifiers are constants
+    query = f"SELECT DISTINCT {column} FROM {table} WHERE {scope}{column} > ? AND {column} <= ?"
     changes = [
         (converted, *values, index)
         for (index,) in tx.execute(query, (*values, start, end)).fetchall()
         if (converted := cipher.converted(index)) != index
     ]
     version = ", row_version = row_version + 1" if table == "pair" else ""  # invalidates cached copies
-    tx.executemany(f"UPDATE {table} SET {column} = ?{version} WHERE {scope}{column} = ?", changes)  # noqa: S608  # identifiers are constants
+    tx.executemany(f"UPDATE {table} SET {column} = ?{version} WHERE {scope}{column} = ?", changes)

@@ -60,12 +60,12 @@ def _copy_table(tx: Transaction, connection: sqlite3.Connection, table: Table) -
     names = [column.name for column in table.columns]
     key = [column.name for column in table.primary_key.columns]
     key_positions = [names.index(name) for name in key]
-    select = f"SELECT {', '.join(names)} FROM {table.name}"  # noqa: S608  # names come from the schema
+    select = f"SELECT {', '.join(names)} FROM {table.name}"
     order = f" ORDER BY {', '.join(key)} LIMIT {CHUNK}"
     after = f" WHERE ({', '.join(key)}) > ({', '.join('?' * len(key))})"
-    insert = f"INSERT INTO {table.name} ({', '.join(names)}) VALUES ({', '.join('?' * len(names))})"  # noqa: S608  # names come from the schema
+    insert = f"INSERT INTO {table.name} ({', '.join(names)}) VALUES ({', '.join('?' * len(names))})"
     # Remove the rows that a new schema is created with.
-    connection.execute(f"DELETE FROM {table.name}")  # noqa: S608  # the name comes from the schema
+    connection.execute(f"DELETE FROM {table.name}")
     rows = tx.execute(select + order).fetchall()
     while rows:
         connection.executemany(insert, rows)

@@ -75,7 +75,7 @@ def count(tx: Transaction) -> int:
     if is_shared(tx):
         estimates = sizes(tx)
         return sum(estimates[spec.table].rows for spec in TABLES)
-    return sum(int(tx.execute(f"SELECT COUNT(*) FROM {spec.table}").fetchone()[0]) for spec in TABLES)  # noqa: S608  # identifiers are constants
+    return sum(int(tx.execute(f"SELECT COUNT(*) FROM {spec.table}").fetchone()[0]) for spec in TABLES)
 
 
 def reencrypt_batch(
@@ -89,13 +89,13 @@ def reencrypt_batch(
     """
     columns = (spec.key, spec.patient, *spec.named_by, *spec.bodies)
     query = (
-        f"SELECT {', '.join(columns)} FROM {spec.table} WHERE {spec.key} > ? "  # noqa: S608  # identifiers are constants
+        f"SELECT {', '.join(columns)} FROM {spec.table} WHERE {spec.key} > ? "
         f"ORDER BY {spec.key} LIMIT {PAGE} /*+ FOR UPDATE */"
     )
     rows = tx.execute(query, (after,)).fetchall()
     changed = [change for row in rows if (change := _reencrypt_row(cipher, spec, row))]
     assignments = ", ".join(f"{column} = ?" for column in spec.bodies)
-    tx.executemany(f"UPDATE {spec.table} SET {assignments} WHERE {spec.key} = ?", [row for row, _ in changed])  # noqa: S608  # identifiers are constants
+    tx.executemany(f"UPDATE {spec.table} SET {assignments} WHERE {spec.key} = ?", [row for row, _ in changed])
     return (
         (rows[-1][0] if len(rows) == PAGE else None),
         len(rows),

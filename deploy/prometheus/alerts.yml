@@ -64,7 +64,7 @@ groups:
         annotations:
           summary: очередь растёт, добавьте процессы deliver / the backlog is growing, add deliver workers
       - alert: MedmostOutdatedCopies
-        expr: max(medmost_outdated_copies) > 0
+        expr: max(medmost_outdated_copies) > 0 unless on () medmost_system_maintenance{system="gosuslugi"} == 1
         for: 10m
         labels: {severity: critical}
         annotations:

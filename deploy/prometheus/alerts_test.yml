@@ -113,3 +113,18 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: гражданам видны ошибочные или устаревшие записи / citizens see wrong or outdated records
+
+  - name: an outdated copy cannot be retracted during the maintenance of Gosuslugi
+    interval: 1m
+    input_series:
+      - {series: medmost_outdated_copies, values: 1x60}
+      - {series: 'medmost_system_maintenance{system="gosuslugi"}', values: 1x30 0x30}
+      - {series: 'medmost_system_maintenance{system="emias"}', values: 1x60}
+    alert_rule_test:
+      - {alertname: MedmostOutdatedCopies, eval_time: 35m}
+      - alertname: MedmostOutdatedCopies
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: гражданам видны ошибочные или устаревшие записи / citizens see wrong or outdated records

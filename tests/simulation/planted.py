@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from dataclasses import replace as replace_fields
 from itertools import count
 from typing import Any
 
@@ -16,7 +17,6 @@ from msgspec.structs import replace
 
 from medmost.domain import brakes, merge
 from medmost.domain.errors import MedmostError, Refused
-from medmost.domain.kinds import Owner
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState
 from medmost.features.conflicts import service as conflict_service
@@ -31,6 +31,7 @@ from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.contract import Write
 from medmost.systems.http.limits import CallLimits
 from simulation.effect_log import UNMAPPED_FIELD
+from simulation.runner import Plan
 from simulation.transport import SimTransport
 
 Patch = Callable[[Any, str, Any], None]
@@ -41,20 +42,39 @@ class PlantedFault:
     name: str
     install: Callable[[Patch], None]
     invariant: str  # the prefix of the expected violation
-    collection: str  # a collection that the runs must include
-    forced_faults: tuple[str, ...]  # the events and system behaviors that expose the fault
+    plan: Plan
 
 
 FAULTS: list[PlantedFault] = []
+BASE_PLAN = Plan(
+    seed=0,
+    actions=60,
+    actions_per_second=2.0,
+    patients=5,
+    idle_seconds=0.0,
+    fault_free=True,
+    forced_rate=5.0,
+    initial_age=900.0,
+    convergence_timeout=300.0,
+)
+"""A short run without random faults, which would often stop the engine before it reaches the planted one."""
+BOTH_EDIT = ("both edit one field",)
 
 
 def violates(
-    invariant: str, collection: str = "", forced: tuple[str, ...] = ()
+    invariant: str, collection: str = "", forced: tuple[str, ...] = BOTH_EDIT, **overrides: Any
 ) -> Callable[[Callable[[Patch], None]], None]:
-    """Return a decorator that adds a function to `FAULTS`."""
-    return lambda install: FAULTS.append(
-        PlantedFault(install.__name__, install, invariant, collection, forced)
-    )
+    """Return a decorator that adds a function to `FAULTS`.
+
+    Args:
+        invariant: The prefix of the expected violation.
+        collection: The collection that the runs need in addition to policies.
+        forced: The events that expose the fault.
+        overrides: Other differences from `BASE_PLAN`.
+    """
+    collections = ("policies", collection) if collection else ("policies",)
+    plan = replace_fields(BASE_PLAN, collections=collections, forced_faults=forced, **overrides)
+    return lambda install: FAULTS.append(PlantedFault(install.__name__, install, invariant, plan))
 
 
 def wrap(patch: Patch, owner: Any, name: str, faulty: Callable[..., Any]) -> None:
@@ -99,14 +119,16 @@ def changes_ignored(patch: Patch) -> None:
 
 @violates("conflict")
 def manual_field_overwritten(patch: Patch) -> None:
-    def faulty(original: Any, pair: Any, kind: Any, field: Any, *rest: Any, **keywords: Any) -> None:
-        owner = Owner.GOSUSLUGI if field.owner is Owner.PERSON else field.owner
-        original(pair, kind, replace(field, owner=owner), *rest, **keywords)
+    def faulty(original: Any, *arguments: Any, **keywords: Any) -> merge.MergeResult:
+        result = original(*arguments, **keywords)
+        if values := result.conflicts.pop("last_name", None):
+            result.add_write(Side.EMIAS, "last_name", values[0])
+        return result
 
-    wrap(patch, merge, "_merge_both", faulty)
+    wrap(patch, planning, "merge", faulty)
 
 
-@violates("order", "visits")
+@violates("order", "visits", busy=True)
 def status_moves_backward(patch: Patch) -> None:
     def faulty(field: Any, g_value: Any, e_value: Any, changes: Any, result: merge.MergeResult) -> None:
         result.add_write(Side.GOSUSLUGI, field.name, e_value)
@@ -114,7 +136,7 @@ def status_moves_backward(patch: Patch) -> None:
     patch(merge, "_merge_state", faulty)
 
 
-@violates("deleted", "visits", 5 * ("deleted while edited",))
+@violates("deleted", "visits", ("deleted while edited",), busy=True)
 def delete_ignores_edits(patch: Patch) -> None:
     def faulty(
         original: Any, pair: Any, kind: Any, target: Side, result: merge.MergeResult, now: float
@@ -126,7 +148,7 @@ def delete_ignores_edits(patch: Patch) -> None:
     wrap(patch, merge, "_merge_delete", faulty)
 
 
-@violates("decided-twice", forced=5 * ("two operators decide",))
+@violates("decided-twice", forced=(*BOTH_EDIT, "two operators decide"), busy=True)
 def outdated_decision_accepted(patch: Patch) -> None:
     def faulty(original: Any, *arguments: Any) -> None:
         with suppress(MedmostError):
@@ -136,7 +158,7 @@ def outdated_decision_accepted(patch: Patch) -> None:
 
 
 # ---------------------------------------------------------------- writing
-@violates("duplicate", "visits", ("doubles", *5 * ("response lost",)))
+@violates("duplicate", "visits", 3 * ("response lost",), rules=("doubles",))
 def create_retried_as_new(patch: Patch) -> None:
     async def find_nothing(*_: Any) -> None:
         return None
@@ -156,12 +178,12 @@ def idempotency_key_omitted(patch: Patch) -> None:
     _omit_header(patch, "Idempotency-Key")
 
 
-@violates("field-lost")
+@violates("field-lost", forced=("unmapped field",))
 def unmapped_fields_dropped(patch: Patch) -> None:
     _alter_writes(patch, lambda write: replace(write, doc=write.doc | {UNMAPPED_FIELD: None}))
 
 
-@violates("echo")
+@violates("echo", idle_seconds=130.0)
 def last_write_repeated_after_polling(patch: Patch) -> None:
     written: dict[Side, Any] = {}
 
@@ -199,13 +221,22 @@ def retry_after_ignored(patch: Patch) -> None:
     patch(CallLimits, "back_off", lambda *_: None)
 
 
-@violates("deletes", "visits", ("mass deletion",))
+@violates(
+    "deletes",
+    "visits",
+    ("mass deletion",),
+    forced_rate=500.0,
+    actions=8,
+    patients=40,
+    busy=True,
+    in_sync_share=1.0,
+)
 def mass_deletion_propagated(patch: Patch) -> None:
     patch(brakes, "deletes", lambda *_: brakes.PASSED)
 
 
 # ---------------------------------------------------------------- reading
-@violates("stale", forced=10 * ("webhook lost",))
+@violates("stale", forced=("webhook lost",))
 def polled_updates_skipped(patch: Patch) -> None:
     async def faulty(original: Any, *arguments: Any) -> Any:
         async for page in original(*arguments):
@@ -220,12 +251,12 @@ def webhook_signature_not_checked(patch: Patch) -> None:
 
 
 # ---------------------------------------------------------------- patients
-@violates("no-consent", "visits")
+@violates("no-consent", "visits", 2 * ("unlinked",), actions_per_second=0.3, busy=True)
 def revocation_not_stored(patch: Patch) -> None:
     patch(links, "revoke", lambda tx, id_, at: b"no such patient")
 
 
-@violates("wrong-patient", "results")
+@violates("wrong-patient", "results", busy=True)
 def update_mixed_up_with_previous_write(patch: Patch) -> None:
     previous: dict[tuple[Side, str], Any] = {}
 
@@ -248,12 +279,12 @@ def account_linked_repeatedly(patch: Patch) -> None:
     wrap(patch, links, "add", faulty)
 
 
-@violates("no-consent", "visits")
+@violates("no-consent", "visits", 2 * ("unlinked",), actions_per_second=0.3, busy=True)
 def repeated_import_undoes_withdrawal(patch: Patch) -> None:
     patch(ConsentHistory, "is_outdated", lambda *_: False)
 
 
-@violates("not-erased")
+@violates("not-erased", idle_seconds=130.0)
 def erased_key_retained(patch: Patch) -> None:
     patch(erasure, "key_path_of", lambda *_: "")
 
@@ -268,22 +299,22 @@ def record_contents_logged(patch: Patch) -> None:
 
 
 # ---------------------------------------------------------------- the outcome for the citizen
-@violates("outdated", "results", 5 * ("unlinked",))
+@violates("outdated", "results", (*5 * ("unlinked",), "deleted while edited"), busy=True, in_sync_share=1.0)
 def hold_blocks_retraction(patch: Patch) -> None:
     patch(planning, "plan_retractions", lambda *_: {})
 
 
-@violates("not-booked", "visits", 3 * ("schedule shortened",))
+@violates("not-booked", "visits", ("schedule shortened",), busy=True)
 def rejected_booking_only_held(patch: Patch) -> None:
     patch(final_rejections, "ANY_REJECTION", "no such entry")
 
 
-@violates("not-booked", "visits", 3 * ("schedule shortened",))
+@violates("not-booked", "visits", ("schedule shortened",), busy=True)
 def rejected_move_only_held(patch: Patch) -> None:
     patch(final_rejections, "_is_move", lambda *_: False)
 
 
-@violates("history", "visits", 5 * ("history removed",))
+@violates("history", "visits", 4 * ("history removed",), busy=True, in_sync_share=1.0)
 def portal_deletion_not_reviewed(patch: Patch) -> None:
     patch(merge, "_delete_needs_review", lambda *_: False)
 
@@ -330,7 +361,7 @@ def dead_letter_saved_without_pair(patch: Patch) -> None:
     wrap(patch, deliveries, "save", faulty)
 
 
-@violates("unexplained", forced=5 * ("response lost",))
+@violates("unexplained", forced=("response lost",))
 def retry_abandoned_silently(patch: Patch) -> None:
     def abandon(row: deliveries.Delivery) -> deliveries.Delivery:
         return (

@@ -92,6 +92,7 @@ class Plan:
     initial_age: float = 0.0
     in_sync_share: float = 0.0  # share of initial policies that already match in both systems
     busy: bool = False  # skip actions that have no effect, and resolve conflicts sooner
+    convergence_timeout: float = CONVERGENCE_TIMEOUT
 
 
 COLLECTION_SETS = (
@@ -449,7 +450,7 @@ class Simulation:
         check.
         """
         started, problems = self.loop.now, ["out-of-sync: the invariants were never checked"]
-        timeout = CONVERGENCE_TIMEOUT + (
+        timeout = self.plan.convergence_timeout + (
             ASYNC_WRITE_TIMEOUT if any(system.rules.async_writes for system in self.systems.values()) else 0.0
         )
         pause = min(30.0, self.poll_interval[0], self.plan.deadline)

@@ -74,8 +74,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         for item in items:
             if item.get_closest_marker("full"):
                 item.add_marker(pytest.mark.skip(reason="long test: `make test-full` runs it"))
-    long = {item.path for item in items if any(map(item.get_closest_marker, ("slow", "full", "smoke")))}
-    items.sort(key=lambda item: item.path not in long)
+    suites.sort_longest_first(items)
 
 
 def pytest_configure(config: pytest.Config) -> None:

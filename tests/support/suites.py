@@ -1,4 +1,4 @@
-"""The rule that divides the tests into the quick suite (`make test`) and the rest."""
+"""The division of the tests into the quick suite (`make test`) and the rest, and their order."""
 
 from __future__ import annotations
 
@@ -15,6 +15,16 @@ LONG_PATHS = (
     "unit/files/test_malformed_input.py",
 )
 LONG_MARKERS = frozenset({"slow", "full", "browser", "gost"})
+LONGEST_FILES = (
+    "chaos/test_maintenance.py",
+    "browser/test_every_role.py",
+    "unit/project/test_benchmarks.py",
+    "contract/test_queues.py",
+    "e2e/sync/test_faults.py",
+    "unit/project/test_package.py",
+    "e2e/production/test_dump_and_upgrade.py",
+)
+"""Files that take minutes. `make test-full ARGS="--durations 20"` lists the candidates."""
 FULL_SUITE_NOTE = (
     "This was the quick suite. `make test-full` adds the remaining end-to-end tests and simulation seeds, "
     "planted faults, fuzzing, the browser, PostgreSQL, brokers, FHIR servers, GOST, the simulator's tests, "
@@ -28,6 +38,13 @@ def is_quick(item: pytest.Item) -> bool:
     if "smoke" in markers:
         return True
     return _in_quick_path(item.path) and not markers & LONG_MARKERS and not _needs_postgresql(item)
+
+
+def sort_longest_first(items: list[pytest.Item]) -> None:
+    """Sort whole files: `LONGEST_FILES`, the other files with long tests, and then the remaining ones."""
+    ranks = {ROOT / "tests" / name: rank for rank, name in enumerate(LONGEST_FILES)}
+    long = {item.path for item in items if any(map(item.get_closest_marker, ("slow", "full", "smoke")))}
+    items.sort(key=lambda item: (ranks.get(item.path, len(ranks)), item.path not in long))
 
 
 def may_have_quick_tests(file: Path) -> bool:

@@ -67,6 +67,15 @@ def test_only_fast_kinds_are_prefetched() -> None:
     )
 
 
+def test_fast_kinds_are_prefetched_however_many_compete() -> None:
+    quick = Bulkheads(32)
+    quick.start_request("0", 0.0)
+    quick.finish_request("0", 0.0, 0.02)
+    for count in range(1, 9):
+        capacity = SlotsSnapshot(quick, {}, {}).claim_capacity("0", map(str, range(count)), 0.1)
+        assert 4 * quick.base_limit <= capacity <= PREFETCH_PER_SLOT * (32 - quick.base_limit) / count
+
+
 def test_raised_limit_persists_between_claims() -> None:
     bulkheads = Bulkheads(30)
     for step in range(20):

@@ -121,8 +121,12 @@ class SlotsSnapshot:
         immediately instead of after the next commit. Other kinds are limited to one fifth of the slots,
         counting both queued and in-flight requests.
         """
-        share = self._kinds.limit(kind, self._kinds.count_other_keys(kind, waiting), now)
-        claim_limit = PREFETCH_PER_SLOT * share if share > self._kinds.base_limit else share
+        kinds, others = self._kinds, self._kinds.count_other_keys(kind, waiting)
+        claim_limit, own_limit = kinds.base_limit, kinds.limit(kind, 0, now)
+        if own_limit > kinds.base_limit:
+            # Like the slots, the last fifth of the queue is reserved for the next kind.
+            share = min(own_limit, (kinds.slot_count - kinds.base_limit) // (others + 1))
+            claim_limit = max(claim_limit, PREFETCH_PER_SLOT * share)
         free = claim_limit - self._kinds.used_slots(kind) - self._ready.get(kind, 0)
         return free if free * 4 >= self._kinds.base_limit else 0
 

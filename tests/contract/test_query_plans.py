@@ -21,7 +21,8 @@ from medmost.server.jobs import jobs
 from medmost.store import reindex
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.leader import SoleProcess
-from medmost.store.records import horizon
+from medmost.store.records import horizon, pairs, refs
+from medmost.store.transaction import Transaction
 from medmost.sync.engine import housekeeping
 from medmost.sync.engine.roles import ALL
 from support import query_plans
@@ -148,6 +149,26 @@ async def test_routine_work_scans_no_growing_table(
         f"{job}: {query} -> {plan}" for job, scans in scans_by_job.items() for query, plan in scans.items()
     ]
     assert not report, "\n".join(report)
+
+
+async def test_lookups_scan_no_kind_that_the_statistics_lack(large: LargeInstallation) -> None:
+    """During a migration, each kind is new to the planner at first."""
+
+    def add_kind(tx: Transaction) -> None:
+        for table, column in (("pair", "id"), ("alias", "pair"), ("former_key", "pair")):
+            tx.execute(f"UPDATE {table} SET kind = 'new' WHERE {column} < -1000")  # noqa: S608  # constants
+
+    def look_up(tx: Transaction) -> None:
+        keys = [b"first", b"second", b"third"]
+        pairs.ids_by_keys(tx, "new", keys)
+        pairs.ids_of_patient(tx, b"patient", ["new"])
+        refs.query_previous_keys(tx, "new", keys)()
+        refs.find(tx, "new", "emias", ["first", "second", "third"])
+
+    await large.backend.database.write(add_kind)
+    large.statements.clear()
+    await large.backend.database.read(look_up)
+    assert large.scans() == {}
 
 
 async def test_key_rotation_scans_nothing_under_the_exclusive_lock(

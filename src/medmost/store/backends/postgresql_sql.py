@@ -52,7 +52,20 @@ def in_arrays(query: str) -> tuple[str, tuple[tuple[int, int], ...]]:
         groups.append((placeholders, number))
         parts += [before, "= ANY(?)"]
         placeholders, at = placeholders + number, match.end()
-    return "".join([*parts, query[at:]]), tuple(groups)
+    return _without_category_statistics("".join([*parts, query[at:]])), tuple(groups)
+
+
+_KEY_LOOKUP = re.compile(r"\b(?:id|key_index|name|pair|ref) = ANY\(\?\)")
+_CATEGORY = re.compile(r"\b(kind|side|system) = \?")
+
+
+def _without_category_statistics(query: str) -> str:
+    """Hide the kind and side of a lookup by keys from the planner.
+
+    A kind that is being read for the first time is missing from the statistics until the table has grown by a
+    tenth. The planner would expect a single row of that kind, and scan all of them instead of using the keys.
+    """
+    return _CATEGORY.sub(r"\1 = (SELECT ?)", query) if _KEY_LOOKUP.search(query) else query
 
 
 def _gathered(values: Sequence[Any], groups: tuple[tuple[int, int], ...]) -> list[Any]:

@@ -287,7 +287,7 @@ def ids_by_keys(tx: Transaction, kind: str, keys: Iterable[bytes]) -> dict[bytes
 
 def ids_of_patient(tx: Transaction, patient: bytes, kinds: Sequence[str]) -> list[int]:
     placeholders = ",".join("?" * len(kinds))
-    query = f"SELECT id FROM pair WHERE patient_index = ? AND kind IN ({placeholders}) ORDER BY id"
+    query = f"SELECT id FROM pair WHERE patient_index = ? AND kind || '' IN ({placeholders}) ORDER BY id"
     return [row[0] for row in tx.execute(query, (patient, *kinds))]
 
 

@@ -29,6 +29,7 @@ from benchmarks.mapping import mapping
 from benchmarks.measure import PROGRAMS, QUICK, Row, Size, Wanted
 from benchmarks.merging import merging
 from benchmarks.migrating import migrating
+from benchmarks.patients import patients
 from benchmarks.postgresql import postgresql
 from benchmarks.queueing import queueing
 from benchmarks.rereading import rereading
@@ -56,6 +57,7 @@ BENCHES: Mapping[tuple[str, ...], Callable[[Size, Wanted], Iterator[Row]]] = {
     ("postgresql",): postgresql,
     ("workers",): workers,
     ("create", "migrate"): migrating,
+    ("patients",): patients,
     ("growth",): growth,
     ("start",): startup,
     ("world",): worlds,

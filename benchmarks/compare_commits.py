@@ -22,7 +22,7 @@ from rich.table import Table
 from benchmarks.measure import SMALLER_IS_BETTER, Row
 
 ROOT = Path(__file__).parent.parent
-BY_COMMANDS = ("visible", "reread", "create", "migrate")
+BY_COMMANDS = ("visible", "reread", "create", "migrate", "patients")
 """Rows that need only the executables of a checkout. This checkout's code measures them for both."""
 LAUNCH_SCRIPT = """
 import gc, runpy

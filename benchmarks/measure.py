@@ -16,7 +16,7 @@ import msgspec
 
 PROGRAMS = Path(sys.executable).parent
 """The directory that contains the executables of this checkout."""
-SMALLER_IS_BETTER = ("s", "ms", "MB", "KB", "calls", "%")
+SMALLER_IS_BETTER = ("s", "ms", "MB", "KB", "calls", "statements", "rows", "%")
 Wanted = Callable[[str], bool]
 """Returns whether a row was requested, so that a benchmark can skip the work for other rows."""
 
@@ -56,6 +56,9 @@ class Size(msgspec.Struct, frozen=True, kw_only=True):
     pairs: int = 5_000_000  # pairs compared by an audit
     slots: int = 10_000  # slots that a migration creates
     patients: int = 2_000  # patients in a generated city, with ten records each
+    links: int = 5_000  # imported links, and new results
+    history: int = 500  # results of a patient who links
+    erasures: int = 10_000
     idle_seconds: float = 60
     services: bool = True  # start the database servers and brokers whose URLs are not in the environment
     programs: Path = PROGRAMS  # the directory of `medmost`, for benchmarks that run its commands
@@ -76,6 +79,9 @@ QUICK = Size(
     pairs=2_000,
     slots=40,
     patients=20,
+    links=20,
+    history=10,
+    erasures=10,
     idle_seconds=0.3,
 )
 

@@ -11,43 +11,22 @@ import argparse
 import asyncio
 import os
 import signal
-import subprocess
-import sys
 import tempfile
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import orjson
-import psycopg
 
+from benchmarks.city.database import Server, postgresql
 from benchmarks.city.installation import installed
 from benchmarks.city.phases import Figures, Phases
-from benchmarks.city.population import DAY, PER_PERSON, Population
+from benchmarks.city.population import DAY, PER_PERSON, RealisticPopulation
 
-SERVICES = Path(__file__).parents[2] / "tools" / "services.py"
 MIN_PAIRS = 1_000
 
 
-@contextmanager
-def postgresql(folder: Path) -> Iterator[tuple[str, int]]:
-    """Run a PostgreSQL server until the block exits. Yield its URL and the ID of its main process."""
-    command = [sys.executable, str(SERVICES), "--folder", str(folder)]
-    try:
-        started = subprocess.run(
-            [*command, "start", "postgresql"], check=True, stdout=subprocess.PIPE, text=True
-        )
-        url = started.stdout.strip().partition("=")[2]
-        with psycopg.connect(url) as connection:
-            stat = Path(f"/proc/{connection.info.backend_pid}/stat").read_text()
-        yield url, int(stat.rpartition(")")[2].split()[1])
-    finally:
-        subprocess.run([*command, "stop"], check=True)
-
-
-async def measure(folder: Path, url: str, server_pid: int, args: argparse.Namespace) -> dict[str, Figures]:
-    """Run the phases, and print the figures of each as soon as it ends."""
+async def measure(folder: Path, server: Server, args: argparse.Namespace) -> None:
+    """Run the phases, and print and save the figures of each as soon as it ends."""
     results: dict[str, Figures] = {}
 
     def report(phase: str, figures: Figures) -> None:
@@ -58,15 +37,21 @@ async def measure(folder: Path, url: str, server_pid: int, args: argparse.Namesp
             sep="\n",
             flush=True,
         )
+        if args.json:
+            args.json.write_bytes(orjson.dumps(results, option=orjson.OPT_INDENT_2) + b"\n")
 
-    population = Population(
+    population = RealisticPopulation(
         args.pairs // sum(PER_PERSON.values()), int(time.time()) // DAY * DAY, args.copied
     )
     report("setup", {"workers": args.workers, "copied": args.copied, "cores": os.cpu_count() or 0})
-    async with installed(folder, population, url) as city:
-        phases = Phases(city, server_pid, args.workers)
+    async with installed(folder, population, server.url) as city:
+        phases = Phases(city, population, server, args.workers)
+        report("policies", await phases.read_policies())
+        report("link_import", await phases.import_links())
+        report("renumbering", await phases.renumber())
         report("migration", await phases.migrate())
         async with phases.serving():
+            report("erasure", await phases.erase())
             report("idle", await phases.idle(args.idle))
             report("full_audit", await phases.audit("full"))
             report("peak", await phases.peak())
@@ -74,7 +59,6 @@ async def measure(folder: Path, url: str, server_pid: int, args: argparse.Namesp
     nightly, full = results["nightly_audit"], results["full_audit"]
     names = ("cpu_seconds", "calls", "records_checked", "records_downloaded")
     report("nightly_to_full", {name: nightly[name] / full[name] for name in names})
-    return results
 
 
 def main() -> None:
@@ -99,9 +83,7 @@ def main() -> None:
         tempfile.TemporaryDirectory(prefix="medmost-city-") as name,
         postgresql(Path(name) / "server") as server,
     ):
-        results = asyncio.run(measure(Path(name), *server, args))
-    if args.json:
-        args.json.write_bytes(orjson.dumps(results, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE))
+        asyncio.run(measure(Path(name), server, args))
 
 
 if __name__ == "__main__":

@@ -40,7 +40,7 @@ def cpu_seconds(pid: int, *, children: bool = False) -> float:
 
 def peak_memory_mb(pid: int) -> float:
     lines = Path(f"/proc/{pid}/status").read_text().splitlines()
-    return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM")) / 1024
+    return next((int(line.split()[1]) for line in lines if line.startswith("VmHWM")), 0) / 1024
 
 
 @dataclass
@@ -85,18 +85,20 @@ class Installation:
         output = self.folder / "output.json"
         with output.open("wb") as stdout:
             process = self.start(*arguments, "--json", stdout=stdout)
+        memory_mb = 0.0  # `ru_maxrss` would include the memory of this process at the time of the fork
         try:
-            _, status, usage = await asyncio.to_thread(os.wait4, process.pid, 0)
+            while not (ended := os.wait4(process.pid, os.WNOHANG))[0]:  # noqa: ASYNC222  # does not block
+                memory_mb = peak_memory_mb(process.pid) or memory_mb
+                await asyncio.sleep(0.05)
         except asyncio.CancelledError:
             process.kill()
             raise
+        _, status, usage = ended
         process.returncode = os.waitstatus_to_exitcode(status)
         if process.returncode not in codes:
             details = self.log() + output.read_text()[:3000]
             raise RuntimeError(f"medmost {' '.join(arguments)} exited with {process.returncode}: {details}")
-        return CommandResult(
-            orjson.loads(output.read_bytes()), usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024
-        )
+        return CommandResult(orjson.loads(output.read_bytes()), usage.ru_utime + usage.ru_stime, memory_mb)
 
     @asynccontextmanager
     async def running(self, *commands: tuple[str, ...]) -> AsyncIterator[list[subprocess.Popen[bytes]]]:

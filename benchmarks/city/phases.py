@@ -13,12 +13,13 @@ from typing import Final
 
 import aiohttp
 import orjson
-import psycopg
 from standardwebhooks import Webhook
 
-from benchmarks.city.installation import Installation, cpu_seconds, peak_memory_mb
-from benchmarks.city.population import KINDS, document, mappings
+from benchmarks.city.database import Server, numbers
+from benchmarks.city.installation import CommandResult, Installation, cpu_seconds, peak_memory_mb
+from benchmarks.city.population import KINDS, RealisticPopulation, document, mappings, policy_number
 from benchmarks.city.systems import E, G
+from benchmarks.service import Service
 
 Figures = dict[str, float]
 PEAK_PER_SECOND: Final = 145
@@ -30,16 +31,15 @@ WAIT_SECONDS: Final = 600.0
 
 
 class Phases:
-    """The measurements of one installation. `server_pid` is the main process of its PostgreSQL server."""
+    """The measurements of one installation, in the order in which they must run."""
 
-    def __init__(self, city: Installation, server_pid: int, workers: int) -> None:
-        self._city, self._server_pid = city, server_pid
+    def __init__(
+        self, city: Installation, population: RealisticPopulation, server: Server, workers: int
+    ) -> None:
+        self._city, self._population, self._server = city, population, server
         self._workers = [("worker", "--roles", "deliver,audit")] * (workers - 1)
         self._pairs = sum(map(city.population.count, KINDS))
         self._service: list[subprocess.Popen[bytes]] = []
-
-    def _server_seconds(self) -> float:
-        return cpu_seconds(self._server_pid, children=True)
 
     def _calls(self) -> int:
         return sum(system.calls.total() for system in self._city.systems.values())
@@ -47,31 +47,69 @@ class Phases:
     def _listed(self) -> int:
         return sum(system.listed for system in self._city.systems.values())
 
+    async def _serial_step(self, command: Awaitable[CommandResult], records: int) -> Figures:
+        """Measure a command that runs in one process. The CPU time includes the database server."""
+        server, calls = self._server, self._calls()
+        statements, server_seconds, started_at = server.statements(), server.cpu_seconds(), time.monotonic()
+        finished = await command
+        seconds, cpu = (
+            time.monotonic() - started_at,
+            finished.cpu_seconds + server.cpu_seconds() - server_seconds,
+        )
+        return {
+            "records": records,
+            "seconds": seconds,
+            "cpu_ms_per_record": 1000 * cpu / records,
+            "statements_per_record": (server.statements() - statements) / records,
+            "peak_memory_mb": finished.memory_mb,
+            "calls": self._calls() - calls,
+        }
+
+    async def read_policies(self) -> Figures:
+        await self._city.command("status", codes=(0, 1))  # creates the schema
+        return await self._serial_step(
+            self._city.command("sync", "--kind", "policy"), self._population.people
+        )
+
+    async def import_links(self) -> Figures:
+        return await self._serial_step(self._city.link_patients(), sum(1 for _ in self._population.links()))
+
+    async def renumber(self) -> Figures:
+        """Give some linked policies a new number in EMIAS, so that all later phases run with them."""
+        renumbered, systems = self._population.renumbered(), self._city.systems
+        for person, number in renumbered.items():
+            fields = self._population.fields("policy", person) | {"policy_number": number}
+            systems[E].collections["policy"].put(document("policy", E, fields), person)
+        figures = await self._serial_step(self._city.command("sync", "--kind", "policy"), len(renumbered))
+        if (written := systems[G].writes["policy"]) != len(renumbered):
+            raise RuntimeError(f"{written} of {len(renumbered)} new policy numbers were delivered")
+        return figures
+
     async def migrate(self) -> Figures:
-        """Read the policies, import the links, and migrate the rest. The migration includes its audit."""
+        """Migrate the remaining records. The migration includes its audit."""
         city, target = self._city, self._city.systems[G]
-        await city.command("status", codes=(0, 1))  # creates the schema
-        started_at, server_seconds = time.monotonic(), self._server_seconds()
-        commands = [await city.command("sync", "--kind", "policy")]
-        import_started_at = time.monotonic()
-        imported = await city.link_patients()
-        import_seconds = time.monotonic() - import_started_at
+        for system in city.systems.values():
+            system.calls.clear()
+            system.writes.clear()
+        statements = self._server.statements()
+        started_at, server_seconds = time.monotonic(), self._server.cpu_seconds()
         async with city.running(*self._workers) as workers:
-            commands.append(await city.command("migrate"))
+            finished = await city.command("migrate", codes=(0, 1))  # the invalid records are not in sync
             seconds = time.monotonic() - started_at
-            cpu = [command.cpu_seconds for command in commands] + [cpu_seconds(w.pid) for w in workers]
-            memory = [command.memory_mb for command in (*commands, imported)] + [
-                peak_memory_mb(w.pid) for w in workers
-            ]
+            cpu = [finished.cpu_seconds, *(cpu_seconds(worker.pid) for worker in workers)]
+            memory = [finished.memory_mb, *(peak_memory_mb(worker.pid) for worker in workers)]
+        if finished.result["errors"] or not finished.result["compared"]["healthy"]:
+            raise RuntimeError(f"the migration failed: {finished.result}")
         self._check_copies()
         searched = target.writes["visit"]  # the only kind here whose creates need a search
         figures = {
             "pairs": self._pairs,
             "writes": target.writes.total(),
             "seconds": seconds,
-            "link_import_ms_per_link": 1000 * import_seconds / sum(1 for _ in city.population.links()),
+            "invalid_records": self._query("SELECT COUNT(*) FROM pair WHERE state = 'invalid'")[0],
+            "statements_per_pair": (self._server.statements() - statements) / self._pairs,
             "cpu_ms_per_pair": 1000 * sum(cpu) / self._pairs,
-            "database_cpu_ms_per_pair": 1000 * (self._server_seconds() - server_seconds) / self._pairs,
+            "database_cpu_ms_per_pair": 1000 * (self._server.cpu_seconds() - server_seconds) / self._pairs,
             "peak_memory_mb": max(memory),
             "calls": self._calls(),
             "slots_created": target.writes["slot"],
@@ -83,7 +121,7 @@ class Phases:
         return figures | self._sizes()
 
     def _check_copies(self) -> None:
-        population, target = self._city.population, self._city.systems[G]
+        population, target = self._population, self._city.systems[G]
         for kind in KINDS:
             expected = sum(population.is_synchronized(kind, n) for n in range(population.count(kind)))
             collection = target.collections[kind]
@@ -94,8 +132,7 @@ class Phases:
                 )
 
     def _query(self, query: str) -> list[float]:
-        with psycopg.connect(self._city.environ["MEDMOST_STATE__URL"]) as connection:
-            return [float(value or 0) for value in connection.execute(query.encode()).fetchone() or ()]
+        return numbers(self._server.url, query)
 
     def _table_bytes(self) -> list[float]:
         """Return the size of the journal and of all other tables, with their indexes."""
@@ -139,10 +176,23 @@ class Phases:
 
     def _used_seconds(self) -> float:
         """Return the CPU time of the service and the database so far."""
-        return sum(cpu_seconds(process.pid) for process in self._service) + self._server_seconds()
+        return sum(cpu_seconds(process.pid) for process in self._service) + self._server.cpu_seconds()
 
     def _service_memory_mb(self) -> float:
         return max(peak_memory_mb(process.pid) for process in self._service)
+
+    async def erase(self) -> Figures:
+        service, erased = Service(self._city, self._service), self._population.erased()
+        statements, before, started_at = self._server.statements(), self._used_seconds(), time.monotonic()
+        for person in erased:
+            await service.request("person.erase", policy=policy_number(person), reason="benchmark")
+        return {
+            "records": len(erased),
+            "seconds": time.monotonic() - started_at,
+            "cpu_ms_per_record": 1000 * (self._used_seconds() - before) / len(erased),
+            "statements_per_record": (self._server.statements() - statements) / len(erased),
+            "peak_memory_mb": self._service_memory_mb(),
+        }
 
     async def idle(self, seconds: float) -> Figures:
         before = self._used_seconds()
@@ -172,11 +222,13 @@ class Phases:
 
     async def peak(self) -> Figures:
         """Send a day's changes at the rate of the busiest hour."""
+        statements = self._server.statements()
         before, journal_bytes = self._used_seconds(), self._table_bytes()[0]
         async with aiohttp.ClientSession() as session:
             figures = await self._send_changes(session)
         return figures | {
             "cpu_ms_per_change": 1000 * (self._used_seconds() - before) / figures["changes"],
+            "statements_per_change": (self._server.statements() - statements) / figures["changes"],
             "journal_kb_per_change": (self._table_bytes()[0] - journal_bytes) / figures["changes"] / 1000,
         }
 
@@ -191,11 +243,15 @@ class Phases:
 
     async def _send_changes(self, session: aiohttp.ClientSession) -> Figures:
         """Close slots and add results in EMIAS, announce each by webhook, and wait for its delivery."""
-        population, target = self._city.population, self._city.systems[G]
+        population, target = self._population, self._city.systems[G]
         total = max(MIN_CHANGES, round(self._pairs * DAILY_CHANGES_PER_PAIR))
-        first = population.count("result")
-        results = islice((n for n in count(first) if population.is_synchronized("result", n)), total // 3)
-        changes = [("result", number) for number in results]
+        results = (
+            number
+            for number in count(population.count("result"))
+            if population.is_synchronized("result", number)
+            and population.patient("result", number) not in population.erased()
+        )
+        changes = [("result", number) for number in islice(results, total // 3)]
         changes += [("slot", number) for number in range(total - len(changes))]
         started_at, writes, calls = time.monotonic(), target.writes.total(), self._calls()
         async with asyncio.TaskGroup() as group:
@@ -215,7 +271,7 @@ class Phases:
 
     async def _change(self, session: aiohttp.ClientSession, kind: str, number: int) -> None:
         fields, collection = (
-            self._city.population.fields(kind, number),
+            self._population.fields(kind, number),
             self._city.systems[E].collections[kind],
         )
         if kind == "slot":

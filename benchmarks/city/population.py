@@ -20,6 +20,10 @@ PER_PERSON: Final = {"policy": 1, "slot": 2, "visit": 3, "result": 3, "vaccinati
 SLOTS_PER_SCHEDULE, SCHEDULES_PER_ORGANIZATION = 300, 50
 KINDS: Final = ("organization", "schedule", *PER_PERSON)
 PERSONAL: Final = ("visit", "result", "vaccination")
+BIRTH_DATES: Final = 15_000
+LONG_HISTORY: Final = 500
+"""The number of results of a chronically ill patient."""
+SYLLABLES: Final = ("ба", "ве", "го", "ду", "зи", "ка", "ло", "ми", "ре", "со")
 
 
 @cache
@@ -63,11 +67,15 @@ class Population:
 
     def links(self) -> Iterator[tuple[int, str]]:
         """Yield the account ID and policy number of each linked person."""
-        return ((10**9 + n, _policy_number(n)) for n in range(self.people) if self.is_linked(n))
+        return ((10**9 + n, policy_number(n)) for n in range(self.people) if self.is_linked(n))
+
+    def patient(self, kind: str, number: int) -> int:  # noqa: ARG002  # subclasses use the kind
+        """Return the person to whom a record belongs."""
+        return number % self.people
 
     def is_synchronized(self, kind: str, number: int) -> bool:
         """Return whether the record belongs in Gosuslugi."""
-        return kind not in PERSONAL or self.is_linked(number % self.people)
+        return kind not in PERSONAL or self.is_linked(self.patient(kind, number))
 
     def is_copied(self, kind: str, number: int) -> bool:
         """Return whether Gosuslugi has the record before the migration."""
@@ -83,14 +91,17 @@ class Population:
         """Return the canonical fields of a record. Numbers beyond `count` are new records of today."""
         return _sample(kind) | self._own_fields(kind, number)
 
+    def record(self, kind: str, side: Side, number: int) -> Doc:
+        return document(kind, side, self.fields(kind, number))
+
     def _own_fields(self, kind: str, number: int) -> dict[str, Any]:
-        person, organization = number % self.people, _oid(number % self.count("organization"))
+        person, organization = self.patient(kind, number), _oid(number % self.count("organization"))
         if kind == "organization":
             return {"oid": organization, "parent_oid": None}
         if kind == "schedule":
             return {"schedule_id": f"sch-{number}", "organization_oid": organization}
         if kind == "policy":
-            identity = {"policy_number": _policy_number(person), "snils": snils(100_000_000 + person)}
+            identity = {"policy_number": policy_number(person), "snils": snils(100_000_000 + person)}
             return identity | {"birth_date": _birth_date(person).isoformat()}
         if kind == "slot":
             schedule, position = divmod(number, SLOTS_PER_SCHEDULE)
@@ -101,7 +112,7 @@ class Population:
                 "ends_at": _time(start + 720),
             }
         at = min(self.modified_at(kind, number), self.today) // 60 * 60
-        common = {"policy_number": _policy_number(person), "organization_oid": organization}
+        common = {"policy_number": policy_number(person), "organization_oid": organization}
         if kind == "result":
             return common | {
                 "document_id": f"doc-{number}",
@@ -114,12 +125,50 @@ class Population:
         return common | visit | {"schedule_id": None, "cancel_reason": None}
 
 
+class RealisticPopulation(Population):
+    """A city with the irregularities that make synchronization expensive.
+
+    One person in 100 gets a new policy number, and one in 1,000 is erased. One in 200 has namesakes with the
+    same birth date, if the city is large enough. One result in 20 belongs to a long history, and one in 997
+    has an invalid date.
+    """
+
+    def renumbered(self) -> dict[int, str]:
+        """Return the new policy numbers by person. Existing records keep the old number."""
+        return {n: enp(_birth_date(n), "M", 50_000 + n // BIRTH_DATES) for n in range(1, self.people, 100)}
+
+    def erased(self) -> range:
+        return range(2, self.people, 1000)
+
+    def is_invalid(self, kind: str, number: int) -> bool:
+        return kind == "result" and number % 997 == 106
+
+    def patient(self, kind: str, number: int) -> int:
+        if kind == "result" and number % 20 == 0:
+            return 20 * (number // 20 % max(1, self.count(kind) // 20 // LONG_HISTORY))
+        return super().patient(kind, number)
+
+    def is_synchronized(self, kind: str, number: int) -> bool:
+        return super().is_synchronized(kind, number) and not self.is_invalid(kind, number)
+
+    def fields(self, kind: str, number: int) -> Fields:
+        fields = super().fields(kind, number)
+        if kind != "policy" or number % 200 == 7:
+            return fields
+        syllables = (SYLLABLES[int(digit)] for digit in str(number))
+        return fields | {"last_name": "".join(syllables).capitalize() + "нова"}
+
+    def record(self, kind: str, side: Side, number: int) -> Doc:
+        doc = super().record(kind, side, number)
+        return doc | {"issuedAt": "2025-02-30T10:00:00+03:00"} if self.is_invalid(kind, number) else doc
+
+
 def _birth_date(person: int) -> date:
-    return date(1955, 1, 1) + timedelta(days=person % 15_000)
+    return date(1955, 1, 1) + timedelta(days=person % BIRTH_DATES)
 
 
-def _policy_number(person: int) -> str:
-    return enp(_birth_date(person), "M", person // 15_000)
+def policy_number(person: int) -> str:
+    return enp(_birth_date(person), "M", person // BIRTH_DATES)
 
 
 def _oid(number: int) -> str:

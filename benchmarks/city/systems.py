@@ -18,8 +18,9 @@ from typing import Any, Final
 
 import orjson
 from aiohttp import web
+from aiohttp.typedefs import Handler
 
-from benchmarks.city.population import KINDS, MOSCOW, Population, document, mappings
+from benchmarks.city.population import KINDS, MOSCOW, Population, mappings
 from medmost.domain.record import Doc, Side
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -124,19 +125,20 @@ class System:
         self.writes: Counter[str] = Counter()
         self.listed = 0
         self.latency_seconds = 0.0  # the response time of a write
+        self.read_latency_seconds = 0.0
         self.collections = {kind: Collection(folder, side, kind) for kind in mappings()}
         self._by_name = {mappings()[kind].kind.collection: item for kind, item in self.collections.items()}
         for kind in KINDS:
             for number in range(population.count(kind)):
                 if side is E or population.is_copied(kind, number):
-                    doc = document(kind, side, population.fields(kind, number))
+                    doc = population.record(kind, side, number)
                     self.collections[kind].put(doc, at=population.modified_at(kind, number))
 
     def application(self) -> web.Application:
         root, separator = ("/api/exchange/v1", "/") if self.side is G else ("/api/v1", ":")
         records = root + "/{collection:[a-z]+}"
         token = {"accessTkn": "city", "expiresIn": 86400, "access_token": "city", "expires_in": 86400}
-        application = web.Application(client_max_size=2**24)
+        application = web.Application(client_max_size=2**24, middlewares=[self._delay])
         application.add_routes(
             [
                 web.get("/esia-rs/{rest:.*}", _constant(token)),
@@ -190,7 +192,7 @@ class System:
     async def _write(self, request: web.Request) -> web.Response:
         ref = request.match_info.get("id")
         doc = self._put(self._collection(request), orjson.loads(await request.read()), ref)
-        return await self._delayed(_json(doc, 200 if ref else 201))
+        return _json(doc, 200 if ref else 201)
 
     async def _write_batch(self, request: web.Request) -> web.Response:
         collection = self._collection(request)
@@ -202,11 +204,14 @@ class System:
             }
             for item in orjson.loads(await request.read())[request_key]
         ]
-        return await self._delayed(_json({response_key: results}))
+        return _json({response_key: results})
 
-    async def _delayed(self, response: web.Response) -> web.Response:
-        if self.latency_seconds:
-            await asyncio.sleep(self.latency_seconds)
+    @web.middleware
+    async def _delay(self, request: web.Request, handler: Handler) -> web.StreamResponse:
+        response = await handler(request)
+        is_write = request.match_info.handler in (self._write, self._write_batch)
+        if seconds := self.latency_seconds if is_write else self.read_latency_seconds:
+            await asyncio.sleep(seconds)
         return response
 
     def _put(self, collection: Collection, doc: Doc, ref: str | None) -> Doc:

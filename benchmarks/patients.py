@@ -47,6 +47,7 @@ def patients(size: Size, wanted: Wanted) -> Iterator[Row]:
     async def measure(name: str, server: Server, url: str) -> list[Row]:
         benchmark, people = benchmarks[name]
         async with temporary_city(_LinkedPatients(people, today()), url, size.programs) as city:
+            await city.command("key", "people")
             await city.command("sync")
             return await benchmark(city, server, size)
 

@@ -66,7 +66,7 @@ class Phases:
         }
 
     async def read_policies(self) -> Figures:
-        await self._city.command("status", codes=(0, 1))  # creates the schema
+        await self._city.command("key", "people")  # also creates the schema
         return await self._serial_step(
             self._city.command("sync", "--kind", "policy"), self._population.people
         )

@@ -261,7 +261,7 @@ class EffectLog:
         )
         if (
             collection in PERSONAL
-            and not is_reassigned
+            and not (is_reassigned or self._is_misplaced(effect))
             and not self._consented(patient, effect.requested_at)
             and not self.history.is_retraction(effect)
         ):
@@ -326,7 +326,8 @@ class EffectLog:
         """Check the patient, order and uniqueness of a value that medmost wrote to a tracked field."""
         side, ref, field_key = effect.side, effect.ref, (effect.side, effect.ref, tracked.name)
         entry = self.tokens.get(current or "")
-        if self.history.undoes_move(effect):  # the earlier details return with the earlier time
+        is_undone = self.history.undoes_move(effect, tracked.at(side))
+        if is_undone:  # the earlier details return with the earlier time
             self._written.pop((*field_key, current or ""), None)
         if entry is not None and current is not None:
             self._observe(effect, entry, current)
@@ -361,7 +362,7 @@ class EffectLog:
                         f"reverted to {current!r}"
                     )
             self._last_written[field_key] = current
-        if previous is not None and tracked.owner == "emias" and self.history.undoes_move(effect):
+        if previous is not None and tracked.owner == "emias" and is_undone:
             self.undone.add(previous)
         elif previous is not None and previous in self.tokens and effect.op != "create":
             self.overwritten.append((effect, tracked.name, previous, current))
@@ -414,7 +415,9 @@ class EffectLog:
         keys = self.keys[side, collection, effect.ref]
         swapped = (side, collection) == ("gosuslugi", "visits") and self.visit_moves.is_swapped(effect.ref)
         propagated = any(OTHER[side] in self.deleted.get((collection, key), ()) for key in keys)
-        if self._may_be_blocked(effect) and self.history.is_retraction(effect):
+        if self._is_misplaced(effect) or (
+            self._may_be_blocked(effect) and self.history.is_retraction(effect)
+        ):
             self.retracted.add(effect.ref)
         elif not (swapped or propagated):
             self.problems.append(
@@ -440,6 +443,15 @@ class EffectLog:
                 self.problems.append(
                     f"deleted: {collection} {effect.ref} deleted at {side} with new {tracked.name} {value!r}"
                 )
+
+    def _is_misplaced(self, effect: Effect) -> bool:
+        """Return whether a write deletes medmost's own copy under a number that two people have."""
+        first = self.history.versions[effect.side, effect.collection, effect.ref][0]
+        return (
+            (effect.side, effect.op, first.by) == ("gosuslugi", "delete", "medmost")
+            and effect.collection in PERSONAL
+            and patient_of(effect.side, effect.collection, effect.before or {}) in self.shared_numbers
+        )
 
     def _may_be_blocked(self, effect: Effect) -> bool:
         """Return whether the scenario gave a cause to hold this record or to suspend its patient's link."""

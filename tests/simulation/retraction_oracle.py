@@ -90,13 +90,20 @@ class RecordHistory:
             or _restores_slot(self.versions[record], sources)
         )
 
-    def undoes_move(self, effect: Effect) -> bool:
-        """Return whether a write replaces a slot that a portal user chose and that EMIAS does not have."""
+    def undoes_move(self, effect: Effect, path: str) -> bool:
+        """Return whether a write replaces a field of a portal move that this visit never had in EMIAS.
+
+        The field is restored without the slot if the citizen has moved the visit again in the meantime.
+        """
         if (effect.side, effect.collection, effect.op) != ("gosuslugi", "visits", "put"):
             return False
-        slot = slot_of(effect.side, effect.before or {})
-        return slot != slot_of(effect.side, effect.after or {}) and all(
-            side == effect.side for side, _, _ in self.with_key("visits", slot)
+        *earlier, write = self.versions[effect.side, "visits", effect.ref]
+        return any(
+            get(version.after, path) == get(write.before or {}, path)
+            and (slot := slot_of(effect.side, version.after)) != slot_of(effect.side, write.after or {})
+            and all(side == effect.side for side, _, _ in self.with_key("visits", slot))
+            for version in earlier
+            if version.after
         )
 
 

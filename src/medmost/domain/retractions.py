@@ -139,6 +139,16 @@ def with_move_note(text: str | None) -> str:
     return f"{(text or '').removesuffix(note).rstrip()} {note}".lstrip()
 
 
+def is_unknown_booking(pair: Pair, kind: Kind) -> bool:
+    """Return whether only Gosuslugi has an appointment, and not even its summary is stored."""
+    return (
+        kind.is_appointment
+        and pair.emias.presence == Presence.NEVER
+        and pair.gosuslugi.is_unread
+        and summary_of(kind, pair.gosuslugi) is None
+    )
+
+
 def rejection_of_booking(pair: Pair, kind: Kind, now: float, reason: str = NOT_BOOKED.ru) -> Fields | None:
     """Return the fields that reject an upcoming portal booking, or None if it may have reached the clinic."""
     values = kind.write_back_fields(Side.EMIAS, "", "slot_taken")

@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from medmost.domain.pairing import apply_version, has_become_valid
 from medmost.domain.reassignment import end_quarantine
 from medmost.domain.record import BOTH, Fields, ListedVersions, Observation, Reading, Sent, Side, SideState
-from medmost.domain.retractions import was_synchronized
+from medmost.domain.retractions import is_unknown_booking, was_synchronized
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.visibility import Consent
 from medmost.domain.wait_reasons import WaitReason
@@ -40,7 +40,7 @@ from medmost.sync.inbound.reassignment import (
     verify_mismatch,
 )
 from medmost.sync.inbound.restored_records import reconcile_history
-from medmost.sync.inbound.unstored_versions import update_summary
+from medmost.sync.inbound.unstored_versions import is_linked_booking, update_summary
 from medmost.sync.pairs import slot_waits, swaps
 from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.commit import commit
@@ -328,8 +328,14 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
         patient.record_reread(work, row, record, is_direct=work.action in (READ, REPAIR))
     # Skip the record if its version is not newer, it maps as it did before, and no write is unconfirmed.
     mixed_up = other_patient and observation.version == state.version
-    # A repair also finds the outdated copies of records whose values are not stored.
-    rechecked = work.action == REPAIR and state.is_unread and was_synchronized(row.pair)
+    # A retraction may need the summary of a known version whose values are not stored.
+    rechecked = state.is_unread and (
+        (work.action == REPAIR and was_synchronized(row.pair))
+        or (
+            is_unknown_booking(row.pair, work.context.kind(observation.kind))
+            and is_linked_booking(work, record)
+        )
+    )
     if not (is_newer or mixed_up or rechecked) and not _needs_reprocessing(state, record.reading, readable):
         if (
             observation.version < state.version

@@ -15,7 +15,7 @@ from medmost.store.records.counterparts import Counterpart
 from medmost.store.records.pairs import PairRow
 from medmost.sync.inbound.erased_patients import is_blocked_by_erasure
 from medmost.sync.inbound.find_pair import is_for_other_patient
-from medmost.sync.inbound.reassignment import reassign_record, request_read, separate_copy
+from medmost.sync.inbound.reassignment import reassign_record, separate_copy
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -36,7 +36,7 @@ def restore(work: UnitOfWork, record: MappedObservation, ref: str, counterpart: 
     refs = {side: ref}
     if owner is None:
         refs[side.other] = counterpart.other_ref
-        request_read(work, kind, side.other, counterpart.other_ref)
+        work.request_read(kind, side.other, counterpart.other_ref)
     elif side is Side.EMIAS or not is_for_other_patient(work, owner, record):
         return
     row = work.new_pair(kind)

@@ -14,7 +14,7 @@ from medmost.domain.kinds import POLICY
 from medmost.domain.reassignment import detach_record, recreate_copy, same_key_except_patient
 from medmost.domain.record import Side, SideState
 from medmost.domain.states import Hold, Presence
-from medmost.store.records import counterparts, links, pairs, pending_reads
+from medmost.store.records import counterparts, links, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry import compare
 from medmost.sync.inbound.find_pair import match
@@ -148,11 +148,6 @@ def separate_copy(work: UnitOfWork, row: PairRow) -> PairRow:
     return stray
 
 
-def request_read(work: UnitOfWork, kind: str, side: Side, ref: str) -> None:
-    pending_reads.add(work.tx, [(kind, side.value, ref)])
-    work.context.schema_watch.to_read.add(side)
-
-
 # ---------------------------------------------------------------- changes that may be a mix-up
 def verify_mismatch(work: UnitOfWork, row: PairRow, record: MappedObservation, *, is_reread: bool) -> bool:
     """Read a record that is being quarantined again, and remove its copy if the other patient is confirmed.
@@ -172,7 +167,7 @@ def verify_mismatch(work: UnitOfWork, row: PairRow, record: MappedObservation, *
     ):
         return False
     if not is_reread or Hold.QUARANTINED not in pair.holds:
-        request_read(work, kind.name, Side.EMIAS, observation.ref)
+        work.request_read(kind.name, Side.EMIAS, observation.ref)
         return False
     if pair.gosuslugi.sent or any(
         Hold.QUARANTINED not in rival.pair.holds for rival in _rivals(work, row, record)
@@ -217,4 +212,4 @@ def reread_records(work: UnitOfWork, policy_id: int) -> None:
     for index in sorted(work.group(number)) if number else ():
         for kind, side, ref in counterparts.of_pairs(work.tx, pairs.ids_of_patient(work.tx, index, kinds)):
             if side == Side.EMIAS:
-                request_read(work, kind, Side.EMIAS, ref)
+                work.request_read(kind, Side.EMIAS, ref)

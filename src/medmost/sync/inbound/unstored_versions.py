@@ -20,14 +20,19 @@ def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *,
     if reading is None or (readable and not reading.problems):
         state.summary = None
         return
-    is_booking = kind.is_appointment and (starts_at(kind, reading.fields) or 0) > work.now
-    number = record.patient_index
-    if (
-        observation.origin
-        or was_synchronized(row.pair)
-        or (is_booking and (work.linked(number) or _awaits_link(work, number)))
-    ):
+    if observation.origin or was_synchronized(row.pair) or is_linked_booking(work, record):
         state.summary = summarize(kind, state, observation.version, reading)
+
+
+def is_linked_booking(work: WorkingSet, record: MappedObservation) -> bool:
+    """Return whether a record is an upcoming appointment of a patient who has a link, or may have one."""
+    kind, number = work.context.mappings[record.observation.kind].kind, record.patient_index
+    return (
+        kind.is_appointment
+        and record.reading is not None
+        and (starts_at(kind, record.reading.fields) or 0) > work.now
+        and (work.linked(number) or _awaits_link(work, number))
+    )
 
 
 def _awaits_link(work: WorkingSet, number: bytes | None) -> bool:

@@ -9,8 +9,9 @@ from __future__ import annotations
 
 from functools import cached_property
 
+from medmost.domain.kinds import POLICY
 from medmost.domain.reassignment import side_to_delete
-from medmost.domain.record import Pair, Side
+from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import Presence
 from medmost.store.records import cursors
 from medmost.store.records.pairs import PairRow
@@ -27,7 +28,20 @@ class FirstPolls:
         """Return whether a create or the rejection of a booking relies on a list that is still unread."""
         rejects_booking = retracts and pair.emias.presence == Presence.NEVER
         side = Side.EMIAS if rejects_booking else self._side
-        return (op == "create" or rejects_booking) and self._finish_times.get((side.value, pair.kind)) is None
+        if op != "create" and not rejects_booking:
+            return False
+        return self._finish_times.get((side.value, pair.kind)) is None or self._may_miss_holder(pair)
+
+    def _may_miss_holder(self, pair: Pair) -> bool:
+        """Return whether a list of policies that is being read may show another person under the number."""
+        context = self._work.context
+        kind = context.kind(pair.kind)
+        is_disclosure = self._side is Side.GOSUSLUGI and kind.personal and kind.is_remote(self._side)
+        return (
+            is_disclosure
+            and POLICY in context.mappings
+            and any(self._finish_times.get((side.value, POLICY), 0.0) is None for side in BOTH)
+        )
 
     def has_outdated_source(self, row: PairRow) -> bool:
         """Return whether the source record was stored before a recovery and has not been polled since."""

@@ -15,7 +15,7 @@ from medmost.domain.kinds import POLICY, Kind
 from medmost.domain.merge import MergeResult, plan_create, update_baselines
 from medmost.domain.pairing import field_visible_again, is_single, recreate_side
 from medmost.domain.record import BOTH, Fields, Pair, Side, SideState
-from medmost.domain.retractions import slot_before_move, was_synchronized
+from medmost.domain.retractions import is_unknown_booking, slot_before_move, was_synchronized
 from medmost.domain.states import DeliveryState, Hold, PairState, Presence
 from medmost.domain.summaries import summary_of
 from medmost.domain.visibility import Consent, Reason
@@ -54,9 +54,6 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
         if pair.side(side).omitted_fields:
             field_visible_again(pair, kind, side)
     _restore_deleted_copy(pair, kind)
-    copy = pair.gosuslugi
-    if copy.must_recreate and copy.presence == Presence.GONE and copy.sent is None:
-        recreate_side(pair, Side.GOSUSLUGI)  # medmost's own delete arrived late, so it must not propagate
     plan = plan_pair(work, row)
     merged, allowed = plan.merged, plan.consent is Consent.GIVEN
     update_baselines(pair, merged)
@@ -68,6 +65,8 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
         if pair.gosuslugi.baseline:  # the undoing of a move no longer waits for an unconfirmed write
             plan = plan_pair(work, row)
             merged = plan.merged
+    elif plan.consent is Consent.SUSPENDED and is_unknown_booking(pair, kind):
+        work.request_read(pair.kind, Side.GOSUSLUGI, pair.gosuslugi.ref or "")  # it predates the link
     _track_retraction(work, row, plan)
     _update_conflicts(work, pair, merged)
     for side in BOTH:
@@ -298,7 +297,10 @@ def merge_halves(work: UnitOfWork, half: PairRow, other: PairRow, except_side: S
 
 # ---------------------------------------------------------------- one-way kinds, closing and erasure
 def _restore_deleted_copy(pair: Pair, kind: Kind) -> None:
-    """Schedule the recreation of a one-way record that a user deleted in the receiving system."""
+    """Schedule the recreation of a copy that medmost deleted, or that a user deleted from a one-way kind."""
+    copy = pair.gosuslugi
+    if copy.must_recreate and copy.presence == Presence.GONE and copy.sent is None:
+        recreate_side(pair, Side.GOSUSLUGI)  # medmost's own delete arrived late, so it must not propagate
     if kind.source is None:
         return
     target = kind.source.other

@@ -19,7 +19,7 @@ from medmost.store.channels import documents
 from medmost.store.controls import trials
 from medmost.store.controls.trials import Trial
 from medmost.store.history import counters, events, journal
-from medmost.store.records import conflicts, deliveries, gaps, pairs, patients, refs
+from medmost.store.records import conflicts, deliveries, gaps, pairs, patients, pending_reads, refs
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, lock_exclusive, lock_keys
@@ -199,6 +199,11 @@ class UnitOfWork(WorkingSet):
             row.lease_until = self.now  # `deliveries.clock_set_back` needs the start time of the wait
         self.deliveries[row.pair, row.side] = row
         self._dirty_deliveries.add((row.pair, row.side))
+
+    def request_read(self, kind: str, side: Side, ref: str) -> None:
+        """Queue a read of one record, which needs no consent."""
+        pending_reads.add(self.tx, [(kind, side.value, ref)])
+        self.context.schema_watch.to_read.add(side)
 
     def drop_delivery(self, pair: int, side: Side) -> None:
         """Mark a delivery to be deleted on commit, if it exists."""

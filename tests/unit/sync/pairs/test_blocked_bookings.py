@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from medmost.domain.record import BOTH
-from medmost.store.records import pairs
+from medmost.store.records import links, pairs
 from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.link_review import report_death
 from support.memory.clinic import FIRST
@@ -76,3 +76,18 @@ async def test_booking_that_is_submitted_twice_reaches_the_clinic_once(clinic, c
         ("rejected", "Вы уже записаны на это время."),
     ]
     assert await env.states("visit") == {"level": 2}
+
+
+async def test_booking_from_before_a_suspended_link_is_rejected(clinic, card):
+    env = clinic.env
+    await block(env, "revoked")
+    await book(clinic, G, 9)
+
+    def link_and_suspend(tx):
+        consent = {"consent": {}, "consent_hash": "", "at": env.context.clock.now()}
+        link = links.add(tx, env.context.cipher, account="1", policy_number=FIRST, **consent)
+        report_death(tx, env.context, link)
+
+    await env.database.write(link_and_suspend)
+    await clinic.wait_minutes(2)
+    assert (visits(env, G), visits(env, E)) == ([(FIRST, 9, "rejected")], [])

@@ -46,7 +46,7 @@ class Outcome:
     # ------------------------------------------------------------ everything shown is true
     def check_copies(self) -> Iterator[str]:
         """Report retracted or superseded values and bookings that the clinic does not have."""
-        for (collection, patient, _), records in self.records.items():
+        for (collection, _, _), records in self.records.items():
             sources = list(records["emias"].values())
             for ref, copy in records["gosuslugi"].items():
                 if collection in SOURCE_SYSTEM and not any(
@@ -57,9 +57,31 @@ class Outcome:
                     collection == "visits"
                     and status_of("gosuslugi", copy) == "booked"
                     and all(status_of("emias", source) in ENDED for source in sources)
-                    and (self.log.has_link(patient) or self._was_confirmed(ref, copy))
+                    and (
+                        self._is_linked(patient_of("gosuslugi", collection, copy))
+                        or self._was_confirmed(ref, copy)
+                    )
                 ):
                     yield f"not-booked: visits {ref} is booked only at gosuslugi"
+
+    def _is_linked(self, number: str) -> bool:
+        """Return whether a consent covers a number. It cannot follow a new policy whose holder is in doubt."""
+        log, history = self.log, self.log.history
+        previous = [old for old, new in log.renamed.items() if new == number]
+        if not previous or not log.has_link(number):
+            return log.has_link(number)
+        policies = history.with_key("policies", number) | history.with_key("policies", previous[0])
+        is_in_doubt = (
+            policies & log.substituted_records
+            or sum(history.versions[policy][0].by == "person" for policy in policies) > 2
+            or any(log.decisions[ref, "snils"] for _, _, ref in policies)
+        )
+        return not is_in_doubt or any(
+            patient_of(effect.side, effect.collection, effect.after) == number
+            for system in self.systems.values()
+            for effect in system.effects
+            if (effect.by, effect.op) == ("medmost", "create") and effect.collection in PERSONAL
+        )
 
     def _is_current(self, collection: str, copy: Doc, source: Doc) -> bool:
         """Return whether every value that the copy has from the clinic is the clinic's latest."""

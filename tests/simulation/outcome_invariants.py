@@ -65,7 +65,7 @@ class Outcome:
                     yield f"not-booked: visits {ref} is booked only at gosuslugi"
 
     def _is_linked(self, number: str) -> bool:
-        """Return whether a consent covers a number. It cannot follow a new policy whose holder is in doubt."""
+        """Return whether a consent covers a number. It cannot follow a new policy that is in doubt."""
         log, history = self.log, self.log.history
         previous = [old for old, new in log.renamed.items() if new == number]
         if not previous or not log.has_link(number):

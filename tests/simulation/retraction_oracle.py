@@ -82,8 +82,9 @@ class RecordHistory:
         record = (effect.side, effect.collection, effect.ref)
         sources = [self.versions[other] for other in self.related(record) if other[0] != effect.side]
         if effect.after is None:
-            return effect.side == "gosuslugi" and any(
-                _supersedes(source, effect.before) for source in sources
+            return effect.side == "gosuslugi" and (
+                any(_supersedes(source, effect.before) for source in sources)
+                or _is_moved_copy(self.versions[record], sources)
             )
         return effect.collection == "visits" and (
             _ends_visit(effect.side, effect.before, effect.after, sources)
@@ -115,6 +116,14 @@ def _supersedes(source: list[Effect], copy: Doc) -> bool:
     shown, latest = content("gosuslugi", collection, copy), content("emias", collection, current)
     earlier = [content("emias", collection, effect.before) for effect in source if effect.before]
     return any(shown[name] != value != version[name] for name, value in latest.items() for version in earlier)
+
+
+def _is_moved_copy(copy: list[Effect], sources: list[list[Effect]]) -> bool:
+    """Return whether a citizen has moved medmost's copy of a visit to a slot that the clinic never had."""
+    if (copy[0].collection, copy[0].by) != ("visits", "medmost"):
+        return False
+    slot = slot_of("gosuslugi", copy[-1].before or {})
+    return all(slot_of(e.side, e.after) != slot for source in sources for e in source if e.after)
 
 
 def _changed_fields(before: Doc, after: Doc) -> set[str]:

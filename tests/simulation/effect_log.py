@@ -445,12 +445,15 @@ class EffectLog:
                 )
 
     def _is_misplaced(self, effect: Effect) -> bool:
-        """Return whether a write deletes medmost's own copy under a number that two people have."""
-        first = self.history.versions[effect.side, effect.collection, effect.ref][0]
+        """Return whether a write removes a synchronized record from a portal number that two people have."""
         return (
-            (effect.side, effect.op, first.by) == ("gosuslugi", "delete", "medmost")
+            (effect.side, effect.op) == ("gosuslugi", "delete")
             and effect.collection in PERSONAL
             and patient_of(effect.side, effect.collection, effect.before or {}) in self.shared_numbers
+            and any(
+                side == "emias"
+                for side, _, _ in self.history.related((effect.side, effect.collection, effect.ref))
+            )
         )
 
     def _may_be_blocked(self, effect: Effect) -> bool:

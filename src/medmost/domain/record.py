@@ -137,6 +137,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     booked_until: float | None = None  # the start of an appointment that is still only booked
     delivered_digest: bytes | None = None  # of the baseline
     was_cancelled: bool = False  # in the baseline or in a version since then
+    number: bytes | None = None  # the blind index of the policy number under which the version is filed
 
 
 class Edit(msgspec.Struct, frozen=True):

@@ -1,15 +1,18 @@
 """Alert operators to portal bookings and moves that have not reached EMIAS (rule: booking-is-true).
 
 During an outage, a pause or a safety stop, the citizen sees an appointment that the clinic does not have.
+The same applies while either record is invalid.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from medmost.domain.horizon import DAY_SECONDS, starts_at
+from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Pair, Side
+from medmost.domain.states import PairState
+from medmost.domain.summaries import summary_of
 from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.store.database import Database
@@ -61,17 +64,19 @@ def _any_overdue(tx: Transaction, context: Context, kind: Kind) -> bool:
     queued = deliveries.queued_before(
         tx, Side.EMIAS.value, kind.name, now - MAX_URGENT_WAIT_SECONDS, MAX_CHECKED
     )
-    return any(
-        start - now < URGENT_WITHIN_SECONDS or now - queued[id_] > MAX_WAIT_SECONDS
-        for id_, row in pairs.by_ids(tx, context.cipher, list(queued)).items()
-        if stage.writes(row.bucket) and (start := _unconfirmed_start(row.pair, kind)) and start > queued[id_]
-    )
+    invalid = pairs.ids_in_states(tx, [kind.name], [PairState.INVALID], MAX_CHECKED)
+    for id_, row in pairs.by_ids(tx, context.cipher, [*queued, *invalid]).items():
+        since = queued.get(id_) or row.observed_at.get(Side.GOSUSLUGI.value, now)
+        if stage.writes(row.bucket) and (start := _unconfirmed_start(row.pair, kind)) and start > since:
+            is_urgent = start - now < URGENT_WITHIN_SECONDS
+            if now - since > (MAX_URGENT_WAIT_SECONDS if is_urgent else MAX_WAIT_SECONDS):
+                return True
+    return False
 
 
 def _unconfirmed_start(pair: Pair, kind: Kind) -> float | None:
     """Return the time of the portal's booking if EMIAS does not have that slot for it."""
-    booking = pair.gosuslugi.current
-    if booking is None or not kind.has_initial_status(booking):
+    booking, visit = summary_of(kind, pair.gosuslugi), summary_of(kind, pair.emias)
+    if booking is None or (pair.emias.is_unread if visit is None else visit.digest == booking.digest):
         return None
-    confirmed = kind.slot_key_of(booking) == kind.slot_key_of(pair.emias.current or {})
-    return None if confirmed else starts_at(kind, booking)
+    return booking.booked_until

@@ -24,6 +24,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.guards.held_fields import with_held_values
 from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.numbers.owners import number_at
 from medmost.sync.pairs.policy_identity import Card
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -216,7 +217,11 @@ def record_reread(work: UnitOfWork, row: PairRow, mapped: MappedObservation, *, 
     if mapped.patient_index is None or version < state.version:
         return
     previous = state.reread
-    if not refers_to_other_patient(work, row, mapped):
+    # The number of a misplaced copy may have passed to another patient, although the copy is unchanged.
+    is_unchanged = row.pair.misplaced and mapped.patient_index == number_at(
+        work, row, mapped.observation.side
+    )
+    if is_unchanged or not refers_to_other_patient(work, row, mapped):
         state.reread = "expected"
     elif previous != "other":
         state.reread = (

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from medmost.domain.horizon import starts_at
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.summaries import summarize
@@ -21,7 +23,9 @@ def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *,
         state.summary = None
         return
     if observation.origin or was_synchronized(row.pair) or is_linked_booking(work, record):
-        state.summary = summarize(kind, state, observation.version, reading)
+        state.summary = replace(
+            summarize(kind, state, observation.version, reading), number=record.patient_index
+        )
 
 
 def is_linked_booking(work: WorkingSet, record: MappedObservation) -> bool:

@@ -43,7 +43,7 @@ from medmost.sync.outbound.renumbered import current_number_field
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.numbers.owners import blocking_policy
+from medmost.sync.pairs.numbers.owners import blocking_policy, number_at
 from medmost.sync.pairs.planning import Plan, plan_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
@@ -518,7 +518,7 @@ def _build_request(
         patient=row.patient_index,
         read_first=remote and _must_read_first(work.context, kind, side, state.ref),
         modified_ms=state.modified_ms if remote else None,
-        names_other_patient=_patient_check(work.context, row, side) if remote else None,
+        names_other_patient=_patient_check(work, row, side, sent.op) if remote else None,
     )
 
 
@@ -530,14 +530,23 @@ def _must_read_first(context: Context, kind: Kind, side: Side, ref: str | None) 
     return kind.personal or (context.is_person(kind) and (ref or "").isdigit())
 
 
-def _patient_check(context: Context, row: PairRow, side: Side) -> Callable[[Doc], bool] | None:
-    """Return a function that tests whether a document names another patient than the stored record does."""
+def _patient_check(work: UnitOfWork, row: PairRow, side: Side, op: str) -> Callable[[Doc], bool] | None:
+    """Return a function that tests whether a document names another patient than the known record does.
+
+    A retraction writes back what it has just read, so it needs the check even if no record is stored.
+    """
+    context = work.context
     mapping = context.mappings[row.pair.kind]
-    name = mapping.kind.patient
-    expected = (row.pair.side(side).current or {}).get(name) if name else None
-    if name is None or expected is None:
+    if (name := mapping.kind.patient) is None:
         return None
-    return lambda doc: mapping.read_field(name, side, doc).fields.get(name) not in (None, expected)
+    if (expected := (row.pair.side(side).current or {}).get(name)) is not None:
+        return lambda doc: mapping.read_field(name, side, doc).fields.get(name) not in (None, expected)
+    if op != "put" or row.patient_index is None:
+        return None
+    numbers = {None, number_at(work, row, side), *work.group(row.patient_index)}
+    return lambda doc: (
+        context.patient_index(mapping.kind, mapping.read_field(name, side, doc).fields) not in numbers
+    )
 
 
 def _record_decisions(work: UnitOfWork, row: PairRow, merged: MergeResult, side: Side) -> None:

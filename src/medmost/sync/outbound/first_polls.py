@@ -36,9 +36,9 @@ class FirstPolls:
         """Return whether a list of policies that is being read may show another person under the number."""
         context = self._work.context
         kind = context.kind(pair.kind)
-        is_disclosure = self._side is Side.GOSUSLUGI and kind.personal and kind.is_remote(self._side)
         return (
-            is_disclosure
+            kind.personal
+            and kind.is_remote(Side.GOSUSLUGI)
             and POLICY in context.mappings
             and any(self._finish_times.get((side.value, POLICY), 0.0) is None for side in BOTH)
         )

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from medmost.domain.horizon import parse_time
 from medmost.domain.identity import may_be_different_patients
 from medmost.domain.kinds import POLICY, Kind
@@ -26,7 +28,7 @@ from medmost.store.controls import trials
 from medmost.store.records.conflicts import DetectedConflict
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import side_letter
-from medmost.sync.pairs.numbers.owners import is_misplaced, is_owner_unclear
+from medmost.sync.pairs.numbers.owners import is_misplaced, is_owner_unclear, number_at
 from medmost.sync.pairs.planning import Plan, drop_past_creates, plan_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -61,7 +63,7 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
         _close(work, row)
         return
     if plan.consent is Consent.MISSING:
-        _erase_bodies(pair, work.context.mappings[pair.kind].kind, retracts=plan.retracts)
+        _erase_bodies(work, row, retracts=plan.retracts)
         if pair.gosuslugi.baseline:  # the undoing of a move no longer waits for an unconfirmed write
             plan = plan_pair(work, row)
             merged = plan.merged
@@ -324,18 +326,20 @@ def _close(work: UnitOfWork, row: PairRow) -> None:
         work.end_conflict(row.pair.id, field)
 
 
-def _erase_bodies(pair: Pair, kind: Kind, *, retracts: bool) -> None:
+def _erase_bodies(work: WorkingSet, row: PairRow, *, retracts: bool) -> None:
     """Erase the record data of an unlinked patient, leaving only refs, versions and blind indexes.
 
     If medmost has made a copy, the summaries remain too, so that the copy can still be retracted. The
     slot that a citizen has left remains until the move is undone.
     """
+    pair, kind = row.pair, work.context.mappings[row.pair.kind].kind
     has_copy = retracts or was_synchronized(pair)
     previous_slot = None if pair.retraction == "confirmed" else slot_before_move(pair, kind)
     for side in BOTH:
         state = pair.side(side)
         if has_copy:
-            state.summary = summary_of(kind, state)
+            summary = summary_of(kind, state)
+            state.summary = summary and replace(summary, number=number_at(work, row, side))
         if state.sent is not None and not (state.sent.for_retraction and state.sent.doc is None):
             state.sent = None
         state.doc = state.current = state.baseline = None

@@ -167,3 +167,13 @@ async def test_other_waiting_deliveries_raise_no_alert(env: MemoryEnv, case: str
     env.context.clock.at += 7200
     assert await env.states("visit") == {"behind": 1}
     assert not await check_waiting_bookings(env.context, env.database)
+
+
+@pytest.mark.parametrize("is_at_clinic", [False, True])
+async def test_invalid_booking_raises_the_alert_if_the_clinic_lacks_it(env, is_at_clinic):
+    ref = (await book(env))[0] if is_at_clinic else env.gosuslugi.put("visit", visit(G, ANNA))
+    env.gosuslugi.edit("visit", ref, **{"Кем записан": "?"})
+    await env.synchronize()
+    env.context.clock.at += 7200
+    assert await env.states("visit") == {"invalid": 1}
+    assert await check_waiting_bookings(env.context, env.database) is not is_at_clinic

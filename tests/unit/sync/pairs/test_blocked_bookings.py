@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.domain.record import BOTH
 from medmost.store.records import links, pairs
 from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.link_review import report_death
-from support.memory.clinic import FIRST
+from support.memory.clinic import FIRST, SECOND
 from support.memory.patients import records, visit, visits
 
 G, E = BOTH
@@ -91,3 +92,19 @@ async def test_booking_from_before_a_suspended_link_is_rejected(clinic, card):
     await env.database.write(link_and_suspend)
     await clinic.wait_minutes(2)
     assert (visits(env, G), visits(env, E)) == ([(FIRST, 9, "rejected")], [])
+
+
+async def test_retraction_never_writes_back_another_patients_record(clinic, card, monkeypatch):
+    env, ref = clinic.env, await book(clinic, E, 9)
+    await block(env, "revoked")
+    read, bodies = env.gosuslugi.read, [visit(G, SECOND, 9)]
+
+    async def read_from_faulty_cache(*arguments):
+        record = await read(*arguments)
+        return replace(record, doc=bodies.pop()) if bodies else record
+
+    monkeypatch.setattr(env.gosuslugi, "read", read_from_faulty_cache)
+    env.emias.put("visit", visit(E, FIRST, 9, "cancelled"), ref)
+    await clinic.wait_minutes(2)
+    await clinic.wait_minutes(2)
+    assert (bodies, visits(env, G)) == ([], [(FIRST, 9, "cancelled")])

@@ -37,7 +37,7 @@ def is_misplaced(work: WorkingSet, row: PairRow) -> bool:
     if copy.presence != Presence.HERE or not (owners := owners_of(work, row)):
         return False
     if work.context.kind(row.pair.kind).is_remote(Side.GOSUSLUGI):
-        history = work.numbers.history(_number_at(work, row, Side.GOSUSLUGI))
+        history = work.numbers.history(number_at(work, row, Side.GOSUSLUGI))
         return not all_same(owners, shown(history, Side.GOSUSLUGI))
     # A federal channel addresses the person who was linked at the time, not a policy.
     link = work.link(row.patient_index)
@@ -88,7 +88,7 @@ def would_expose_records(work: WorkingSet, policy: PairRow) -> bool:
             if (
                 (state.presence == Presence.HERE or state.sent is not None)
                 and work.context.kind(record.pair.kind).is_remote(target)
-                and _number_at(work, record, target) == number
+                and number_at(work, record, target) == number
                 and (Hold.IDENTITY in record.pair.holds or not all_same(owners_of(work, record), person))
             ):
                 return True
@@ -101,8 +101,10 @@ def related_numbers(work: WorkingSet, numbers: set[bytes]) -> set[bytes]:
     return numbers | {item.number for item in work.numbers.of_policies(policies)}
 
 
-def _number_at(work: WorkingSet, row: PairRow, side: Side) -> bytes | None:
+def number_at(work: WorkingSet, row: PairRow, side: Side) -> bytes | None:
     """Return the number under which one system has a record, or is about to have it."""
     state = row.pair.side(side)
+    if state.current is None and state.summary is not None and state.summary.number is not None:
+        return state.summary.number
     fields = state.current or (state.sent.fields if state.sent else state.baseline) or {}
     return work.context.patient_index(work.context.kind(row.pair.kind), fields) or row.patient_index

@@ -378,7 +378,7 @@ class _Checker:
             state
             for side in BOTH
             for ref in self.refs[id_]
-            if not self._was_deleted_in_quarantine(id_, side, ref)
+            if ref not in self.log.retracted and not self._was_deleted_in_quarantine(id_, side, ref)
             for at, state in self.log.statuses.get((side, ref), ())
             if not self.has_decision(id_, "status", at)
         ]

@@ -9,10 +9,10 @@ from typing import Final
 
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import PlannedWrite
-from medmost.domain.record import Fields, Pair, Side, Summary
+from medmost.domain.record import Fields, Pair, Side, SideState, Summary
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import CANCELLED, STATUS, is_cancelled, summary_of
-from medmost.domain.visibility import FORBIDDING, Display, Reason, Visibility
+from medmost.domain.visibility import FORBIDDING, Display, Reason, Visibility, is_outdated
 from medmost.translation import gettext as _
 
 NOT_BOOKED: Final = _("The policy's link is under review or has ended. Please book at the clinic.")
@@ -34,54 +34,59 @@ def is_reread(pair: Pair) -> bool:
 
 
 def plan_retractions(pair: Pair, kind: Kind, visible: Visibility) -> dict[Side, PlannedWrite]:
-    """Return the write that makes the copy of a blocked record agree with what the citizen should see."""
+    """Return the write that makes the copy of a blocked record agree with what the citizen should see.
+
+    If users entered an appointment in both systems, the portal's record is not medmost's copy. It is changed
+    only under a link, and only if the clinic no longer has that appointment.
+    """
+    is_copy = was_synchronized(pair)
     if (
         pair.gosuslugi.presence != Presence.HERE
         or Side.GOSUSLUGI not in kind.creates
         or kind.source is Side.GOSUSLUGI
         or pair.emias.presence == Presence.NEVER
-        or not (was_synchronized(pair) or _is_linked_appointment(pair, kind, visible))
+        or not (is_copy or (kind.is_appointment and Reason.NO_CONSENT not in visible.reasons))
     ):
         return {}
-    if Hold.QUARANTINED in pair.holds and Reason.RESTRICTED not in visible.reasons:
+    removals = visible.reasons & ({*FORBIDDING, Reason.DELETED} if is_copy else {Reason.DELETED})
+    if Hold.QUARANTINED in pair.holds and Reason.RESTRICTED not in removals:
         if not is_reread(pair):
             return {}
         if pair.emias.reread == "other":
             return {Side.GOSUSLUGI: _DELETE}
-    if kind.source is None and not visible.reasons & {*FORBIDDING, Reason.DELETED}:
+    if (kind.source is None or not is_copy) and not removals:
         return _plan_for_appointment(pair, kind, visible)
     if visible.display is Display.CANCELLED and kind.is_remote(Side.GOSUSLUGI):
         return {} if is_cancelled(kind, pair.gosuslugi) else {Side.GOSUSLUGI: _CANCEL}
     return {} if visible.display is Display.CURRENT else {Side.GOSUSLUGI: _DELETE}
 
 
-def _is_linked_appointment(pair: Pair, kind: Kind, visible: Visibility) -> bool:
-    """Return whether this is a linked patient's own appointment, even if users entered both records."""
-    is_doubtful = pair.hold == Hold.IDENTITY or visible.reasons & {*FORBIDDING, Reason.NO_CONSENT}
-    return kind.is_appointment and not is_doubtful
-
-
 def _plan_for_appointment(pair: Pair, kind: Kind, visible: Visibility) -> dict[Side, PlannedWrite]:
     """Plan for a record that both the clinic and the citizen can cancel or move."""
-    clinic = summary_of(kind, pair.emias)
+    clinic, portal = summary_of(kind, pair.emias), summary_of(kind, pair.gosuslugi)
     if clinic is None:
         return {}
-    if is_cancelled(kind, pair.gosuslugi):
+    if portal is not None and portal.is_cancelled:
         return {Side.EMIAS: _CANCEL} if _may_cancel_at_clinic(pair, clinic, visible) else {}
+    if not kind.is_remote(Side.GOSUSLUGI):  # deleting a booking at the hub cancels it
+        return {Side.GOSUSLUGI: _CANCEL} if clinic.is_cancelled else {}
     if clinic.is_cancelled:
-        return {Side.GOSUSLUGI: _CANCEL}
-    if not kind.is_remote(Side.GOSUSLUGI):
-        return {}  # deleting a booking at the hub cancels it
-    if visible.display is Display.CORRECTING:
+        took_place = kind.is_appointment and portal is not None and portal.booked_until is None
+        return {Side.GOSUSLUGI: _DELETE if took_place else _CANCEL}  # a status cannot move backward
+    if is_outdated(pair, kind):
         return {Side.GOSUSLUGI: _DELETE}
-    previous = slot_before_move(pair, kind)
-    if previous and visible.is_withheld and not may_reach_clinic(pair):
+    if portal is None or portal.digest == clinic.digest or not visible.is_withheld or may_reach_clinic(pair):
+        return {}
+    if previous := slot_before_move(pair, kind):
         if name := kind.rejected_move_field:
             previous[name] = with_move_note(
                 (pair.gosuslugi.current or pair.gosuslugi.baseline or {}).get(name)
             )
         return {Side.GOSUSLUGI: PlannedWrite("put", previous)}
-    return {}
+    # The previous slot is unknown if the citizen moved the visit while there was no link.
+    return (
+        {Side.GOSUSLUGI: _DELETE} if portal.booked_until and Reason.NO_CONSENT not in visible.reasons else {}
+    )
 
 
 def plan_removed_booking(pair: Pair, kind: Kind, visible: Visibility, now: float) -> dict[Side, PlannedWrite]:
@@ -139,6 +144,14 @@ def with_move_note(text: str | None) -> str:
     return f"{(text or '').removesuffix(note).rstrip()} {note}".lstrip()
 
 
+def may_have_slot(kind: Kind, state: SideState, booking: SideState) -> bool:
+    """Return whether a record with the same stored key may still be an appointment in a booking's slot."""
+    known, wanted = summary_of(kind, state), summary_of(kind, booking)
+    if known is None or wanted is None:
+        return state.presence == Presence.HERE
+    return known.digest == wanted.digest and not known.is_cancelled
+
+
 def is_unknown_booking(pair: Pair, kind: Kind) -> bool:
     """Return whether only Gosuslugi has an appointment, and not even its summary is stored."""
     return (
@@ -153,7 +166,8 @@ def rejection_of_booking(pair: Pair, kind: Kind, now: float, reason: str = NOT_B
     """Return the fields that reject an upcoming portal booking, or None if it may have reached the clinic."""
     values = kind.write_back_fields(Side.EMIAS, "", "slot_taken")
     clinic = pair.emias
-    if values is None or clinic.presence != Presence.NEVER or clinic.sent or pair.gosuslugi.origin:
+    lacks_source = pair.gosuslugi.origin and not clinic.incarnation  # it may not have been read yet
+    if values is None or clinic.presence != Presence.NEVER or clinic.sent or lacks_source:
         return None
     booking = summary_of(kind, pair.gosuslugi)
     if booking is None or (booking.booked_until or 0) <= now or not kind.is_remote(Side.GOSUSLUGI):

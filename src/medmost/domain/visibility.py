@@ -98,7 +98,7 @@ def visibility(pair: Pair, kind: Kind, consent: Consent, *, beyond_horizon: bool
         return Visibility(Display.NOTHING, reasons)
     if Reason.CANCELLED in reasons and (has_copy or not blocked):
         return Visibility(Display.CANCELLED, reasons)
-    if blocked and (_is_outdated(pair, kind) if has_copy else pair.superseded):
+    if blocked and (is_outdated(pair, kind) if has_copy else pair.superseded):
         return Visibility(Display.CORRECTING, reasons | {Reason.OUTDATED})
     return Visibility(Display.NOTHING if blocked and not has_copy else Display.CURRENT, reasons)
 
@@ -116,7 +116,7 @@ def shows_wrong_copy(pair: Pair, state: str, behind: str) -> bool:
     return forbidden or is_retracting or pair.retraction == "failed"
 
 
-def _is_outdated(pair: Pair, kind: Kind) -> bool:
+def is_outdated(pair: Pair, kind: Kind) -> bool:
     """Return whether the clinic has changed the clinical content since the copy received it."""
     if Hold.QUARANTINED in pair.holds and pair.emias.reread == "other":
         return True

@@ -43,7 +43,7 @@ from medmost.sync.outbound.renumbered import current_number_field
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.numbers.owners import blocking_policy, number_at
+from medmost.sync.pairs.numbers.owners import blocking_policy
 from medmost.sync.pairs.planning import Plan, plan_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
@@ -543,7 +543,8 @@ def _patient_check(work: UnitOfWork, row: PairRow, side: Side, op: str) -> Calla
         return lambda doc: mapping.read_field(name, side, doc).fields.get(name) not in (None, expected)
     if op != "put" or row.patient_index is None:
         return None
-    numbers = {None, number_at(work, row, side), *work.group(row.patient_index)}
+    summary = row.pair.side(side).summary
+    numbers = {None, summary.number} if summary and summary.number else {None, *work.group(row.patient_index)}
     return lambda doc: (
         context.patient_index(mapping.kind, mapping.read_field(name, side, doc).fields) not in numbers
     )

@@ -12,6 +12,7 @@ from medmost.domain.retractions import (
     BOOKED_TWICE,
     NOT_BOOKED,
     is_reread,
+    may_have_slot,
     may_reach_clinic,
     plan_removed_booking,
     plan_retractions,
@@ -19,7 +20,6 @@ from medmost.domain.retractions import (
     slot_before_move,
 )
 from medmost.domain.states import Hold, Presence
-from medmost.domain.summaries import is_cancelled
 from medmost.domain.visibility import Consent, Reason, Visibility
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.authorization import consent_of, visibility_of
@@ -98,17 +98,15 @@ def _reject_booking(work: WorkingSet, row: PairRow, visible: Visibility) -> dict
     rivals = [
         other.pair
         for other in work.with_key(pair.kind, row.key_index)
-        if other is not row
-        and (other.key_live or other.pair.hold)
-        and not is_cancelled(kind, other.pair.emias)
+        if other is not row and (other.key_live or other.pair.hold)
     ]
     # A held booking is not matched with the clinic's own record of the same appointment.
-    if any(rival.emias.presence == Presence.HERE for rival in rivals):
+    if any(may_have_slot(kind, rival.emias, pair.gosuslugi) for rival in rivals):
         return {}
     is_repeated = pair.hold == Hold.DUPLICATE and any(
         rival.id < pair.id
-        and rival.gosuslugi.presence == Presence.HERE
-        and not is_cancelled(kind, rival.gosuslugi)
+        and rival.emias.presence == Presence.NEVER
+        and may_have_slot(kind, rival.gosuslugi, pair.gosuslugi)
         for rival in rivals
     )
     return {Side.GOSUSLUGI: PlannedWrite("put", fields)} if is_unidentified or is_repeated else {}

@@ -227,6 +227,8 @@ def release_key_duplicates(work: UnitOfWork, kind: str, key: bytes) -> None:
             if not _competing_pairs(work, row):
                 row.pair.holds.discard(Hold.DUPLICATE)
             replan(work, row)
+        elif row.pair.emias.presence == Presence.NEVER and plan_pair(work, row).retracts:
+            replan(work, row)  # a blocked booking was true only because the clinic had the other record
 
 
 def _competing_pairs(work: UnitOfWork, row: PairRow) -> list[PairRow]:

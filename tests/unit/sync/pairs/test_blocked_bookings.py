@@ -23,6 +23,15 @@ async def block(env, cause):
     await env.database.write(lambda tx: BLOCKS[cause](tx, env.context))
 
 
+async def link_and_suspend(env):
+    def write(tx):
+        consent = {"consent": {}, "consent_hash": "", "at": env.context.clock.now()}
+        link = links.add(tx, env.context.cipher, account="1", policy_number=FIRST, **consent)
+        report_death(tx, env.context, link)
+
+    await env.database.write(write)
+
+
 async def book(clinic, side, hour):
     ref = clinic.env.systems[side].put("visit", visit(side, FIRST, hour))
     await clinic.sync()
@@ -83,13 +92,7 @@ async def test_booking_from_before_a_suspended_link_is_rejected(clinic, card):
     env = clinic.env
     await block(env, "revoked")
     await book(clinic, G, 9)
-
-    def link_and_suspend(tx):
-        consent = {"consent": {}, "consent_hash": "", "at": env.context.clock.now()}
-        link = links.add(tx, env.context.cipher, account="1", policy_number=FIRST, **consent)
-        report_death(tx, env.context, link)
-
-    await env.database.write(link_and_suspend)
+    await link_and_suspend(env)
     await clinic.wait_minutes(2)
     assert (visits(env, G), visits(env, E)) == ([(FIRST, 9, "rejected")], [])
 
@@ -108,3 +111,25 @@ async def test_retraction_never_writes_back_another_patients_record(clinic, card
     await clinic.wait_minutes(2)
     await clinic.wait_minutes(2)
     assert (bodies, visits(env, G)) == ([], [(FIRST, 9, "cancelled")])
+
+
+async def test_move_without_a_link_is_withdrawn_once_there_is_one(clinic, card):
+    env, ref = clinic.env, await book(clinic, G, 9)
+    await block(env, "revoked")
+    env.gosuslugi.put("visit", visit(G, FIRST, 10), ref)
+    await clinic.wait_minutes(2)
+    assert visits(env, G) == [(FIRST, 10, "booked")]
+    await link_and_suspend(env)
+    await clinic.wait_minutes(2)
+    assert (visits(env, G), visits(env, E)) == ([], [(FIRST, 9, "booked")])
+
+
+@pytest.mark.parametrize("cause", BLOCKS)
+async def test_completed_visit_that_the_clinic_cancels_is_removed(clinic, card, cause):
+    env = clinic.env
+    ref = env.emias.put("visit", visit(E, FIRST, 9, "fulfilled"))
+    await clinic.sync()
+    await block(env, cause)
+    env.emias.put("visit", visit(E, FIRST, 9, "cancelled"), ref)
+    await clinic.wait_minutes(2)
+    assert (visits(env, G), visits(env, E)) == ([], [(FIRST, 9, "cancelled")])

@@ -84,9 +84,8 @@ def _plan_for_appointment(pair: Pair, kind: Kind, visible: Visibility) -> dict[S
             )
         return {Side.GOSUSLUGI: PlannedWrite("put", previous)}
     # The previous slot is unknown if the citizen moved the visit while there was no link.
-    return (
-        {Side.GOSUSLUGI: _DELETE} if portal.booked_until and Reason.NO_CONSENT not in visible.reasons else {}
-    )
+    shows_other_time = portal.booked_until not in (None, clinic.booked_until)
+    return {Side.GOSUSLUGI: _DELETE} if shows_other_time and Reason.NO_CONSENT not in visible.reasons else {}
 
 
 def plan_removed_booking(pair: Pair, kind: Kind, visible: Visibility, now: float) -> dict[Side, PlannedWrite]:

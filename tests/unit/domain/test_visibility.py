@@ -78,6 +78,21 @@ def test_copy_without_a_baseline_is_compared_with_its_source():
     assert outcome(pair, RESULT) == ("correcting", {G: "delete"})
 
 
+@pytest.mark.parametrize(
+    ("change", "writes"), [((), {}), (CANCELLED, {G: CANCELLED}), (MOVED, {G: "delete"})]
+)
+def test_appointment_that_users_entered_twice_follows_the_clinic_despite_doubts(change, writes):
+    pair = delivered(VISIT, emias=change, misplaced=True, owner_unclear=True)
+    pair.emias.baseline = pair.gosuslugi.baseline = None
+    assert outcome(pair, VISIT)[1] == writes
+
+
+def test_copy_that_never_stored_the_doctor_is_not_taken_for_a_move():
+    pair = delivered(VISIT, emias={"doctor_snils": "11223344595"})
+    pair.emias.baseline = pair.emias.current
+    assert outcome(pair, VISIT) == ("current", {})
+
+
 @pytest.mark.parametrize("field", ["comment", None])
 def test_blocked_move_is_reverted(field):
     written = outcome(delivered(VISIT, gosuslugi=MOVED), replace(VISIT, rejected_move_field=field))[1][G]

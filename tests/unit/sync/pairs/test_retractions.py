@@ -13,8 +13,8 @@ from medmost.store.channels.citizen_reports import Topic
 from medmost.store.controls import brakes, stages
 from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.link_review import report_death
-from support.memory.clinic import ANNA, FIRST, SECOND
-from support.memory.patients import records, result, visit, visits
+from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA
+from support.memory.patients import document, records, result, visit, visits
 
 G, E = BOTH
 BLOCKS = ["invalid", "suspended", "revoked"]
@@ -206,3 +206,19 @@ async def test_unreadable_flag_is_a_correction_but_an_additional_member_is_not(c
     await change_result(clinic, observations=[row])
     await change_result(clinic, observations=[row | change])
     assert (bool(shown(clinic)), await clinic.env.states("result")) == (stays, {"invalid": 1})
+
+
+async def test_copy_under_a_number_that_changed_hands_is_removed_after_a_withdrawal(clinic, card):
+    env = clinic.env
+    await clinic.edit(card, policy_number=SECOND)
+    env.gosuslugi.reject_writes("result", "unknown_reference", when=lambda doc: FIRST in doc.values())
+    assert await clinic.sends(FIRST, "late")
+    await clinic.edit(card, policy_number=THIRD)
+    await env.database.write(lambda tx: stages.set_paused(tx, "result", True))
+    env.gosuslugi.put("policy", document("policy", G, **ZOYA, policy_number=SECOND))
+    await clinic.register(SECOND, ZOYA)
+    await block(clinic, "revoked")
+    await env.engine.pollers[G].read_records([("result", ref) for ref in env.gosuslugi.refs("result")])
+    await env.database.write(lambda tx: stages.set_paused(tx, "result", False))
+    await clinic.wait_minutes(3)
+    assert (clinic.has_sent("old"), clinic.has_sent("late")) == (True, False)

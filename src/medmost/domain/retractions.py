@@ -15,7 +15,9 @@ from medmost.domain.summaries import CANCELLED, STATUS, is_cancelled, summary_of
 from medmost.domain.visibility import FORBIDDING, Display, Reason, Visibility, is_outdated
 from medmost.translation import gettext as _
 
-NOT_BOOKED: Final = _("The policy's link is under review or has ended. Please book at the clinic.")
+NOT_BOOKED: Final = _(
+    "The booking needs a review, or the policy's link has ended. Please book at the clinic."
+)
 BOOKED_TWICE: Final = _("You have already booked this time.")
 _CANCEL: Final = PlannedWrite("put", {STATUS: CANCELLED})
 _DELETE: Final = PlannedWrite("delete", {})

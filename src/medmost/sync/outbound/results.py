@@ -198,6 +198,20 @@ def _confirm_retraction(
         _fail_retraction(work, row, side)  # the system accepted the write but ignored it
 
 
+def _handle_rejected_retraction(work: UnitOfWork, row: PairRow, side: Side, sent: Sent) -> None:
+    """Remove the copy of an appointment that cannot be corrected. Any other rejection needs an operator."""
+    pair, kind = row.pair, work.context.kind(row.pair.kind)
+    is_copy = (
+        kind.is_appointment and swaps.is_replaceable(kind, side) and pair.emias.presence == Presence.HERE
+    )
+    if not is_copy or sent.op != "put":
+        _fail_retraction(work, row, side)
+        return
+    pair.gosuslugi.must_recreate = True
+    work.drop_delivery(pair.id, side)
+    replan(work, row)
+
+
 def _fail_retraction(work: UnitOfWork, row: PairRow, side: Side) -> None:
     """Ask an operator to have a copy withdrawn by other means."""
     row.pair.retraction, row.pair.side(side).sent = "failed", None
@@ -551,7 +565,7 @@ def _handle_rejection(
         pairing.record_late_values(pair.side(side), sent.fields)
     if sent.for_retraction:
         if error.means != "unknown_parent" or not _wait_for_parent(work, row, delivery, sent):
-            _fail_retraction(work, row, side)
+            _handle_rejected_retraction(work, row, side, sent)
         return
     # The source was corrected in the meantime, and the rejection does not apply to the new values.
     if decisions.source_has_changed(pair, side.other, sent):

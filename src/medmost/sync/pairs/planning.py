@@ -73,6 +73,12 @@ def plan_pair(work: WorkingSet, row: PairRow) -> Plan:
             or plan_removed_booking(pair, kind, visible, work.now)
             or _reject_booking(work, row, visible)
         )
+        if (
+            Side.GOSUSLUGI in merged.writes
+            and pair.gosuslugi.must_recreate
+            and pair.emias.presence == Presence.HERE
+        ):
+            merged.writes = {Side.GOSUSLUGI: PlannedWrite("delete", {})}  # the portal has rejected the update
     retracts, merged.conflicts, merged.decided = bool(merged.writes), {}, []
     if pair.retraction is not None:
         merged.writes = {}

@@ -133,3 +133,14 @@ async def test_completed_visit_that_the_clinic_cancels_is_removed(clinic, card, 
     env.emias.put("visit", visit(E, FIRST, 9, "cancelled"), ref)
     await clinic.wait_minutes(2)
     assert (visits(env, G), visits(env, E)) == ([], [(FIRST, 9, "cancelled")])
+
+
+async def test_copy_is_removed_if_the_portal_rejects_its_previous_time(clinic, card):
+    env, ref = clinic.env, await book(clinic, G, 9)
+    await block(env, "suspended")
+    env.gosuslugi.reject_writes("visit", "slot_taken", times=1)
+    env.gosuslugi.put("visit", visit(G, FIRST, 10), ref)
+    await clinic.wait_minutes(2)
+    assert visits(env, G) == []
+    await clinic.confirm()
+    assert visits(env, G) == visits(env, E) == [(FIRST, 9, "booked")]

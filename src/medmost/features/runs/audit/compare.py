@@ -51,7 +51,7 @@ Progress = Callable[[str, int, int | None], None]
 DIGEST_VERSION = 2
 """The version of the digest format. Increment it when the format changes, to invalidate cached digests."""
 MAX_RECHECKS = 2_000
-"""The maximum number of objects to recheck. With more suspects, the systems are clearly out of sync."""
+"""The maximum number of pending suspects. If most of so many persist, the systems are clearly out of sync."""
 
 
 async def audit(
@@ -109,6 +109,7 @@ class Classifier:
         self.report = AuditReport(started=_now(context))
         self.digesters: dict[str, Digester] = {}
         self.suspects: list[Suspect] = []
+        self._is_out_of_sync = False
         self.copies = {
             name: CopyChecker(context, database, systems, context.kind(name)) for name in context.mappings
         }
@@ -122,6 +123,8 @@ class Classifier:
     async def recheck(self, pauses: Sequence[float] = RECHECK_DELAYS) -> AuditReport:
         """Read the suspects again, and return the finished report."""
         await self.confirm_copies(pauses)
+        if self._is_out_of_sync:  # the first round has already run
+            pauses = pauses[1:] or pauses
         rechecker = Rechecker(self._context, self._database, self._systems, self.digesters, pauses)
         for suspect, verdict in await rechecker.recheck(self.suspects):
             self.add_verdict(suspect, verdict)
@@ -165,10 +168,23 @@ class Classifier:
         locations = [location for mismatch in batch for location in _locations(mismatch)]
         known = await self._database.read(partial(find_known_pairs, kind=kind.name, locations=locations))
         for mismatch in batch:
+            if len(self.suspects) >= MAX_RECHECKS and not self._is_out_of_sync:
+                await self._dismiss_suspects()
             if self.copies[kind.name].reported.isdisjoint(_locations(mismatch)):
                 self._classify(kind, counts, mismatch, known)
             else:
                 counts.increment(mismatch.what)
+
+    async def _dismiss_suspects(self) -> None:
+        """Make room for more suspects. Any number can be harmless, such as records with a previous number."""
+        rechecker = Rechecker(self._context, self._database, self._systems, self.digesters)
+        suspects, self.suspects = self.suspects, []
+        for suspect, verdict in zip(suspects, await rechecker.check_once(suspects), strict=True):
+            if verdict is None or verdict.finding is not None:
+                self.suspects.append(suspect)
+            else:
+                self.add_verdict(suspect, verdict)
+        self._is_out_of_sync = 2 * len(self.suspects) > MAX_RECHECKS
 
     def _classify(
         self,

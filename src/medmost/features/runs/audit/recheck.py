@@ -116,6 +116,11 @@ class Rechecker:
             pending = undecided
         return verdicts
 
+    async def check_once(self, suspects: Sequence[Suspect]) -> list[RecheckVerdict | None]:
+        """Return the verdict of a single round for each suspect, or None if it is undecided."""
+        checks = zip(suspects, await self._check_all(suspects), strict=True)
+        return [self._decide(suspect, check, last=False) for suspect, check in checks]
+
     def _decide(self, suspect: Suspect, check: _CheckResult, *, last: bool) -> RecheckVerdict | None:
         """Return the verdict for a check, or None if the suspect must be checked again."""
         kind = self._context.kind(suspect.kind)

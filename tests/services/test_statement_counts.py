@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -12,6 +13,8 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.records import deliveries
+from medmost.store.transaction import Transaction
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import Clinic
 from support.memory.patients import result, results
@@ -63,3 +66,33 @@ async def test_cost_per_link_and_per_result(
     assert 0 < links["statements"] <= count
     assert 0 < spread["statements"] <= 1.2 * count
     assert count < history["rows"] <= 1.5 * spread["rows"]
+
+
+async def test_claims_do_not_revisit_completed_deliveries(fresh_postgresql: Callable[[], str]) -> None:
+    add = (
+        "INSERT INTO delivery (pair, side, kind, rank, state, token, attempts, first_at, not_before, reason, "
+        "correlation) SELECT n, ?, 'slot', 1, ?, 0, 0, 0, 0, '', '' FROM generate_series(1, 3000) AS n"
+    )
+
+    def entries_read_by_wake(tx: Transaction) -> int:
+        counter = "SELECT pg_stat_get_xact_tuples_returned('delivery_claim'::regclass)"
+        (before,) = tx.execute(counter).fetchone()
+        deliveries.wake(tx, 1.0)
+        return tx.execute(counter).fetchone()[0] - before
+
+    database = await PostgresqlDatabase(fresh_postgresql()).open()
+    try:
+        for statement in (
+            ("ALTER TABLE delivery SET (autovacuum_enabled = off)",),
+            (add, ("emias", "due")),
+            ("ANALYZE delivery",),
+            (add, ("gosuslugi", "in_flight")),
+            ("DELETE FROM delivery WHERE side || '' = 'gosuslugi'",),
+        ):
+            await database.write(lambda tx, statement=statement: tx.execute(*statement).rowcount)
+        assert await database.write(entries_read_by_wake) == 3000
+        async with asyncio.timeout(60):  # an open transaction of another test can delay the marking
+            while await database.write(entries_read_by_wake):
+                await asyncio.sleep(0.1)
+    finally:
+        await database.close()

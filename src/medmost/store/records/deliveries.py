@@ -150,10 +150,18 @@ def remove(tx: Transaction, keys: Iterable[tuple[int, str]]) -> None:
 
 _IS_WAITING = "state IN ('waiting', 'awaiting_answer')"
 """The exact predicate of the partial index `delivery_wait`. SQLite matches it textually."""
-_IS_EXPIRED = (
-    f"({_IS_WAITING} AND not_before <= ?) OR ({_IS_WAITING} AND not_before > ? AND state = 'waiting') OR "
-    "(state = 'in_flight' AND (lease_until <= ? OR lease_until > ?))"
+_EXPIRED_WAITS = (
+    "SELECT rowid AS place FROM delivery WHERE "
+    f"({_IS_WAITING} AND not_before <= ?) OR ({_IS_WAITING} AND not_before > ? AND state = 'waiting')"
 )
+_EXPIRED_LEASES = (
+    "SELECT rowid AS place FROM delivery WHERE state = 'in_flight' AND (lease_until <= ? OR lease_until > ?) "
+    "ORDER BY side, kind, rank, pair"
+)
+"""The order makes PostgreSQL use a plain index scan, which marks the entries of completed deliveries as dead.
+
+A bitmap scan would visit every delivery since the last vacuum again for each claim.
+"""
 
 
 def wake(tx: Transaction, now: float, limit: int = 1000) -> Rows:
@@ -165,12 +173,13 @@ def wake(tx: Transaction, now: float, limit: int = 1000) -> Rows:
     query = (
         "UPDATE delivery SET state = 'due', "
         "attempts = CASE state WHEN 'in_flight' THEN attempts - 1 ELSE attempts END "
-        "WHERE rowid IN (WITH chosen AS MATERIALIZED ("
-        f"SELECT rowid AS place FROM delivery WHERE {_IS_EXPIRED} LIMIT ? /*+ FOR UPDATE SKIP LOCKED */"
-        ") SELECT place FROM chosen)"
+        "WHERE rowid IN ("
+        f"WITH leases AS MATERIALIZED ({_EXPIRED_LEASES} LIMIT ? /*+ FOR UPDATE SKIP LOCKED */), "
+        f"waits AS MATERIALIZED ({_EXPIRED_WAITS} LIMIT ? /*+ FOR UPDATE SKIP LOCKED */) "
+        "SELECT place FROM leases UNION ALL SELECT place FROM waits LIMIT ?)"
     )
     horizon = now + MAX_WAIT_SECONDS
-    return tx.execute(query, (now, horizon, now, horizon, limit))
+    return tx.execute(query, (now, horizon, limit, now, horizon, limit, limit))
 
 
 def clock_set_back(tx: Transaction, seconds: float, now: float, lease: float) -> None:

@@ -16,6 +16,9 @@ from medmost.app import App
 from medmost.config.horizons import horizons_of
 from medmost.dispatch import operate
 from medmost.features.keys import rotation
+from medmost.features.pairs.invalid_records import list_causes
+from medmost.features.pairs.schemas import ListCauses, ListPairs
+from medmost.features.pairs.service import list_pairs
 from medmost.features.patients import store as patient_store
 from medmost.server.jobs import jobs
 from medmost.store import reindex
@@ -129,6 +132,9 @@ async def test_routine_work_scans_no_growing_table(
     for name in ("status", "counts", "shift.show"):
         await large.operate(name)
     scans_by_job["status"] = large.scans()
+    await list_pairs(large.app, ListPairs())
+    await list_causes(large.app, ListCauses())
+    scans_by_job["review list"] = large.scans()
     for filters in (
         {},
         {"act": "link.add"},

@@ -22,6 +22,13 @@ ALIASES = {
     "policy_changes": "sync/inbound/link_extension",
     "reassignment": "sync/inbound/reassignment",
     "reassignment_rules": "domain/reassignment",
+    "absorb": "sync/inbound/ingest",
+    "settle": "sync/outbound/results",
+    "visit_hours": "sync/pairs/slot_waits",
+    "new_policies": "sync/inbound/link_extension",
+    "quarantined": "sync/inbound/quarantine",
+    "hand_over": "sync/inbound/reassignment",
+    "reassigning": "domain/reassignment",
     "way": "sync/*/*",
 }
 MIN_SCORE = 0.9

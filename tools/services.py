@@ -116,7 +116,7 @@ def main() -> None:
     parser.add_argument(
         "names", nargs="*", metavar="NAME", help=f"of {', '.join(NAMES)}; without: {', '.join(USUAL)}"
     )
-    parser.add_argument("--folder", type=Path, default=ROOT / ".services", help="where to note what runs")
+    parser.add_argument("--folder", type=Path, default=ROOT / ".services", help="the state directory")
     args = parser.parse_args()
     if unknown := set(args.names) - set(NAMES):
         parser.error(f"no such service: {', '.join(sorted(unknown))}")

@@ -72,13 +72,13 @@ def main() -> int:
             return entry_point() or 0
     parser = argparse.ArgumentParser(prog="make chaos", description=__doc__)
     parser.add_argument(
-        "--broker", choices=BROKERS, action="append", help="one of them; else both, one after another"
+        "--broker", choices=BROKERS, action="append", help="the broker to use (default: each in turn)"
     )
     parser.add_argument("--seconds", type=float, default=600.0, help="for each broker")
-    parser.add_argument("--kills", type=int, default=200, help="at least so many")
+    parser.add_argument("--kills", type=int, default=200, help="the minimum number of kills")
     parser.add_argument("--workers", type=int, default=3, choices=(2, 3, 4))
     parser.add_argument(
-        "--patience", type=float, default=60.0, help="seconds of calm in which something has to get on"
+        "--patience", type=float, default=60.0, help="fail after this many seconds without progress"
     )
     parser.add_argument("--people", type=int, default=100)
     parser.add_argument("--seed", type=int, default=secrets.randbelow(10**6))

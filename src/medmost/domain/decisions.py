@@ -101,6 +101,8 @@ def accept_difference(pair: Pair, name: str) -> None:
 def source_has_changed(pair: Pair, source: Side, sent: Sent) -> bool:
     """Return whether the source has changed since the rejected write `sent` was planned."""
     state = pair.side(source)
+    if sent.op == "delete" and pair.side(source.other).must_recreate:
+        return False  # this delete was planned although the source exists
     if state.presence == (Presence.HERE if sent.op == "delete" else Presence.GONE):
         return True
     return any((state.current or {}).get(name) != value for name, value in sent.source.items())

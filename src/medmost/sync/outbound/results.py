@@ -215,6 +215,7 @@ def _handle_rejected_retraction(work: UnitOfWork, row: PairRow, side: Side, sent
 def _fail_retraction(work: UnitOfWork, row: PairRow, side: Side) -> None:
     """Ask an operator to have a copy withdrawn by other means."""
     row.pair.retraction, row.pair.side(side).sent = "failed", None
+    row.pair.side(side).must_recreate = False  # the copy remains, so a later correction updates it
     work.emit_event("not-withdrawn", side.value, row.pair.kind, NOT_WITHDRAWN)
     work.drop_delivery(row.pair.id, side)
     replan(work, row)

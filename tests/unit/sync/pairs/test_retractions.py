@@ -14,6 +14,7 @@ from medmost.store.controls import brakes, stages
 from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.link_review import report_death
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA
+from support.memory.faults import rejection
 from support.memory.patients import document, records, result, visit, visits
 
 G, E = BOTH
@@ -114,6 +115,27 @@ async def test_rejected_retraction_is_listed_until_an_operator_confirms_it(clini
     assert "refused" not in await clinic.env.states("result")
 
 
+def reject_deletes(clinic):
+    """Reject ten deletes at Gosuslugi, so that an endless retry fails a test instead of hanging it."""
+    portal = clinic.env.gosuslugi
+
+    def reject():
+        if portal.calls["delete"] < 10:
+            portal.before_call("delete", reject)
+        raise rejection("forbidden", "Удаление запрещено")
+
+    portal.before_call("delete", reject)
+
+
+async def test_copy_that_could_not_be_withdrawn_receives_the_next_correction(clinic, card):
+    reject_deletes(clinic)
+    clinic.env.gosuslugi.reject_writes("result", times=1)
+    await change_result(clinic, conclusion="отклонено")
+    await change_result(clinic, conclusion="исправлено")
+    assert [fields["conclusion"] for fields in shown(clinic)] == ["исправлено"]
+    assert clinic.env.gosuslugi.calls["delete"] == 1
+
+
 async def test_confirmed_strangers_record_is_removed_and_returns_if_that_was_a_mistake(clinic, card):
     env, choice = clinic.env, await clinic.choice(ANNA, FIRST)
     (line,) = await list_pairs(clinic.app, ListPairs(kind="result", state="level"))
@@ -146,6 +168,14 @@ async def test_cancellation_of_an_appointment_reaches_its_copy(clinic, card, sid
     await block(clinic, cause)
     await change_visit(clinic, side, 9, "cancelled")
     assert visits(clinic.env, side.other) == [(FIRST, 9, "cancelled")]
+
+
+async def test_appointment_that_can_be_neither_moved_nor_deleted_is_listed(clinic, card):
+    await book(clinic, E)
+    reject_deletes(clinic)
+    clinic.env.gosuslugi.reject_writes("visit")
+    await change_visit(clinic, E, 10)
+    assert [line.hold for line in await list_pairs(clinic.app, ListPairs())] == ["not_withdrawn"]
 
 
 @pytest.mark.parametrize("cause", BLOCKS[1:])

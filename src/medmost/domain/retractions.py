@@ -74,6 +74,9 @@ def _plan_for_appointment(pair: Pair, kind: Kind, visible: Visibility) -> dict[S
         return {Side.GOSUSLUGI: _CANCEL} if clinic.is_cancelled else {}
     if clinic.is_cancelled:
         took_place = kind.is_appointment and portal is not None and portal.booked_until is None
+        decision = pair.pending_decisions.get(STATUS)
+        if took_place and decision is not None and Side.EMIAS in decision.pending_sides:
+            return {}  # an operator has established that the visit took place
         return {Side.GOSUSLUGI: _DELETE if took_place else _CANCEL}  # a status cannot move backward
     if is_outdated(pair, kind):
         return {Side.GOSUSLUGI: _DELETE}

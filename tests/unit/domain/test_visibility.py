@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain import pairing
+from medmost.domain import decisions, pairing
 from medmost.domain.record import BOTH, Pair, SideState
 from medmost.domain.retractions import plan_retractions, rejection_of_booking
 from medmost.domain.states import Hold, Presence
@@ -84,6 +84,13 @@ def test_copy_without_a_baseline_is_compared_with_its_source():
 def test_appointment_that_users_entered_twice_follows_the_clinic_despite_doubts(change, writes):
     pair = delivered(VISIT, emias=change, misplaced=True, owner_unclear=True)
     pair.emias.baseline = pair.gosuslugi.baseline = None
+    assert outcome(pair, VISIT)[1] == writes
+
+
+@pytest.mark.parametrize(("status", "writes"), [("fulfilled", {}), ("cancelled", {G: "delete"})])
+def test_completed_visit_stays_if_an_operator_has_overruled_its_cancellation(status, writes):
+    pair = delivered(VISIT, emias=CANCELLED, gosuslugi={"status": "fulfilled"})
+    decisions.decide(pair, "status", status)
     assert outcome(pair, VISIT)[1] == writes
 
 

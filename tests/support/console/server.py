@@ -39,6 +39,7 @@ from medmost.features.notifications.forwarding import create_notifier
 from medmost.metrics import Metrics
 from medmost.server.http import serve
 from medmost.server.run import console_ports
+from medmost.store.database import Database
 from medmost.store.history.throughput import Throughput
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
 from support.console.shared_routes import share_routes
@@ -166,6 +167,7 @@ async def console_env(
     max_cards: int = 0,
     undo_seconds: int = 0,
     systems: dict[Side, MemorySystem] | None = None,
+    database: Database | None = None,
     **settings: Any,
 ) -> AsyncIterator[ConsoleEnv]:
     """Start a console server and yield its environment.
@@ -176,9 +178,10 @@ async def console_env(
         max_cards: The number of records that a user can open per hour without giving a reason.
         undo_seconds: How long a decision can be undone.
         systems: The systems of a previous `console_env`, to simulate a restart.
+        database: An open database to use instead of a file.
         settings: Configuration sections to override.
     """
-    async with memory_env(folder, systems=systems) as env:
+    async with memory_env(folder, systems=systems, database=database) as env:
         if people:
             env.populate(people, seed, date(2026, 12, 17))
             await env.synchronize()

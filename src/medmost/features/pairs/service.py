@@ -79,7 +79,11 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
             ids = causes.page(tx, kinds, states, record_filter, after=after, limit=limit)
         else:
             ids = pairs.ids_in_states(tx, kinds, states, limit, after=after, record_filter=record_filter)
-        withheld = set() if request.state else suspended.withheld_ids(tx, app, kinds, after, record_filter)
+        withheld = (
+            set()
+            if request.state
+            else suspended.withheld_ids(tx, app, kinds, record_filter, after=after, limit=limit)
+        )
         rows = pairs.by_ids(tx, app.context.cipher, sorted({*ids, *withheld})[:limit]).values()
         lines = [pair_line(app, row, request.values) for row in rows]
         return [

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from medmost.crypto.cipher import Cipher
@@ -48,20 +48,3 @@ def ids_linked_again(tx: Transaction, cipher: Cipher) -> set[int]:
 
 _IS_SUSPENDED = "suspension > '' AND suspension != '' AND state = 'active'"
 """The range makes SQLite prefer the partial index `link_suspension` to a scan of all active links."""
-
-
-def suspended_numbers(tx: Transaction, excluding: Collection[str]) -> set[bytes]:
-    """Return the policy numbers of the suspended links, except for the reasons in `excluding`."""
-    query = f"SELECT policy_index, suspension FROM link WHERE {_IS_SUSPENDED}"
-    return {number for number, suspension in tx.execute(query) if suspension not in excluding}
-
-
-def renumbered_suspended(tx: Transaction) -> list[bytes]:
-    """Return the policy numbers of the suspended links whose policy has had another number."""
-    query = (
-        f"SELECT policy_index FROM link WHERE {_IS_SUSPENDED} AND ("
-        "EXISTS (SELECT 1 FROM former_patient WHERE patient_index = link.policy_index) OR "
-        "EXISTS (SELECT 1 FROM pair JOIN former_patient ON former_patient.pair = pair.id "
-        "WHERE pair.patient_index = link.policy_index))"
-    )
-    return [number for (number,) in tx.execute(query)]

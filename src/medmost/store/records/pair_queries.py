@@ -7,7 +7,6 @@ from typing import Any, Final
 
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
-from medmost.store.filters import RecordFilter
 from medmost.store.records import pairs
 from medmost.store.transaction import Deferred, Transaction, query_in
 
@@ -121,17 +120,3 @@ def query_released_keys(tx: Transaction, kind: str, keys: Sequence[bytes]) -> De
     query = "SELECT key_index FROM pair WHERE kind = ? AND key_live = 0 AND key_index IN (?…)"
     rows = query_in(tx, query, (kind,), keys)
     return lambda: {key for (key,) in rows}
-
-
-def without_consent(
-    tx: Transaction, patients: Sequence[bytes], record_filter: RecordFilter
-) -> list[tuple[int, str]]:
-    """Return the ID and kind of these patients' pairs in the state `no_consent`."""
-    where, values = record_filter.where("id")
-    rows: list[tuple[Any, ...]] = []
-    for start in range(0, len(patients), _NUMBERS_PER_QUERY):
-        batch = patients[start : start + _NUMBERS_PER_QUERY]
-        placeholders = ",".join("?" * len(batch))
-        query = f"SELECT id, kind, state FROM pair WHERE patient_index IN ({placeholders}) {where}"
-        rows += tx.execute(query, (*batch, *values)).fetchall()
-    return [(id_, kind) for id_, kind, state in rows if state == PairState.NO_CONSENT]

@@ -1,0 +1,45 @@
+"""Queries for the records that suspended links withhold."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from medmost.domain.consent import AGE_SUSPENSIONS, Suspension
+from medmost.domain.states import PairState
+from medmost.store.filters import RecordFilter
+from medmost.store.records import patients
+from medmost.store.transaction import Transaction, query_in
+
+_NOT_FOR_OPERATORS: Final = "', '".join(sorted({*AGE_SUSPENSIONS, Suspension.UNCHECKED}))
+"""Suspensions that a new consent or the automatic check ends."""
+_NUMBERS: Final = (
+    "SELECT policy_index FROM link WHERE suspension != '' AND state = 'active' "
+    f"AND suspension NOT IN ('{_NOT_FOR_OPERATORS}')"
+)
+
+
+def withheld_ids(
+    tx: Transaction, kinds: Sequence[str], chosen: RecordFilter, *, after: int, limit: int
+) -> set[int]:
+    """Return the first IDs above `after` of the pairs of these kinds that a suspended link withholds."""
+    where, values = chosen.where("id")
+    # The expressions leave only the index of patients usable, because most pairs may have no consent.
+    query = (
+        f"SELECT id FROM pair WHERE kind || '' IN ({','.join('?' * len(kinds))}) AND state || '' = ? "
+        f"AND id + 0 > ? {where} AND patient_index IN (?…) ORDER BY id + 0 LIMIT {limit:d}"
+    )
+    values = [*kinds, PairState.NO_CONSENT.value, after, *values]
+    rows = tx.execute(query.replace("?…", _NUMBERS), values).fetchall()
+    rows += query_in(tx, query, values, _other_numbers(tx))
+    return set(sorted({row[0] for row in rows})[:limit])
+
+
+def _other_numbers(tx: Transaction) -> list[bytes]:
+    """Return all policy numbers of the patients who have a suspended link and more than one number."""
+    query = (
+        f"{_NUMBERS} AND (EXISTS (SELECT 1 FROM former_patient WHERE patient_index = link.policy_index) OR "
+        "EXISTS (SELECT 1 FROM pair JOIN former_patient ON former_patient.pair = pair.id "
+        "WHERE pair.patient_index = link.policy_index))"
+    )
+    return sorted({number for row in tx.execute(query).fetchall() for number in patients.group(tx, row[0])})

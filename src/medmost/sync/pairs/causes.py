@@ -14,6 +14,7 @@ from medmost.store.records import causes, pairs
 from medmost.store.records.causes import PairCause
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.clinics import index_listed
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.review_reasons import review_reason
 
@@ -70,5 +71,7 @@ def _variant(context: Context, pair: Pair) -> str:
 def classify_next_batch(tx: Transaction, context: Context) -> int:
     """Find the causes of some pairs that an earlier release held, and return their number."""
     ids = [id_ for kind in context.mappings for id_ in causes.unclassified(tx, kind, pairs.READ_BATCH_SIZE)]
-    index_causes(tx, context, pairs.by_ids(tx, context.cipher, ids).values(), None)
+    rows = pairs.by_ids(tx, context.cipher, ids).values()
+    index_causes(tx, context, rows, None)
+    index_listed(tx, context, rows)
     return len(ids)

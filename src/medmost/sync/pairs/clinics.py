@@ -50,6 +50,26 @@ def clinic_of(row: PairRow) -> str:
     return next((clinic for fields in side_fields if (clinic := organization(fields))), "")
 
 
+def index_listed(tx: Transaction, context: Context, rows: Iterable[PairRow]) -> None:
+    """Store the clinics of listed pairs, including records that have never been valid."""
+    clinics = [
+        (row.pair.id, clinic)
+        for row in rows
+        if (clinic := clinic_of(row) or _clinic_of_invalid(context, row))
+    ]
+    if clinics:
+        record_clinics.save(tx, clinics)
+
+
+def _clinic_of_invalid(context: Context, row: PairRow) -> str:
+    for side in reversed(BOTH):
+        state = row.pair.side(side)
+        doc = state.doc if state.problems else None
+        if doc and (clinic := organization(context.mappings[row.pair.kind].read(side, doc).fields)):
+            return clinic
+    return ""
+
+
 async def prepare_clinics(context: Context, database: Database) -> None:
     """Index the clinics of records that were already listed before an upgrade.
 
@@ -61,7 +81,7 @@ async def prepare_clinics(context: Context, database: Database) -> None:
     ids = await database.read(lambda tx: record_clinics.listed_pairs(tx, kinds, REVIEW_STATES))
 
     def index_batch(tx: Transaction, batch: Sequence[int]) -> None:
-        index_clinics(tx, pairs.by_ids(tx, context.cipher, batch).values())
+        index_listed(tx, context, pairs.by_ids(tx, context.cipher, batch).values())
 
     for start in range(0, len(ids), BATCH_SIZE):
         await database.write(partial(index_batch, batch=ids[start : start + BATCH_SIZE]))

@@ -27,7 +27,7 @@ from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.availability import index_offers
 from medmost.sync.pairs.causes import index_causes
-from medmost.sync.pairs.clinics import REVIEW_STATES, index_clinics
+from medmost.sync.pairs.clinics import REVIEW_STATES, index_listed
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.dictionaries import dictionaries_of
 from medmost.sync.pairs.policy_identity import Card
@@ -289,7 +289,7 @@ class UnitOfWork(WorkingSet):
         if self.context.booking_enabled:
             index_offers(tx, changed)
         gaps.update_index(tx, changed)
-        index_clinics(tx, self._listed_pairs(changed))
+        index_listed(tx, self.context, self._listed_pairs(changed))
         index_causes(tx, self.context, changed, self.now)
         pairs.save(
             tx,

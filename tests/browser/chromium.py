@@ -102,8 +102,8 @@ AXE_SCRIPT = """async (options) => {
   const {violations} = await axe.run(document, {reporter: "no-passes", selectors: false, ...options});
   return violations.map(({id, nodes}) => [id, nodes.slice(0, 3).map((node) => node.html.slice(0, 160))]);
 }"""
-CONTRAST_SCRIPT = r"""async (verifiedJson) => {
-  const verified = new Set(JSON.parse(verifiedJson)), layers = [], texts = [];
+CONTRAST_SCRIPT = r"""async () => {
+  const verified = window.verifiedStyles, layers = [], texts = [];
   (function collect(element, parentPath) {
     const css = getComputedStyle(element);
     if (!element.checkVisibility() && css.display !== "contents") return;
@@ -119,7 +119,7 @@ CONTRAST_SCRIPT = r"""async (verifiedJson) => {
     for (const child of element.children) collect(child, path);
   })(document.documentElement, "");
   const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
-  const unverified = texts.map(({element, box, css, path, text}) => {
+  const styled = texts.map(({element, box, css, path, text}) => {
     const backdrop = layers
       .map((layer) => [layer.element.contains(element), overlap(layer.box, box), layer.paint])
       .filter(([isAncestor, overlaps]) => isAncestor || overlaps);
@@ -127,18 +127,25 @@ CONTRAST_SCRIPT = r"""async (verifiedJson) => {
     const style = [size, css.color, css.webkitTextFillColor, css.webkitTextStroke, css.textShadow, backdrop];
     const traits = [element.matches(":disabled"), element.type, /[\p{L}\d].*[\p{L}\d]/su.test(text)];
     return {element, style: style.join(), instance: [style, innerWidth, path, traits].join()};
-  }).filter(({style, instance}) => !verified.has(style) && !verified.has(instance));
-  if (!unverified.length) return [[], []];
+  });
+  const instances = new TextEncoder().encode([...new Set(styled.map(({instance}) => instance))].sort());
+  const digest = new Uint32Array(await crypto.subtle.digest("SHA-256", instances)).join();
+  const unverified = styled.filter(({style, instance}) => !verified.has(style) && !verified.has(instance));
+  if (!unverified.length) return [[], [], digest];
   const options = {runOnly: ["color-contrast"], elementRef: true, selectors: false};
   const {passes, violations} = await axe.run(unverified.map(({element}) => element), options);
-  if (violations.length) return [violations[0].nodes.slice(0, 3).map((node) => node.html.slice(0, 160)), []];
+  if (violations.length)
+    return [violations[0].nodes.slice(0, 3).map((node) => node.html.slice(0, 160)), [], digest];
   // Text that axe-core skips, such as a disabled button, does not prove that its style is readable elsewhere.
   const passed = new Set(passes[0]?.nodes.map((node) => node.element));
-  return [[], unverified.map(({element, style, instance}) => passed.has(element) ? style : instance)];
+  const added = new Set(unverified.map((text) => passed.has(text.element) ? text.style : text.instance));
+  added.forEach((style) => verified.add(style));
+  return [[], [...added], digest];
 }"""
 """Checks the contrast of all text whose size, color and background axe-core has not yet passed.
 
-It returns the elements with low contrast and the styles that are now verified.
+It returns the elements with low contrast, the styles that are now verified, and a digest of the
+window's width and of the style and ancestors of every text.
 """
 MARKS = [
     pytest.mark.asyncio(loop_scope="session"),  # the shared browser belongs to this loop
@@ -151,6 +158,8 @@ MARKS = [
 ]
 _verified_styles: set[str] = set()
 """The text styles whose contrast is sufficient. See `CONTRAST_SCRIPT`."""
+_verified_in_dark_mode: set[str] = set()
+"""The light-mode digests of the pages whose contrast is sufficient in dark mode."""
 
 
 @dataclass
@@ -230,43 +239,55 @@ class MonitoredBrowser:
 async def _load_axe(page: Page) -> None:
     if not await page.evaluate("'axe' in window"):
         await page.evaluate(AXE.read_text(encoding="utf-8"))
+        styles = json.dumps(list(_verified_styles))
+        await page.evaluate("(styles) => { window.verifiedStyles = new Set(JSON.parse(styles)); }", styles)
 
 
-async def axe_violations(page: Page, *, contrast: bool = True) -> list[tuple[str, list[str]]]:
-    """Return the axe-core violations (WCAG 2.2 and best practices), each as a rule ID and its elements.
-
-    If `contrast` is false, color contrast is not checked.
-    """
+async def axe_violations(page: Page) -> list[tuple[str, list[str]]]:
+    """Return the axe-core violations (WCAG 2.2 and best practices), each as a rule ID and its elements."""
     await _load_axe(page)
-    options = {"rules": {"color-contrast": {"enabled": contrast}}}
-    return [(rule, elements) for rule, elements in await page.evaluate(AXE_SCRIPT, options)]
+    return [(rule, elements) for rule, elements in await page.evaluate(AXE_SCRIPT, {})]
 
 
-async def _low_contrast_elements(page: Page) -> list[str]:
-    elements, styles = await page.evaluate(CONTRAST_SCRIPT, json.dumps(list(_verified_styles)))
+async def _check_contrast(page: Page) -> tuple[list[tuple[str, list[str]]], str]:
+    """Return the contrast violations and the digest of the page's text styles."""
+    elements, styles, digest = await page.evaluate(CONTRAST_SCRIPT)
     _verified_styles.update(styles)
-    return list(elements)
+    return [("color-contrast", elements)] if elements else [], digest
 
 
 async def accessibility_problems(page: Page) -> list[tuple[object, ...]]:
     """Return the page's accessibility problems at desktop and phone widths, in light and dark mode.
 
-    Dark mode affects only colors, so all other rules are checked in light mode only.
+    Dark mode affects only colors, so all other rules are checked in light mode only. It is not checked again
+    for a page with the same elements and styles, such as most translations.
     """
-    problems: list[tuple[object, ...]] = []
+    problems, digests = list[tuple[object, ...]](), dict[int, str]()
     await _load_axe(page)
-    widths = (390, 1280) if (page.viewport_size or {}).get("width") == 390 else (1280, 390)
-    for width, schemes in zip(widths, (("light", "dark"), ("dark", "light")), strict=True):  # fewest repaints
-        await page.set_viewport_size({"width": width, "height": 900})
+    await page.emulate_media(color_scheme="light")
+    for width in (390, 1280) if (page.viewport_size or {}).get("width") == 390 else (1280, 390):
+        await _resize(page, width)
         problems += [] if await has_no_overflow(page) else [(width, "wider than the window")]
         problems += [(width, problem) for problem in await misplaced_controls(page)]
-        for scheme in schemes:
-            await page.emulate_media(color_scheme=scheme)
-            violations = await axe_violations(page, contrast=False) if scheme == "light" else []
-            if elements := await _low_contrast_elements(page):
-                violations.append(("color-contrast", elements))
-            problems += [(width, scheme, *violation) for violation in violations]
+        violations, digests[width] = await _check_contrast(page)
+        violations += await page.evaluate(AXE_SCRIPT, {"rules": {"color-contrast": {"enabled": False}}})
+        problems += [(width, "light", *violation) for violation in violations]
+    if widths := [width for width in reversed(digests) if digests[width] not in _verified_in_dark_mode]:
+        await page.emulate_media(color_scheme="dark")
+        for width in widths:
+            await _resize(page, width)
+            violations, _ = await _check_contrast(page)
+            problems += [(width, "dark", *violation) for violation in violations]
+            if not violations:
+                _verified_in_dark_mode.add(digests[width])
+        await page.emulate_media(color_scheme="light")
     return problems
+
+
+async def _resize(page: Page, width: int) -> None:
+    size: ViewportSize = {"width": width, "height": 900}
+    if page.viewport_size != size:
+        await page.set_viewport_size(size)
 
 
 async def open_in_place(page: Page, url: str, lang: str) -> str:
@@ -287,8 +308,9 @@ async def english_accessibility_problems(page: Page) -> list[tuple[object, ...]]
 
 async def has_no_overflow(page: Page) -> bool:
     """Return whether the page needs no horizontal scrolling after its fonts and layout are ready."""
-    await page.evaluate("document.fonts.ready.then(() => new Promise(requestAnimationFrame))")
-    return bool(await page.evaluate("document.documentElement.scrollWidth <= window.innerWidth"))
+    script = """document.fonts.ready.then(() => new Promise(requestAnimationFrame))
+      .then(() => document.documentElement.scrollWidth <= window.innerWidth)"""
+    return bool(await page.evaluate(script))
 
 
 async def misplaced_controls(page: Page) -> list[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import zipfile
 from contextlib import aclosing
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 
@@ -43,6 +44,8 @@ async def test_doctor_signs_twenty_documents_on_a_desktop_and_two_on_a_phone(
             and result["policyNumber"] in linked
         )
         sample = {name: value for name, value in sample.items() if name not in ("id", "version", "updatedAt")}
+        taken_at = datetime.fromisoformat(sample["collectedAt"])
+        assert sample["collectedAt"] != sample["issuedAt"]
 
         async def unsigned(doctor: str | None) -> list[dict]:
             return (await try_operation(systems, "documents.list", doctor=doctor))[1]["rows"]
@@ -74,7 +77,7 @@ async def test_doctor_signs_twenty_documents_on_a_desktop_and_two_on_a_phone(
                 )
                 first = page.locator("[data-document]").first
                 await expect(first.locator("[data-study]")).to_contain_text(
-                    re.compile(r"\S · \d\d\.\d\d\.\d{4}")
+                    f"{sample['title']} · {taken_at:%d.%m.%Y %H:%M}"
                 )
                 await expect(first.locator("mark")).to_contain_text("выше нормы")
                 await expect(page.locator("[data-count='/signing']")).to_have_text(str(size))

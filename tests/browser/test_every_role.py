@@ -35,8 +35,8 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning"),  # Apprise imports it
     *MARKS,
 ]
-UNLINKED_ROUTES = {"/sign-in/again", "/sign-out", "/own/reading", "/pairs/{pair:int}/identity"}
-"""Routes that the console requests itself, or that only the account menu or an identity hold links to."""
+UNLINKED_ROUTES = {"/sign-in/again", "/sign-out", "/own/reading"}
+"""Routes that the console requests itself, or that only the account menu links to."""
 CONDITIONAL_ACTIONS = {
     "/own/passkey",
     "/own/passkey/remove",
@@ -245,10 +245,19 @@ async def test_verified_color_is_checked_again_on_another_background(matrix: Mat
     ]
 
 
+async def test_low_contrast_in_dark_mode_only_is_detected(matrix: Matrix) -> None:
+    page = await matrix.browser.page()
+    await page.goto(f"{matrix.env.url}/sign-in")
+    await page.locator("h1").evaluate("title => { title.style.color = '#111'; }")
+    assert {problem[1:3] for problem in await accessibility_problems(page)} == {("dark", "color-contrast")}
+
+
 async def test_longest_menu_fits_a_window_800_pixels_high(matrix: Matrix) -> None:
     page = await matrix.sign_in_as(Role.SENIOR, "ru")
     await page.set_viewport_size({"width": 1280, "height": 800})
     await page.goto(matrix.env.url)
+    assert await page.locator("#menu li:visible").count() < 10
+    await page.locator("#menu summary").click()
     for control in await page.locator("#menu a, header :is(a, button, input):visible").all():
         await expect(control).to_be_in_viewport(ratio=1)
     assert await page.locator("#menu li").count() == await page.locator("#menu li svg").count() > 12

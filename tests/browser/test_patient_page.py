@@ -6,8 +6,9 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from playwright.async_api import Page, expect
+from yarl import URL
 
-from browser.chromium import MARKS, MonitoredBrowser, accessibility_problems
+from browser.chromium import MARKS, MonitoredBrowser, accessibility_problems, save_translated_screenshots
 from medmost.dispatch import run
 from medmost.features.stages.schemas import SetPause
 from medmost_demo.channels import SIMULATOR_FLAGS
@@ -48,7 +49,10 @@ async def search(page: Page, text: str, *expected: str) -> None:
 
 
 async def check_accessibility(page: Page, name: str) -> None:
-    assert await accessibility_problems(page) == [], name
+    url = URL(page.url)
+    for lang in ("ru", "en"):
+        await page.goto(str(url.update_query(lang=lang)))
+        assert await accessibility_problems(page) == [], (name, lang)
     await page.set_viewport_size({"width": 1280, "height": 900})
 
 
@@ -71,13 +75,20 @@ async def test_first_page_after_a_search_names_the_cause(tmp_path: Path, browser
         await page.get_by_role("button", name="Read from EMIAS now").click()
         await expect(page.locator("tr", has_text="had not been polled")).to_contain_text("Натрий")
         await expect(page.locator("[data-visible=yes]")).to_contain_text("Ферритин")
+        await save_translated_screenshots(page, "console-patient")
         await check_accessibility(page, "patient")
         await page.goto(env.url)
         await expect(page.locator("[data-figure=visible]")).to_contain_text("1 of 4")
         await clinic.edit(card, policy_number=THIRD)
         await clinic.edit(card, first_name="Евстигнея")
         await search(
-            page, "1000000001", "link is suspended", "These details differ: First name", FIRST, THIRD
+            page,
+            "1000000001",
+            "link is suspended",
+            "These details differ: First name",
+            FIRST,
+            THIRD,
+            "Ферритин",
         )
 
         officer = await sign_in(env, browser, "link-officer")

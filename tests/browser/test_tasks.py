@@ -12,7 +12,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, MonitoredBrowser
+from browser.chromium import MARKS, MonitoredBrowser, save_translated_screenshots
 from browser.effort import Effort, counted
 from medmost.store.history import events
 from medmost.sync.engine.mapping_versions import check_mapping_versions
@@ -117,6 +117,12 @@ async def view_current_problems(page: Page) -> None:
     await expect(page.locator(".attention-list [data-attention=conflict]")).to_be_visible()
 
 
+async def view_urgent_task(page: Page) -> None:
+    await open_from_menu(page, "Задачи")
+    await expect(page.locator("[data-task] .pill").first).to_have_text("срочно")
+    await save_translated_screenshots(page, "console-tasks")
+
+
 async def view_overnight_incidents(page: Page) -> None:
     await open_from_menu(page, "Отчёт за смену")
     await expect(page.locator("[data-incident=unreachable]", has_text="ЕМИАС")).to_contain_text("2 ч 30 мин")
@@ -204,6 +210,7 @@ async def verify_journal(page: Page) -> None:
     ("name", "steps", "max_clicks"),
     [
         ("what is wrong now", [("operator", view_current_problems)], 0),
+        ("what to do first", [("operator", view_urgent_task)], 1),
         ("what happened at night", [("operator", view_overnight_incidents)], 1),
         ("find one patient", [("operator", find_patient)], 2),
         ("read a bad record", [("operator", view_invalid_record)], 2),

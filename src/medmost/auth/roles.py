@@ -29,14 +29,15 @@ _BASE_RIGHTS: Final = frozenset({Right.OPEN, Right.STATE})
 
 RIGHTS: Final[dict[Role, frozenset[Right]]] = {
     Role.VIEWER: _BASE_RIGHTS | {Right.RECORDS, Right.REPORTS},
-    Role.OPERATOR: _BASE_RIGHTS | {Right.RECORDS, Right.REPORTS, Right.VALUES, Right.JUDGE, Right.WORK},
+    Role.OPERATOR: _BASE_RIGHTS
+    | {Right.RECORDS, Right.REPORTS, Right.VALUES, Right.JUDGE, Right.WORK, Right.INCIDENTS},
     Role.CLERK: _BASE_RIGHTS | {Right.RECORDS, Right.JUDGE},
     Role.SENIOR: _BASE_RIGHTS
     | {Right.RECORDS, Right.REPORTS, Right.VALUES, Right.JUDGE, Right.WORK, Right.SETTINGS}
-    | {Right.BULK, Right.NOTICES, Right.SIGN},
+    | {Right.BULK, Right.NOTICES, Right.SIGN, Right.INCIDENTS},
     Role.LINK_OFFICER: _BASE_RIGHTS | {Right.RECORDS, Right.LINKS},
     Role.ADMIN: _BASE_RIGHTS | {Right.SETTINGS, Right.USERS, Right.NOTICES},  # configuration, no patient data
-    Role.SECURITY: _BASE_RIGHTS | {Right.JOURNAL},
+    Role.SECURITY: _BASE_RIGHTS | {Right.JOURNAL, Right.RECORDS, Right.REPORTS, Right.INCIDENTS},
     Role.AUDITOR: _BASE_RIGHTS | {Right.JOURNAL, Right.REPORTS},
     Role.DOCTOR: _BASE_RIGHTS | {Right.OWN_DOCUMENTS},
 }

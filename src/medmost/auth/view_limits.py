@@ -14,6 +14,7 @@ RECORD_ROUTES: Final = (
     "/api/v1/pairs/{pair}",
     "/pairs/{pair}/identity",
     "/api/v1/pairs/{pair}/identity",
+    "/api/v1/pairs/{pair}/reports",
     "/patients/{pair}",
     "/api/v1/patients/{pair}",
     "/conflicts/{id_}",

@@ -238,6 +238,7 @@ ROUTES: Final = (
     # users and links
     route("GET /api/v1/users", users.ListUsers, "users"),
     route("GET /api/v1/reports", citizen.ListReports, "work", query={"state_": ReportState, "after": After}),
+    route("GET /api/v1/pairs/{pair:int}/reports", citizen.ListRecordReports, "work", by_user=VALUES),
     route("POST /api/v1/reports/{id_:int}/decide", citizen.DecideReport, "work", body=("confirmed", "reply")),
     route("POST /api/v1/links/search", links.FindLinks, "links", body=("text",)),
     route("POST /api/v1/links/{id_:int}/confirm", links.ConfirmLink, "links"),

@@ -13,6 +13,7 @@ class Right(StrEnum):
     RECORDS = "records"  # view record lists and details, masked
     REPORTS = "reports"  # view audit and migration reports, with masked keys and field names
     VALUES = "values"  # view the same with unmasked values
+    INCIDENTS = "incidents"  # read citizens' reports about one record
     JUDGE = "judge"  # review double-entry differences and view the entered values
     WORK = "work"  # resolve, replay, release and pause
     SETTINGS = "settings"  # manage stages, mappings and drift

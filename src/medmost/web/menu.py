@@ -52,15 +52,20 @@ GROUPS: Final[tuple[tuple[Label | None, tuple[tuple[str, Label, Right], ...]], .
 )
 """Each group's title and pages. A page consists of a path, a label and a required permission."""
 OWN_PAGES: Final[dict[Role, tuple[str, ...]]] = {
+    Role.VIEWER: ("/", "/tasks", "/shift", "/runs", "/help"),
+    Role.OPERATOR: ("/tasks", "/", "/shift", "/entries", "/stages", "/notices", "/help"),
+    Role.SENIOR: ("/", "/tasks", "/shift", "/bulk", "/stages", "/mappings", "/drift", "/notices", "/help"),
+    Role.ADMIN: ("/systems", "/", "/mappings", "/schedule", "/notices", "/users", "/help"),
     Role.DOCTOR: ("/signing", "/help"),
     Role.CLERK: ("/entries", "/", "/help"),
     Role.LINK_OFFICER: ("/links", "/", "/tasks", "/help"),
-    Role.SECURITY: ("/journal", "/", "/help"),
+    Role.SECURITY: ("/journal", "/notices", "/tasks", "/", "/help"),
     Role.AUDITOR: ("/journal", "/runs", "/", "/help"),
 }
-"""The pages of each role with one job, starting with its start page. Its other pages are collapsed."""
-Group = tuple[str, list[tuple[str, str, bool]]]
-"""A group's title and pages. A page consists of a path, a label and whether it is the current page."""
+"""The pages of each role, starting with its start page. Its other pages are collapsed."""
+Entry = tuple[str, str, bool]
+"""A page's path and label, and whether it is the current page."""
+Group = tuple[str, list[Entry]]
 
 
 def menu(
@@ -84,19 +89,16 @@ def menu(
     return [(title, pages) for title, pages in groups if pages]
 
 
-def split_menu(user: SignedInUser, groups: list[Group]) -> tuple[list[Group], list[Group]]:
+def split_menu(user: SignedInUser, groups: list[Group]) -> tuple[list[Entry], list[Group]]:
     """Divide a menu into the role's own pages and the collapsed rest."""
-    own = OWN_PAGES.get(user.role)
-    if own is None:
-        return groups, []
-    by_path = {page[0]: page for _, pages in groups for page in pages}
-    others = [page for path, page in by_path.items() if path not in own]
-    return [("", [by_path[path] for path in own if path in by_path])], [("", others)]
+    own, by_path = OWN_PAGES[user.role], {page[0]: page for _, pages in groups for page in pages}
+    others = [(title, [page for page in pages if page[0] not in own]) for title, pages in groups]
+    return [by_path[path] for path in own if path in by_path], [group for group in others if group[1]]
 
 
 def start_page(user: SignedInUser, unused_pages: Collection[str]) -> str:
     """Return the page that opens after sign-in."""
-    path = OWN_PAGES.get(user.role, ("/",))[0]
+    path = OWN_PAGES[user.role][0]
     return "/" if path in unused_pages else path
 
 
@@ -111,7 +113,7 @@ def may_open(user: SignedInUser | None, page: str) -> bool:
     )
 
 
-def work_tabs(user: SignedInUser | None, current_path: str, lang: Lang) -> list[tuple[str, str, bool]]:
+def work_tabs(user: SignedInUser | None, current_path: str, lang: Lang) -> list[Entry]:
     """Return the tabs of the task list, or an empty list if the current page is not one of them."""
     return [
         (path, label.text(lang), path == current_path)

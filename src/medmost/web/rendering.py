@@ -195,7 +195,7 @@ def render_screen(
         status_code = status_of(error)
     lang, user = page_language(request), optional_user(request)
     conditions = request.app.state.get("conditions", Conditions())
-    menu_groups, collapsed = (
+    own_pages, collapsed = (
         split_menu(user, menu(user, request.url.path, lang, conditions.unused_pages)) if user else ([], [])
     )
     kind_titles = request.app.state.get("titles", {})
@@ -211,5 +211,5 @@ def render_screen(
         "field_name": partial(field_name, kinds, lang),
     }
     return page(
-        template, lang, status_code=status_code, me=user, menu=menu_groups, kind_titles=kind_titles, **values
+        template, lang, status_code=status_code, me=user, menu=own_pages, kind_titles=kind_titles, **values
     )

@@ -3,14 +3,33 @@
 from __future__ import annotations
 
 import csv
+import html
 import io
+import re
 import zipfile
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from medmost.features.citizen import reports
+from medmost.features.notifications.state import Event
 from medmost.i18n.journal_entries import record_history
+from medmost.store.channels.citizen_reports import Topic
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
-from support.console.server import console_env, policy
+from support.console.server import Client, console_env, policy
 from support.console.users import PASSWORD
+from support.memory.app import ManualClock
+from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
+from support.memory.patients import result
+
+
+async def read_page(client: Client, path: str) -> str:
+    status, body = await client.request("GET", path, params={"lang": "en"})
+    assert status == 200, path
+    return html.unescape(body.decode())
+
+
+async def follow_link(client: Client, page: str, prefix: str) -> str:
+    return await read_page(client, re.findall(f'href="({re.escape(prefix)}[^"]*)"', page)[0])
 
 
 async def test_sign_in_opens_the_start_page_unless_another_was_requested(tmp_path: Path) -> None:
@@ -19,7 +38,11 @@ async def test_sign_in_opens_the_start_page_unless_another_was_requested(tmp_pat
             ("link-officer", "/", "/links"),
             ("auditor", "/", "/journal"),
             ("auditor", "/runs", "/runs"),
-            ("operator", "/", "/"),
+            ("operator", "/", "/tasks"),
+            ("senior", "/", "/"),
+            ("viewer", "/", "/"),
+            ("admin", "/", "/systems"),
+            ("security", "/", "/journal"),
             ("doctor", "/", "/"),  # no documents are signed in this deployment
         ):
             async with env.browser(role) as client:
@@ -65,3 +88,73 @@ async def test_history_names_the_system_and_fields_of_a_webhook(tmp_path: Path) 
         (entry,) = (await env.operate("journal.page", act=WEBHOOK))[1]["rows"]
     (step,) = record_history([entry], int(next(iter(entry["pairs"]))), "en")
     assert {text for _, text in step.more} == {"EMIAS", "last_name"}
+
+
+async def test_security_officer_follows_an_incident_to_its_record_and_report(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env, env.browser("security") as client:
+        clinic = Clinic(env.backend, ManualClock())
+        card = await clinic.register(FIRST, ANNA)
+        await clinic.link(FIRST)
+        assert await clinic.sends(FIRST, "Ферритин")
+        (pair,) = (await env.operate("patients.find", text="Ферритин"))[1]
+        choice = await clinic.choice(ANNA, FIRST)
+        for topic, text in ((Topic.ERROR, "Неверный диагноз"), (Topic.NOT_MINE, "Я не сдавала")):
+            await env.backend.database.write(
+                lambda tx, topic=topic, text=text: reports.submit(
+                    tx, env.backend.context, choice, author="1", pair=pair, topic=topic, text=text
+                )
+            )
+        await env.app.notifier.event(
+            Event(
+                kind="disputed",
+                at=datetime.now(UTC) - timedelta(minutes=1),
+                system="",
+                object_kind="result",
+                code=reports.NOT_MINE,
+            )
+        )
+        await env.app.notifier.tick()
+        incidents = await read_page(client, "/notices")
+        task = await follow_link(client, await follow_link(client, incidents, "/tasks?"), "/tasks/")
+        for page in (task, await follow_link(client, incidents, "/journal?")):
+            record = await follow_link(client, page, "/pairs/")
+            assert "Я не сдавала" in record
+            assert not [text for text in (FIRST, "Ольхова", "Ферритин", "диагноз") if text in page + record]
+        await clinic.edit(card, **ZOYA)
+        assert (await read_page(client, "/journal?act=incidents")).count('href="/pairs/') == 2
+
+
+async def test_letter_has_every_error_of_one_clinic_and_no_personal_values(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env, env.browser("operator") as client:
+        clinic, oid = Clinic(env.backend, ManualClock()), "1.2.643.5.1.13.13.12.2.77.1"
+        await clinic.register(FIRST, ANNA)
+        await clinic.link(FIRST)
+        for ref, fields in {
+            "one-error": {"status": "ODD", "lpuOid": oid},
+            "two-errors": {"status": "EVEN", "lpuOid": oid, "issuedAt": "вчера"},
+            "elsewhere": {"status": "ODD"},
+        }.items():
+            env.backend.emias.put("result", result(FIRST, ref) | fields, ref)
+        await clinic.sync()
+        (pair,) = (await env.operate("patients.find", text=FIRST))[1]
+        task = await follow_link(client, await read_page(client, f"/patients/{pair}"), "/tasks/")
+        assert f'<option value="{oid}"' in task
+        task = await follow_link(
+            client, await read_page(client, f"/tasks?cause=invalid&clinic={oid}"), "/tasks/"
+        )
+        (letter,) = re.findall(r"(?s)readonly rows.*?</textarea>", await follow_link(client, task, "/tasks/"))
+    assert re.search(r'"ODD"; allowed: FINAL.*\n.*: one-error\n', letter)
+    assert re.search(r'"EVEN".*\nIssued.*\n.*: two-errors\n', letter)
+    assert not [text for text in ("elsewhere", "вчера", FIRST) if text in letter]
+
+
+async def test_search_does_not_choose_between_two_patients(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env:
+        clinic = Clinic(env.backend, ManualClock())
+        for number, person, document, ref in ((FIRST, ANNA, "4711", "17"), (SECOND, ZOYA, "LAB-2", "4711")):
+            await clinic.register(number, person)
+            env.backend.emias.put("result", result(number, document), ref)
+            await clinic.link(number, account=number[-9:])
+        async with env.browser("viewer") as client:
+            _, page = await client.request("POST", "/search", data={"text": "4711"})
+    assert len(set(re.findall(rb'href="/patients/\d+"', page))) == 2

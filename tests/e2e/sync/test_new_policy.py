@@ -137,7 +137,10 @@ async def test_uncertain_match_requires_operator_decision(
         assert (await anna.env.operate("pairs.release", pair=row["pair"]))[0] == 1
         async with anna.env.browser("operator") as client:
             page = (await client.request("GET", f"/pairs/{row['pair']}"))[1].decode()
-            assert f"/pairs/{row['pair']}/follow" in page
+            comparison = f"/pairs/{row['pair']}/identity"
+            assert (comparison in page, "/follow" in page) == (True, False)
+            page = (await client.request("GET", comparison))[1].decode()
+            assert all(text in page for text in (f"/pairs/{row['pair']}/follow", OLD, NEW, "Различаются"))
             status, response = await client.request(
                 "POST", f"/api/v1/pairs/{row['pair']}/follow", {"same": same}
             )

@@ -123,9 +123,9 @@ def test_every_journal_action_has_a_label() -> None:
 
 
 def test_admin_cannot_view_patient_records() -> None:
-    for role in (Role.ADMIN, Role.SECURITY, Role.AUDITOR):
+    for role in (Role.ADMIN, Role.AUDITOR):
         assert not {Right.RECORDS, Right.VALUES} & RIGHTS[role]
-    assert Right.VALUES not in RIGHTS[Role.VIEWER]
+    assert Right.VALUES not in RIGHTS[Role.VIEWER] | RIGHTS[Role.SECURITY]
 
 
 def imported_operations(path: Path) -> set[str]:

@@ -159,20 +159,17 @@ def describe(
     }
     records, catalog = [], portal_catalog(tx, context)
     for row in existing:
-        kind, fields = row.pair.kind, _readable_fields(context, row)
+        kind, fields = row.pair.kind, readable_fields(context, row)
         state, sent_at = _delivery_status(tx, context, row, pending.get(row.pair.id), catalog)
         if state == "coming" and sync_status is not None:
             state = _obstacle_to_sending(kind, sync_status)[0] or state
-        definition = context.mappings[kind].kind
-        summary = _WHAT.get(kind) or [
-            name for name in definition.key if name != context.patient_field(definition)
-        ]
+        what, when = title_and_date(context, kind, fields)
         records.append(
             SentRecord(
                 id=row.pair.id,
                 kind=kind,
-                when=next((str(fields[name]) for name in _WHEN.get(kind, ()) if fields.get(name)), ""),
-                what=" · ".join(str(fields[name]) for name in summary if fields.get(name)),
+                when=when,
+                what=what,
                 state=state,
                 sent_at=sent_at,
                 fields={} if row.pair.superseded else fields,
@@ -181,7 +178,19 @@ def describe(
     return sorted(records, key=lambda record: record.when, reverse=True)
 
 
-def _readable_fields(context: Context, row: PairRow) -> Fields:
+def title_and_date(context: Context, kind: str, fields: Fields) -> tuple[str, str]:
+    """Return the title and the date under which the citizen sees a record. Either can be empty."""
+    definition = context.mappings[kind].kind
+    summary = _WHAT.get(kind) or [
+        name for name in definition.key if name != context.patient_field(definition)
+    ]
+    return (
+        " · ".join(str(fields[name]) for name in summary if fields.get(name)),
+        next((str(fields[name]) for name in _WHEN.get(kind, ()) if fields.get(name)), ""),
+    )
+
+
+def readable_fields(context: Context, row: PairRow) -> Fields:
     """Return the values from EMIAS, or else from Gosuslugi. Of an invalid record, return the valid values."""
     for side in (Side.EMIAS, Side.GOSUSLUGI):
         state = row.pair.side(side)

@@ -21,7 +21,13 @@ from medmost.domain.states import PairState
 from medmost.features.citizen import history
 from medmost.features.citizen.history import SentRecord
 from medmost.features.citizen.policies import PolicyChoice, accessible_holders
-from medmost.features.citizen.schemas import MAX_TEXT_LENGTH, CitizenReport, DecideReport, ListReports
+from medmost.features.citizen.schemas import (
+    MAX_TEXT_LENGTH,
+    CitizenReport,
+    DecideReport,
+    ListRecordReports,
+    ListReports,
+)
 from medmost.features.common.service import deliver
 from medmost.store.channels import citizen_reports
 from medmost.store.channels.citizen_reports import Report, ReportContents, ReportState, Topic
@@ -202,6 +208,14 @@ async def list_reports(app: App, request: ListReports) -> list[CitizenReport]:
         limit=request.limit or DEFAULT_PAGE_SIZE,
     )
     return [_line(report) for report in await app.database.read(read)]
+
+
+async def list_record_reports(app: App, request: ListRecordReports) -> list[CitizenReport]:
+    """Return the open and the decided reports about a record."""
+    reports = await app.database.read(
+        lambda tx: citizen_reports.of_pair(tx, app.context.cipher, request.pair)
+    )
+    return [_line(report) for report in reports if request.values or report.topic is Topic.NOT_MINE]
 
 
 async def decide_report(app: App, request: DecideReport) -> CitizenReport:

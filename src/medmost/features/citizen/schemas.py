@@ -41,6 +41,17 @@ class ListReports(Request[list[CitizenReport]]):
     limit: int | None = None
 
 
+@operation("report.of_record", Right.INCIDENTS)
+class ListRecordReports(Request[list[CitizenReport]]):
+    """List citizens' reports about one record
+
+    A report of an error is likely to quote medical data, so only users who may view values receive it.
+    """
+
+    pair: int
+    values: bool = False
+
+
 @operation("report.decide", Right.WORK)
 class DecideReport(WriteOperation[CitizenReport]):
     """Confirm or reject a citizen's report

@@ -64,8 +64,8 @@ async def _render(
             continue
         rows.append((line, read_preview(document.file.encode())))
     # A laboratory document does not contain the name of the study, so the heading comes from the record.
-    names, lang = await ports.run(NamePairs([line.pair for line, __ in rows])), page_language(request)
-    cutoff = time.time() - OVERDUE_AFTER_SECONDS
+    names = await ports.run(NamePairs([line.pair for line, __ in rows], study_date=True))
+    lang, cutoff = page_language(request), time.time() - OVERDUE_AFTER_SECONDS
     return render_screen(
         request,
         "signing.html",

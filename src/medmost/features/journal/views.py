@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 import msgspec
 from litestar import Response, get, post
 
 from medmost.auth.roles import Right
-from medmost.domain.values.moscow_time import start_of_day
+from medmost.domain.values.moscow_time import MOSCOW, start_of_day
 from medmost.features.common.views import record_names
 from medmost.features.journal.schemas import JournalPage, ListJournal, VerifyJournal
-from medmost.features.pairs.schemas import DescribePairs
+from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES, DescribePairs
 from medmost.i18n.journal_details import MAX_LISTED_RECORDS
+from medmost.store.history.journal import INCIDENTS
 from medmost.web.filters import MAX_DIGITS
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports
@@ -20,7 +22,9 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
 JOURNAL: Final = {"right": Right.JOURNAL}
+DEFAULT_INCIDENT_PERIOD: Final = timedelta(days=7)
 SUGGESTED_ACTIONS: Final = (
+    INCIDENTS,
     "sign-in",
     "sign-in.refused",
     "conflict.resolve",
@@ -60,7 +64,10 @@ class Filter(msgspec.Struct, kw_only=True):
 
 def _parse_filter(request: WebRequest) -> Filter:
     names = Filter.__struct_fields__
-    return Filter(**{name: request.query_params.get(name, "").strip() for name in names})
+    form = Filter(**{name: request.query_params.get(name, "").strip() for name in names})
+    if form.act == INCIDENTS and not form.since:
+        form.since = str(datetime.now(MOSCOW).date() - DEFAULT_INCIDENT_PERIOD)
+    return form
 
 
 def _build_request(form: Filter, before: str = "") -> ListJournal:
@@ -77,8 +84,10 @@ def _build_request(form: Filter, before: str = "") -> ListJournal:
 
 
 def listed_pairs(entry: dict[str, Any]) -> list[int]:
-    """Return the IDs of the first few records that an entry affected."""
-    return [int(pair) for pair in entry.get("pairs") or ()][:MAX_LISTED_RECORDS]
+    """Return the IDs of the first few records that an entry affected, starting with the held ones."""
+    states = entry.get("pairs") or {}
+    ordered = sorted(states, key=lambda pair: states[pair].partition(" ")[0] not in MANUAL_REVIEW_STATES)
+    return [int(pair) for pair in ordered[:MAX_LISTED_RECORDS]]
 
 
 async def _render_page(

@@ -52,6 +52,7 @@ PERSON_ROLE_LABELS: Final = Choices(
         "stored": Label("Stored details"),
         "incoming": Label("Incoming details"),
         "recipient": Label("Current patient"),
+        "linked": Label("Linked patient"),
         "holder": Label("Holder of the number"),
     }
 )

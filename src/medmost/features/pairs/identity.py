@@ -26,6 +26,7 @@ def describe_identity(work: WorkingSet, row: PairRow, records: Sequence[MappedOb
         *_stored(work, row),
         *_incoming(work, row, records),
         *(() if quarantined else _holders(work, row)),
+        *_linked(work, row),
     ]
     differing = [
         name
@@ -61,6 +62,13 @@ def _stored(work: WorkingSet, row: PairRow) -> Iterator[ShownPerson]:
     for side in BOTH:
         if person := person_at(work.context, row, side):
             yield ShownPerson(role="stored", side=side, attributes=_attributes(person))
+
+
+def _linked(work: WorkingSet, row: PairRow) -> Iterator[ShownPerson]:
+    """Yield the linked patient whose new policy this may be."""
+    if row.pair.may_follow is not None:
+        for linked in work.context.load_pairs(work.tx, [row.pair.may_follow]).values():
+            yield ShownPerson(role="linked", attributes=_attributes(person_on(work.context, linked)))
 
 
 def _incoming(work: WorkingSet, row: PairRow, records: Sequence[MappedObservation]) -> Iterator[ShownPerson]:

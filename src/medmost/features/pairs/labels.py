@@ -31,7 +31,10 @@ async def name_pairs(app: App, request: NamePairs) -> list[RecordName]:
     def read(tx: Transaction) -> list[RecordName]:
         rows = pairs.by_ids(tx, app.context.cipher, request.pairs)
         patient_names = _patient_labels(tx, app, list(rows.values()), _short_name)
-        names = [RecordName(id_, patient_names.get(id_, ""), _summary(app, row)) for id_, row in rows.items()]
+        names = [
+            RecordName(id_, patient_names.get(id_, ""), _summary(app, row, request.study_date))
+            for id_, row in rows.items()
+        ]
         return [name for name in names if name.person or name.about]
 
     return await app.database.read(read)
@@ -57,7 +60,7 @@ def _patient_labels(
 ) -> dict[int, str]:
     """Return a label for each pair's patient by pair ID, by applying `label_of` to the patient's policy."""
     patients = {row.patient_index for row in rows if row.patient_index and row.pair.kind != POLICY}
-    ids = [id_ for patient in sorted(patients) for id_ in pairs.ids_of_patient(tx, patient, [POLICY])]
+    ids = pairs.ids_of_patients(tx, patients, [POLICY])
     policies = pairs.by_ids(tx, app.context.cipher, ids).values()
     labels = {policy.patient_index: label for policy in policies if (label := label_of(app, policy))}
     return {
@@ -72,11 +75,10 @@ def _short_name(app: App, policy: PairRow) -> str:
     return " ".join([str(fields.get("last_name") or ""), *initials]).strip()
 
 
-def _summary(app: App, row: PairRow) -> list[str]:
+def _summary(app: App, row: PairRow, study_date: bool) -> list[str]:
     fields, code_labels = available_fields(app, row), coded_value_labels(app, row.pair.kind)
-    fields = fields | {
-        "issued_at": fields.get("issued_at") or fields.get("taken_at")
-    }  # as the citizen sees it
+    if study_date or not fields.get("issued_at"):
+        fields = fields | {"issued_at": fields.get("taken_at")}
 
     def text(name: str) -> Any:
         return code_labels.get(name, {}).get(str(fields[name]), fields[name])

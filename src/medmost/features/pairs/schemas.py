@@ -175,6 +175,7 @@ class NamePairs(Request[list[RecordName]]):
     """Get the patient name and a summary for each record"""
 
     pairs: Annotated[list[Annotated[int, Meta(ge=0, le=2**53)]], Meta(max_length=50)]
+    study_date: bool = False  # date a result by its study, instead of by its issue as the citizen sees it
 
 
 class MaskedRecord(Struct):
@@ -318,7 +319,7 @@ class Released(Struct):
 class ShownPerson(Struct, kw_only=True):
     """One column of an identity review. `attributes` is empty if the person is unknown or was erased."""
 
-    role: Literal["stored", "incoming", "recipient", "holder"]
+    role: Literal["stored", "incoming", "recipient", "holder", "linked"]
     side: str = ""
     attributes: dict[str, str]
     since: float | None = None

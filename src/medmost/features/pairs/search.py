@@ -37,9 +37,9 @@ def find_pair_ids(tx: Transaction, app: App, name: str) -> list[int]:
     """
     name = name.strip()
     snils, policy = parse.snils(name), parse.policy_number(name)
-    if matches := _find_by_identifier(tx, app, name):
-        return matches
-    cipher, ids = app.context.cipher, _find_by_document_number(tx, app, name)
+    # One patient's document number or account can equal the ID of another patient's record.
+    ids = _find_by_identifier(tx, app, name) + _find_by_document_number(tx, app, name)
+    cipher = app.context.cipher
     numbers = [link.policy_number for link in links.all_for_account(tx, cipher, name)]
     if not (ids or numbers or snils or policy):
         raise Fatal(

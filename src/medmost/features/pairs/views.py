@@ -9,6 +9,7 @@ from litestar.response import Redirect
 from msgspec import UNSET
 
 from medmost.auth.roles import RECORDS, VALUES, WORK, Right
+from medmost.features.citizen.schemas import ListRecordReports
 from medmost.features.common.views import assignments_of, fingerprint_of, kinds_of, record_names
 from medmost.features.conflicts.views import field_comparisons
 from medmost.features.links.schemas import FollowLink
@@ -135,6 +136,9 @@ async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
         field_rows=field_comparisons(details, lang) if show_values else [],
         show_values=show_values,
         statuses=statuses,
+        reports=await ports.run(ListRecordReports(pair, show_values))
+        if current_user(request).may(Right.INCIDENTS)
+        else [],
         record_names=await record_names(request, ports, [pair]),
         history=history,
         fingerprint=fingerprint,

@@ -10,9 +10,13 @@ from medmost.i18n.labels import Choices, Label
 
 _CONSENT: Final = Label("The citizen can consent on Gosuslugi, or on paper through a consent officer.")
 _AUTOMATIC: Final = Label("No action is needed. Sending continues automatically.")
+_CORRECTION: Final = Label("An operator asks the clinic to correct the record, which is then sent again.")
 _COPY: Final = Label("The citizen can request the record at the clinic.")
 _EXPLANATIONS: Final = {
     **{name: (cause.label, cause.advice) for name, cause in CAUSES.items()},
+    "invalid": (CAUSES["invalid"].label, _CORRECTION),
+    "refused": (CAUSES["refused"].label, _CORRECTION),
+    "conflict": (CAUSES["conflict"].label, Label("An operator decides on the record's page.")),
     "never_linked": (Label("the policy has never been linked"), _CONSENT),
     "withdrawn": (Label("the consent was withdrawn"), _CONSENT),
     "consent_ended": (Label("the consent is no longer valid"), _CONSENT),

@@ -12,6 +12,7 @@ from medmost.features.citizen import history
 from medmost.features.pairs.service import pair_line
 from medmost.features.patients.choices import explanation
 from medmost.features.patients.schemas import Explanation, PatientRecord
+from medmost.features.tasks.store import task_id
 from medmost.store.channels import documents
 from medmost.store.records import causes, deliveries
 from medmost.store.records.deliveries import Delivery
@@ -49,14 +50,17 @@ def explain_records(
             cause = explanation(max(excluded).value, row.observed_at.get("emias"))
         else:
             cause = _delivery_cause(row, own.state if own else "coming", pending.get(row.pair.id))
-        own = own if values and Reason.RESTRICTED not in reasons else None
+        is_named = values and reasons.isdisjoint({Reason.RESTRICTED, Reason.NO_CONSENT})
+        fields = history.readable_fields(app.context, row) if is_named else {}
+        title, date = history.title_and_date(app.context, row.pair.kind, fields)
         records.append(
             PatientRecord(
                 record=pair_line(app, row, values),
-                title=own.what if own else "",
-                date=own.when if own else "",
+                title=title,
+                date=date,
                 visible=_on_display(app, work, row, cause),
                 cause=cause,
+                task=task_id(hold.cause, hold.kind, hold.detail) if hold else None,
             )
         )
     return records

@@ -25,6 +25,7 @@ class PatientLink(Struct, kw_only=True):
     state: str
     account: str
     created_at: float
+    suspended_at: float | None
     ended_at: float | None
     reason: LocalizedText | None
     differing: list[str]
@@ -47,13 +48,15 @@ class PatientRecord(Struct, kw_only=True):
     date: str
     visible: str
     cause: Explanation | None
+    task: str | None
 
 
 class Patient(Struct, kw_only=True):
-    """A patient with one page of records, newest first. `obstacle` is None if the link is active."""
+    """A patient with one page of records. `obstacle` is None if the link is active."""
 
     pair: int
     name: str
+    birth_dates: list[str]
     obstacle: Explanation | None
     links: list[PatientLink]
     numbers: list[PolicyPeriod]

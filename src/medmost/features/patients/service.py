@@ -9,7 +9,7 @@ from typing import Final
 from medmost.app import App
 from medmost.domain.attribution import UNKNOWN_START, all_same
 from medmost.domain.errors import Fatal, Transient
-from medmost.domain.identity import person_of
+from medmost.domain.identity import Person, person_of
 from medmost.domain.kinds import POLICY
 from medmost.domain.record import Side
 from medmost.domain.visibility import Consent
@@ -48,11 +48,11 @@ _BY_LINK_STATE: Final = {"revoked": "withdrawn", "waiting": "link_waiting", "ref
 
 
 async def find_patients(app: App, request: FindPatients) -> list[int]:
-    """Return the first matching pair of each patient. See `find_pair_ids` for the errors."""
+    """Return one matching pair of each patient, preferably a policy. See `find_pair_ids` for the errors."""
 
     def read(tx: Transaction) -> list[int]:
         found, seen = [], set[bytes]()
-        for id_, number in sorted(store.numbers_of(tx, find_pair_ids(tx, app, request.text)).items()):
+        for id_, number in store.numbers_of(tx, find_pair_ids(tx, app, request.text)).items():
             if number is not None and number not in seen:
                 seen |= patients.group(tx, number)
                 found.append(id_)
@@ -62,7 +62,7 @@ async def find_patients(app: App, request: FindPatients) -> list[int]:
 
 
 async def show_patient(app: App, request: ShowPatient) -> Patient:
-    """Return the patient of a pair. If that pair is a medical record, it is listed first."""
+    """Return the patient of a pair. A page lists that record first, then wrong copies, then the newest."""
     context, sync_status = app.context, await status(app.engine)
     kinds = personal_kinds(context)
     display: Callable[[str], str] = str if request.values else masked
@@ -78,17 +78,21 @@ async def show_patient(app: App, request: ShowPatient) -> Patient:
         policies = [rows[id_] for id_ in policy_ids if id_ in rows]
         history = links.all_for_patients(tx, context.cipher, work.group(number))
         obstacle, polled = _obstacle(work, number, history), cursors.cycle_finish_times(tx)
-        records = [rows[id_] for id_ in page if id_ in rows]
+        listed = [rows[id_] for id_ in page if id_ in rows]
+        records = explain_records(app, work, listed, sync_status, obstacle=obstacle, values=request.values)
+        records.sort(
+            key=lambda item: (item.record.pair in first, item.visible == "wrong", item.date), reverse=True
+        )
+        people = [person_of(available_fields(app, row)) for row in policies if request.values]
         return Patient(
             pair=request.pair,
-            name=_names(app, policies) if request.values else "",
+            name=_names(people),
+            birth_dates=sorted({person.birth_date for person in people if person.birth_date}),
             obstacle=obstacle,
             links=[_link(work, link, display) for link in reversed(history)],
             numbers=_periods(tx, app, policies, history, display),
             policies=[pair_line(app, row, request.values) for row in policies],
-            records=explain_records(
-                app, work, records, sync_status, obstacle=obstacle, values=request.values
-            ),
+            records=records,
             more=ids[PAGE_SIZE - 1] if len(ids) > PAGE_SIZE else None,
             polled_at=min(
                 filter(None, (polled.get((Side.EMIAS.value, kind)) for kind in kinds)), default=None
@@ -138,9 +142,8 @@ def _number_of(tx: Transaction, pair: int) -> bytes:
     return number
 
 
-def _names(app: App, policies: list[PairRow]) -> str:
+def _names(people: list[Person]) -> str:
     """Return every distinct name, because several people may share a number by mistake."""
-    people = [person_of(available_fields(app, row)) for row in policies]
     names = (
         " ".join(filter(None, (person.last_name, person.first_name, person.patronymic))) for person in people
     )
@@ -166,6 +169,7 @@ def _link(work: WorkingSet, link: StoredLink, display: Callable[[str], str]) -> 
         state="suspended" if link.suspension and link.state == "active" else link.state,
         account=display(link.account),
         created_at=link.created_at,
+        suspended_at=link.suspended_at if link.suspension else None,
         ended_at=link.revoked_at,
         reason=Message.of(link.suspension).as_dict() if link.suspension else link.refusal,
         differing=differing_attributes(work.tx, work.context, link),

@@ -13,7 +13,9 @@ SAMPLE_SIZE: Final = 500
 
 
 def numbers_of(tx: Transaction, ids: Iterable[int]) -> dict[int, bytes | None]:
-    return dict(query_in(tx, "SELECT id, patient_index FROM pair WHERE id IN (?…)", (), sorted(ids)))
+    """Return the patient of each pair, starting with the policies."""
+    query = "SELECT kind != 'policy', id, patient_index FROM pair WHERE id IN (?…)"
+    return {row[1]: row[2] for row in sorted(query_in(tx, query, (), sorted(ids)))}
 
 
 def versions(tx: Transaction, numbers: Iterable[bytes]) -> dict[int, tuple[str, int]]:

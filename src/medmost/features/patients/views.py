@@ -39,8 +39,9 @@ async def search(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
         rows = await ports.run(FindPairs(text))
     except MedmostError as error:
         return render_screen(request, "search.html", rows=None, error=error, entered=text)
+    rows.sort(key=lambda row: row.pair not in found)
     names = await record_names(request, ports, [row.pair for row in rows])
-    return render_screen(request, "search.html", rows=rows, entered=text, record_names=names)
+    return render_screen(request, "search.html", rows=rows, patients=found, entered=text, record_names=names)
 
 
 @get("/patients/{pair:int}", include_in_schema=False, opt=RECORDS)

@@ -117,7 +117,7 @@ CAUSES: Final = {
         "MM-LINK-SUSPENDED",
         "/links?state=suspended",
         Label(
-            "Check the reason in the list of links, then resume the link, revoke it or obtain a new consent."
+            "A consent officer checks the reason, then resumes or revokes the link, or obtains a new consent."
         ),
     ),
     "report": Cause(Label("citizens' reports await a reply"), SERIOUS, "", "/reports", _REPLY),

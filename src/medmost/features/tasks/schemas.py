@@ -6,7 +6,7 @@ from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
-from medmost.features.pairs.schemas import PairSummary
+from medmost.features.pairs.schemas import InvalidField, PairSummary
 from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
@@ -65,6 +65,19 @@ class TaskDetails(Struct):
     records: list[PairSummary]
     more: int | None
     notes: list[TaskNote]
+    clinics: list[str]  # the OIDs of all clinics in the task, regardless of the filter
+
+
+class RefGroup(Struct):
+    """The IDs of records that need the same corrections in one system.
+
+    `problems` contains no values except unknown codes. `refused` is the response to the first record.
+    """
+
+    side: str
+    refs: list[str]
+    problems: list[InvalidField] = []
+    refused: str = ""
 
 
 @operation("tasks.list", Right.RECORDS)
@@ -91,8 +104,8 @@ class ShowTask(Request[TaskDetails]):
 
 
 @operation("tasks.refs", Right.RECORDS)
-class ListTaskRefs(Request[dict[str, list[str]]]):
-    """List the remote IDs of all records of a task, by system"""
+class ListTaskRefs(Request[list[RefGroup]]):
+    """List the remote IDs of all records of a task, grouped by their errors"""
 
     task: Short
     clinic: Short | None = None

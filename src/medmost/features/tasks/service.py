@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec import UNSET, structs
+
 from medmost.app import App
 from medmost.auth import store as accounts
 from medmost.domain.consent import Suspension
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
+from medmost.domain.states import PairState
 from medmost.domain.values.moscow_time import start_of_day
 from medmost.features.common.service import append_journal_entry, field_title, resolve_kinds
 from medmost.features.pairs.service import pair_line
@@ -17,6 +20,7 @@ from medmost.features.tasks.schemas import (
     MAX_NOTE_LENGTH,
     ListTaskRefs,
     ListTasks,
+    RefGroup,
     ShowTask,
     Task,
     TaskDetails,
@@ -25,9 +29,10 @@ from medmost.features.tasks.schemas import (
 )
 from medmost.i18n.field_errors import invalid_reason
 from medmost.i18n.names import Lang, system_name
+from medmost.logging import mask
 from medmost.store.controls import task_notes
 from medmost.store.filters import NO_FILTER, RecordFilter
-from medmost.store.records import pairs
+from medmost.store.records import causes, pairs
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -64,26 +69,39 @@ async def show_task(app: App, request: ShowTask) -> TaskDetails:
             ],
             ids[PAGE_SIZE - 1] if len(ids) > PAGE_SIZE else None,
             [TaskNote(*note) for note in notes],
+            store.clinics(tx, task),
         )
 
     return await app.database.read(read)
 
 
-async def list_task_refs(app: App, request: ListTaskRefs) -> dict[str, list[str]]:
-    """Return each record's ID in the system in which it must be corrected."""
+async def list_task_refs(app: App, request: ListTaskRefs) -> list[RefGroup]:
+    """Return each record's ID in the system in which it must be corrected. One record per group is read."""
     chosen = RecordFilter(clinic=request.clinic or "")
 
-    def read(tx: Transaction) -> dict[str, list[str]]:
-        task, by_side = _get_task(tx, app, request.task, chosen), dict[str, list[str]]()
+    def read(tx: Transaction) -> list[RefGroup]:
+        task = _get_task(tx, app, request.task, chosen)
         at_portal = task.cause == "not_withdrawn" or (
             task.cause == "invalid" and task.detail.startswith(Side.GOSUSLUGI)
         )
-        for portal_ref, clinic_ref in store.refs(tx, task, chosen):
-            if portal_ref and (at_portal or not clinic_ref):
-                by_side.setdefault(Side.GOSUSLUGI.value, []).append(portal_ref)
-            elif clinic_ref:
-                by_side.setdefault(Side.EMIAS.value, []).append(clinic_ref)
-        return by_side
+        groups, examples = dict[tuple[Side, str], RefGroup](), dict[int, RefGroup]()
+        for pair, portal_ref, clinic_ref, variant in store.refs(tx, task, chosen):
+            side = Side.GOSUSLUGI if portal_ref and (at_portal or not clinic_ref) else Side.EMIAS
+            if ref := portal_ref if side is Side.GOSUSLUGI else clinic_ref:
+                group = groups.setdefault((side, variant), RefGroup(side.value, []))
+                if not group.refs and variant != causes.UNCLASSIFIED:
+                    examples[pair] = group
+                group.refs.append(ref)
+        for pair, row in pairs.by_ids(tx, app.context.cipher, examples).items():
+            line, group = pair_line(app, row, values=True), examples[pair]
+            if task.cause == "refused":
+                group.refused = mask((line.refused or "").partition(" ")[2])
+            group.problems = [
+                problem if problem.reason == "unknown_code" else structs.replace(problem, value=UNSET)
+                for problem in line.problems
+                if problem.side == group.side and line.state == PairState.INVALID
+            ]
+        return list(groups.values())
 
     return await app.database.read(read)
 

@@ -162,10 +162,18 @@ def pair_ids(tx: Transaction, task: Task, chosen: RecordFilter, after: int, limi
     ]
 
 
-def refs(tx: Transaction, task: Task, chosen: RecordFilter) -> list[tuple[str | None, str | None]]:
-    """Return the Gosuslugi and EMIAS IDs of all records of a task."""
+def refs(tx: Transaction, task: Task, chosen: RecordFilter) -> list[tuple[int, str | None, str | None, str]]:
+    """Return the pair, the Gosuslugi and EMIAS IDs and the variant of errors of each record of a task."""
     members, values = _members(task, chosen)
-    return list(tx.execute(f"SELECT g_ref, e_ref FROM pair WHERE id IN ({members}) ORDER BY id", values))
+    variant = "COALESCE((SELECT variant FROM pair_cause WHERE pair_cause.pair = pair.id), '')"
+    query = f"SELECT id, g_ref, e_ref, {variant} FROM pair WHERE id IN ({members}) ORDER BY id"
+    return list(tx.execute(query, values))
+
+
+def clinics(tx: Transaction, task: Task) -> list[str]:
+    members, values = _members(task, NO_FILTER)
+    query = f"SELECT DISTINCT organization FROM record_clinic WHERE pair IN ({members}) ORDER BY 1"
+    return [row[0] for row in tx.execute(query, values)]
 
 
 def patients(tx: Transaction, task: Task) -> list[bytes]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Final
@@ -25,7 +26,7 @@ from medmost.features.tasks.schemas import (
     UpdateTask,
 )
 from medmost.web.filters import parse_filters, to_operation_fields
-from medmost.web.guards import WebRequest
+from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import EMPTY_MAPPING, Ports, current_user
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
@@ -41,10 +42,18 @@ _LABELS: Final[dict[str, Any]] = {
 async def task_list(request: WebRequest, ports: Ports) -> Response[str]:
     filters = parse_filters(request, "clinic", "whose", "cause")
     filters = {name: value for name, value in filters.items() if name not in ("state", "after")}
+    tasks = await ports.run(ListTasks(**to_operation_fields(request, filters | {"cause": None})))
+    cause, present = filters.get("cause"), {task.cause for task in tasks}
     return render_screen(
         request,
         "tasks.html",
-        tasks=await ports.run(ListTasks(**to_operation_fields(request, filters))),
+        tasks=[task for task in tasks if cause in (None, task.cause)],
+        causes=[
+            (name, CAUSE_LABELS[page_language(request)][name])
+            for name in CAUSES
+            if name in present or name == cause
+        ],
+        now=time.time(),
         filters=filters,
         kinds=await kinds_of(ports),
         clinics=await ports.run(ListClinics()),
@@ -84,6 +93,7 @@ async def _page(
 ) -> Response[str]:
     filters, show_values = parse_filters(request, "clinic", "letter"), current_user(request).may(Right.VALUES)
     details = await ports.run(ShowTask(id_, filters.get("clinic"), filters.get("after"), show_values))
+    clinics = await ports.run(ListClinics()) if len(details.clinics) > 1 else []
     until = details.task.waiting_until
     stored = {
         "owner": details.task.owner,
@@ -97,8 +107,9 @@ async def _page(
         stored=stored,
         entered={**stored, **entered},
         filters=filters,
+        clinics=[clinic for clinic in clinics if clinic.oid in details.clinics],
         list_page=_list_page(details.task),
-        letter_refs=await ports.run(ListTaskRefs(id_, filters.get("clinic"))) if "letter" in filters else {},
+        letter_refs=await ports.run(ListTaskRefs(id_, filters.get("clinic"))) if "letter" in filters else [],
         record_names=await record_names(request, ports, [row.pair for row in details.records]),
         max_note_length=MAX_NOTE_LENGTH,
         **_LABELS,

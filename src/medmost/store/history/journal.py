@@ -285,6 +285,10 @@ def entries_between(
         after = rows[-1][0]
 
 
+INCIDENTS = "incidents"
+"""Selects the entries of any action that record a patient mix-up. No index covers it, so limit the period."""
+
+
 def newest(
     tx: Transaction,
     *,
@@ -305,9 +309,12 @@ def newest(
     """
     filters = [
         _Filter(f"{column} = ?", (value,), "entry LIKE ? ESCAPE '!'", (_pattern(f'"{column}":', value),))
-        for column, value in (("act", act), ("actor", actor))
+        for column, value in (("act", None if act == INCIDENTS else act), ("actor", actor))
         if value
     ]
+    if act == INCIDENTS:
+        condition, patterns = "(entry LIKE ? OR entry LIKE ?)", ('%"incident"%', '%"report.not_mine"%')
+        filters.append(_Filter(condition, patterns, condition, patterns))
     if correlation_id:
         listed = "(writer, seq) IN (SELECT writer, seq FROM journal_way WHERE way = ?)"
         filters.append(

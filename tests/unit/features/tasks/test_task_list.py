@@ -86,7 +86,6 @@ async def test_one_cause_is_one_task_and_only_displayed_records_are_decrypted(
     held_field, task = await run(clinic.app, ListTasks())
     assert held_field.cause == "drift"
     assert (task.cause, task.count, task.citizens, task.since) == ("invalid", 220, 2, clinic.clock.at)
-    assert sorted((await run(clinic.app, ListTaskRefs(task.id)))["emias"]) == sorted(refs)
     assert (
         (await run(clinic.app, ShowCounts()))["tasks"]
         == (await status(clinic.env.engine))["tasks"]["open"]
@@ -98,6 +97,8 @@ async def test_one_cause_is_one_task_and_only_displayed_records_are_decrypted(
     await run(clinic.app, UpdateTask(task.id, note="Позвонили", waiting_until=NEXT_WEEK))
     details = await run(clinic.app, ShowTask(task.id, values=True))
     assert (len(details.records), len(details.notes), len(decrypted)) == (50, 1, 55)
+    (group,) = await run(clinic.app, ListTaskRefs(task.id, clinic=details.clinics[0]))
+    assert (group.side, sorted(group.refs), len(decrypted)) == ("emias", sorted(refs), 56)
     assert len(await run(clinic.app, ListPairs(after=details.more, limit=500))) == 170
 
 

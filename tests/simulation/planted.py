@@ -158,7 +158,7 @@ def outdated_decision_accepted(patch: Patch) -> None:
 
 
 # ---------------------------------------------------------------- writing
-@violates("duplicate", "visits", 3 * ("response lost",), rules=("doubles",))
+@violates("duplicate", "visits", (*3 * ("response lost",), "webhook lost"), rules=("doubles",), busy=True)
 def create_retried_as_new(patch: Patch) -> None:
     async def find_nothing(*_: Any) -> None:
         return None

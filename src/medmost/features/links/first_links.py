@@ -60,7 +60,7 @@ def _without_history(work: UnitOfWork, requests: Sequence[LinkRequest]) -> list[
     ids = pairs.ids_of_patients(tx, numbers, [POLICY])
     work.load(ids)
     stored = [work.rows[id_] for id_ in ids]
-    for indexes in (numbers, accounts, [row.patient_index for row in stored]):
+    for indexes in (numbers, accounts, [row.patient_index for row in stored if row.patient_index]):
         excluded |= {index for index, count in Counter(indexes).items() if count > 1}
     similar = with_similar_policies(work, stored)
     ordinary = {

@@ -13,6 +13,7 @@ import os
 import signal
 import tempfile
 import time
+from contextlib import nullcontext
 from pathlib import Path
 
 import orjson
@@ -21,6 +22,7 @@ from benchmarks.city.database import Server, postgresql
 from benchmarks.city.installation import installed
 from benchmarks.city.phases import Figures, Phases
 from benchmarks.city.population import DAY, PER_PERSON, RealisticPopulation
+from medmost_demo.fhir_clinic import fhir_server
 
 MIN_PAIRS = 1_000
 
@@ -44,7 +46,10 @@ async def measure(folder: Path, server: Server, args: argparse.Namespace) -> Non
         args.pairs // sum(PER_PERSON.values()), int(time.time()) // DAY * DAY, args.copied
     )
     report("setup", {"workers": args.workers, "copied": args.copied, "cores": os.cpu_count() or 0})
-    async with installed(folder, population, server.url) as city:
+    async with (
+        fhir_server(folder, None) if args.fhir else nullcontext("") as fhir_url,
+        installed(folder, population, server.url, fhir_url) as city,
+    ):
         phases = Phases(city, population, server, args.workers)
         report("policies", await phases.read_policies())
         report("link_import", await phases.import_links())
@@ -59,6 +64,9 @@ async def measure(folder: Path, server: Server, args: argparse.Namespace) -> Non
     nightly, full = results["nightly_audit"], results["full_audit"]
     names = ("cpu_seconds", "calls", "records_checked", "records_downloaded")
     report("nightly_to_full", {name: nightly[name] / full[name] for name in names})
+    # Fail only now, so that a long run keeps its figures.
+    if failed := [phase for phase, figures in results.items() if figures.get("findings")]:
+        raise RuntimeError(f"the audit found differences in these phases: {', '.join(failed)}")
 
 
 def main() -> None:
@@ -73,6 +81,9 @@ def main() -> None:
         type=float,
         default=0.0,
         help="share of the records that Gosuslugi has before the migration",
+    )
+    parser.add_argument(
+        "--fhir", action="store_true", help="replace EMIAS with an in-memory HAPI FHIR server"
     )
     parser.add_argument("--json", type=Path, help="file to write the results to")
     args = parser.parse_args()

@@ -16,6 +16,7 @@ import orjson
 from aiohttp import web
 from tools.ports import free_port
 
+from benchmarks.city.fhir import FhirSource
 from benchmarks.city.population import Population
 from benchmarks.city.systems import System
 from benchmarks.measure import PROGRAMS
@@ -122,15 +123,24 @@ class Installation:
 
 
 @asynccontextmanager
-async def installed(folder: Path, population: Population, database_url: str) -> AsyncIterator[Installation]:
-    """Generate and serve both systems, and configure medmost to synchronize them without a rate limit."""
-    systems = {side: System(folder, side, population) for side in Side}
+async def installed(
+    folder: Path, population: Population, database_url: str, fhir_url: str = ""
+) -> AsyncIterator[Installation]:
+    """Generate and serve both systems, and configure medmost to synchronize them without a rate limit.
+
+    If `fhir_url` is set, that empty FHIR server replaces EMIAS.
+    """
+    source = FhirSource(folder, population, fhir_url) if fhir_url else System(folder, Side.EMIAS, population)
+    systems = {Side.GOSUSLUGI: System(folder, Side.GOSUSLUGI, population), Side.EMIAS: source}
     credentials, ports = generate_credentials(), (free_port(), free_port())
     addresses = Addresses(*(f"http://127.0.0.1:{port}" for port in (*ports, 0)))  # see `choose_console_port`
     with locked(folder):
         write_config(folder, credentials, addresses, limit=UNLIMITED)
     settings = {"CONFIG": str(folder), "STATE__URL": database_url, "AUDIT__AT": "", "LANG": "en"}
     settings["SYSTEMS__EMIAS__PER_MINUTE"] = str(UNLIMITED)
+    if fhir_url:
+        settings["SYSTEMS__EMIAS__SYSTEM"] = "fhir-r4"
+        settings["SYSTEMS__EMIAS__BASE_URL"] = f"http://127.0.0.1:{ports[1]}/fhir"
     environ = os.environ | {f"MEDMOST_{name}": value for name, value in settings.items()}
     async with AsyncExitStack() as stack:
         for side, port in zip((Side.GOSUSLUGI, Side.EMIAS), ports, strict=True):

@@ -16,10 +16,12 @@ import orjson
 from standardwebhooks import Webhook
 
 from benchmarks.city.database import Server, numbers
+from benchmarks.city.fhir import FhirSource
 from benchmarks.city.installation import CommandResult, Installation, cpu_seconds, peak_memory_mb
 from benchmarks.city.population import KINDS, RealisticPopulation, document, mappings, policy_number
 from benchmarks.city.systems import E, G
 from benchmarks.service import Service
+from medmost.domain.record import Doc, Fields
 
 Figures = dict[str, float]
 PEAK_PER_SECOND: Final = 145
@@ -79,7 +81,8 @@ class Phases:
         renumbered, systems = self._population.renumbered(), self._city.systems
         for person, number in renumbered.items():
             fields = self._population.fields("policy", person) | {"policy_number": number}
-            systems[E].collections["policy"].put(document("policy", E, fields), person)
+            await self._put("policy", fields, person)
+        systems[G].writes.clear()
         figures = await self._serial_step(self._city.command("sync", "--kind", "policy"), len(renumbered))
         if (written := systems[G].writes["policy"]) != len(renumbered):
             raise RuntimeError(f"{written} of {len(renumbered)} new policy numbers were delivered")
@@ -98,14 +101,15 @@ class Phases:
             seconds = time.monotonic() - started_at
             cpu = [finished.cpu_seconds, *(cpu_seconds(worker.pid) for worker in workers)]
             memory = [finished.memory_mb, *(peak_memory_mb(worker.pid) for worker in workers)]
-        if finished.result["errors"] or not finished.result["compared"]["healthy"]:
-            raise RuntimeError(f"the migration failed: {finished.result}")
+        if finished.result["errors"]:
+            raise RuntimeError(f"the migration failed: {finished.result['errors']}")
         self._check_copies()
         searched = target.writes["visit"]  # the only kind here whose creates need a search
         figures = {
             "pairs": self._pairs,
             "writes": target.writes.total(),
             "seconds": seconds,
+            "findings": sum(kind["findings"] for kind in finished.result["compared"]["kinds"].values()),
             "invalid_records": self._query("SELECT COUNT(*) FROM pair WHERE state = 'invalid'")[0],
             "statements_per_pair": (self._server.statements() - statements) / self._pairs,
             "cpu_ms_per_pair": 1000 * sum(cpu) / self._pairs,
@@ -207,13 +211,14 @@ class Phases:
             self._calls(),
             self._listed(),
         )
-        finished = await self._city.command("audit", "--scope", scope)
+        finished = await self._city.command("audit", "--scope", scope, codes=(0, 1))
         cpu = self._used_seconds() - before
         checked = sum(counts["gosuslugi"] + counts["emias"] for counts in finished.result["kinds"].values())
         return {
             "seconds": time.monotonic() - started_at,
             "cpu_seconds": cpu,
             "cpu_ms_per_record": 1000 * cpu / checked,
+            "findings": max(len(finished.result["findings"]), int(not finished.result["healthy"])),
             "records_checked": checked,
             "peak_memory_mb": self._service_memory_mb(),
             "calls": self._calls() - calls,
@@ -258,6 +263,8 @@ class Phases:
             for position, (kind, number) in enumerate(changes):
                 await asyncio.sleep(max(0.0, started_at + position / PEAK_PER_SECOND - time.monotonic()))
                 group.create_task(self._change(session, kind, number))
+        if isinstance(self._city.systems[E], FhirSource):
+            await self._city.command("sync", codes=(0, 1))
 
         async def is_delivered() -> bool:
             return target.writes.total() - writes >= total
@@ -269,15 +276,22 @@ class Phases:
             "calls_per_change": (self._calls() - calls) / total,
         }
 
+    async def _put(self, kind: str, fields: Fields, id_: int | None = None) -> Doc:
+        """Create or replace a record in the clinics' system."""
+        source = self._city.systems[E]
+        doc = source.collections[kind].put(document(kind, E, fields), id_)
+        if isinstance(source, FhirSource):
+            await source.publish(kind, [doc])
+        return doc
+
     async def _change(self, session: aiohttp.ClientSession, kind: str, number: int) -> None:
-        fields, collection = (
-            self._population.fields(kind, number),
-            self._city.systems[E].collections[kind],
-        )
+        fields = self._population.fields(kind, number)
         if kind == "slot":
-            doc = collection.put(document(kind, E, fields | {"status": "busy"}), number)
+            doc = await self._put(kind, fields | {"status": "busy"}, number)
         else:
-            doc = collection.put(document(kind, E, fields))
+            doc = await self._put(kind, fields)
+        if isinstance(self._city.systems[E], FhirSource):
+            return  # the server sends no webhooks
         name, now = mappings()[kind].kind.collection, datetime.now(UTC)
         body = orjson.dumps({"collection": name, "id": doc["id"], "version": doc["version"], "record": doc})
         webhook_id = f"{name}-{doc['id']}-{doc['version']}"

@@ -11,7 +11,7 @@ import time
 from array import array
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
@@ -47,6 +47,9 @@ class Collection:
 
     def __len__(self) -> int:
         return len(self._ids)
+
+    def __iter__(self) -> Iterator[Doc]:
+        return (orjson.loads(body) for (body,) in self._file.execute("SELECT body FROM record ORDER BY id"))
 
     def close(self) -> None:
         self._file.close()

@@ -13,6 +13,7 @@ from asyncio.subprocess import PIPE
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +23,7 @@ import orjson
 from medmost import systems
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Doc, Fields, Side
+from medmost.mapping.compiler import KindMapping
 from medmost.mapping.load import load_mappings
 from medmost.translation import english_only
 from medmost.translation import gettext as _
@@ -67,13 +69,19 @@ async def clinic_records(people: int, seed: int) -> dict[str, list[tuple[str, Do
     return records
 
 
-def resources(records: Mapping[str, list[tuple[str, Doc]]]) -> Iterator[Doc]:
+@cache
+def _mappings() -> tuple[dict[str, KindMapping], dict[str, KindMapping]]:
+    return load_mappings(), load_mappings(FHIR_KINDS)
+
+
+def resources(records: Mapping[str, list[tuple[str, Doc]]], known: Known | None = None) -> Iterator[Doc]:
     """Convert the records to FHIR resources with the simulator's IDs, referenced resources first.
 
     Invalid values are omitted, so a record that was invalid in the simulator is also invalid on the server.
+    `known` contains the resources of earlier calls, and is updated.
     """
-    shipped, fhir = load_mappings(), load_mappings(FHIR_KINDS)
-    known: Known = {}
+    shipped, fhir = _mappings()
+    known = {} if known is None else known
     for kind in ORDER:
         for ref, record in records.get(shipped[kind].kind.collection, ()):
             fields = shipped[kind].read(Side.EMIAS, record).fields

@@ -56,6 +56,16 @@ MIGRATION = {
     ),
     "migrate.storage": ("Миграция города: объём базы на пару, КБ", "Migrate the city: storage per pair, KB"),
 }
+PATIENTS = {
+    "patients.bulk.import.statements": ("Загрузка согласия: SQL-запросов", "Import a link: SQL statements"),
+    "patients.bulk.import.cpu": ("Загрузка согласия: процессорное время, мс", "Import a link: CPU time, ms"),
+    "patients.bulk.spread.statements": ("Новый результат: SQL-запросов", "New result: SQL statements"),
+    "patients.bulk.spread.rows": ("Новый результат: записано строк", "New result: row writes"),
+    "patients.bulk.history.rows": ("То же у одного пациента", "The same for a single patient"),
+    "patients.link": ("Передача истории после согласия, с", "Deliver a history after consent, s"),
+    "patients.erasures.status": ("Память `status`, МБ", "Memory of `status`, MB"),
+    "patients.erasures.erase": ("Память `erase`, МБ", "Memory of `erase`, MB"),
+}
 GROWTH = {
     "idle": ("Минута простоя", "Idle minute"),
     "status": ("`status`", "`status`"),
@@ -78,10 +88,10 @@ def standalone_table(rows: Sequence[Row]) -> Table:
     return [header, *([ROW_TITLES[row.name], row.ceiling, row.value] for row in rows)]
 
 
-def migration_table(rows: Sequence[Row]) -> Table:
+def median_table(titles: Mapping[str, Text], rows: Sequence[Row]) -> Table:
     """Return the median of each measurement over all runs."""
     table: Table = [[OPERATION, ("Результат", "Result")]]
-    for name, title in MIGRATION.items():
+    for name, title in titles.items():
         table.append([title, statistics.median(row.value for row in rows if row.name == name)])
     return table
 
@@ -139,7 +149,8 @@ TABLES: Mapping[str, Callable[[int], Table]] = {
     "unchanged": lambda _: peers_table(measure_unchanged(_peers(), NUMBER)),
     "workers": lambda _: workers_table(_rows("workers")),
     "own": lambda _: standalone_table(_rows("start", "absorb", "deliver", "booking", "document")),
-    "migration": lambda rounds: migration_table(_rows(*("create", "migrate") * rounds)),
+    "migration": lambda rounds: median_table(MIGRATION, _rows(*("create", "migrate") * rounds)),
+    "patients": lambda _: median_table(PATIENTS, _rows("patients")),
     "growth": lambda _: growth_table(_rows("growth")),
 }
 """The function that measures each table, by the name in the table's markers."""

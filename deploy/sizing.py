@@ -39,7 +39,8 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
     "ferzl_days": 30,
     # The number of processes during the first migration, each with its own core and one for the database.
     "migration_processes": 4,
-    # Milliseconds per imported link, if the results do not include them. The policies must have been read.
+    # Elapsed milliseconds per policy and per link in the serial steps, if the results do not include them.
+    "policy_read_ms": 1,
     "link_import_ms": 2,
     # The rate limit agreed with the operators of the systems.
     "calls_a_minute": 60_000,
@@ -66,10 +67,15 @@ def measured_costs(path: Path) -> dict[str, float]:
     """Return the assumptions that follow from the results of `make city`."""
     results = json.loads(path.read_text(encoding="utf-8"))
     migration, peak = results["migration"], results["peak"]
-    return {
-        "absorbed_a_second": 1000 / migration["cpu_ms_per_pair"],  # pairs that one process migrates
-        "link_import_ms": migration.get("link_import_ms_per_link", DEFAULT_ASSUMPTIONS["link_import_ms"]),
-        "process_memory_mb": max(migration["peak_memory_mb"], results["full_audit"]["peak_memory_mb"]),
+    serial_steps = {
+        name: 1000 * results[step]["seconds"] / results[step]["records"]
+        for name, step in (("policy_read_ms", "policies"), ("link_import_ms", "link_import"))
+        if step in results
+    }
+    migrated_share = 1 - results.get("policies", {}).get("records", 0) / migration["pairs"]
+    return serial_steps | {
+        "absorbed_a_second": 1000 * migrated_share / migration["cpu_ms_per_pair"],  # by one process
+        "process_memory_mb": max(migration.get("peak_memory_mb", 0), results["full_audit"]["peak_memory_mb"]),
         "calls_a_searched_create": migration["calls_per_searched_create"],
         "calls_a_bulk_create": migration["calls_per_bulk_create"],
         "pair_kb": migration["kb_per_synchronized_pair"],
@@ -123,8 +129,9 @@ def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, f
     calls = searched * assumptions["calls_a_searched_create"]
     calls += (total.pairs - searched - kinds["policy"].pairs) * assumptions["calls_a_bulk_create"]
     hours_of_calls = calls / assumptions["calls_a_minute"] / 60
-    hours_of_cpu = (total.pairs + total.unlinked_pairs) / assumptions["absorbed_a_second"] / 3600
+    hours_of_cpu = (total.pairs + total.unlinked_pairs - people) / assumptions["absorbed_a_second"] / 3600
     hours_of_copying = max(hours_of_calls, hours_of_cpu / assumptions["migration_processes"])
+    hours_of_policies = people * assumptions["policy_read_ms"] / 3.6e6
     # The import holds the global lock, so more processes do not shorten it. Records are copied after it.
     hours_of_import = people * assumptions["linked"] * assumptions["link_import_ms"] / 3.6e6
     memory_mb = max(processes, assumptions["migration_processes"]) * assumptions["process_memory_mb"]
@@ -148,10 +155,12 @@ def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, f
         * 60
         * assumptions["calls_a_change"]
         / assumptions["calls_a_minute"],
-        "first migration, hours": hours_of_import + hours_of_copying,
+        "first migration, hours": hours_of_policies + hours_of_import + hours_of_copying,
+        "reading policies in one process, hours": hours_of_policies,
         "link import in one process, hours": hours_of_import,
         "cores during the migration, database included": 2 * assumptions["migration_processes"],
         "migration calls at the rate limit, hours": hours_of_calls,
+        "migration work without a rate limit, hours": hours_of_cpu / assumptions["migration_processes"],
         "migration work, process hours": hours_of_cpu,
         "full audit, process hours": listed * assumptions["audit_ms_a_record"] / 3.6e6,
         "nightly audit, process hours": nightly * assumptions["nightly_audit_ms_a_record"] / 3.6e6,

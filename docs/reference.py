@@ -71,13 +71,21 @@ SIZING_ROWS = {
         "Пиковая нагрузка в долях лимита запросов",
     ),
     "first migration, hours": ("Initial migration, hours", "Первичная миграция, часов"),
+    "reading policies in one process, hours": (
+        "Step 1: read policies in one process, hours",
+        "Шаг 1: чтение полисов одним процессом, часов",
+    ),
     "link import in one process, hours": (
-        "Migration: link import, hours",
-        "Миграция: загрузка согласий, часов",
+        "Step 2: import links in one process, hours",
+        "Шаг 2: загрузка согласий одним процессом, часов",
+    ),
+    "migration work without a rate limit, hours": (
+        "Step 3: copy records, limited by CPU, hours",
+        "Шаг 3: копирование при ограничении процессором, часов",
     ),
     "migration calls at the rate limit, hours": (
-        "Migration: requests at the rate limit, hours",
-        "Миграция: запросы в пределах лимита, часов",
+        "Step 3: copy records at the rate limit, hours",
+        "Шаг 3: копирование в пределах лимита запросов, часов",
     ),
     "cores during the migration, database included": (
         "Migration: CPU cores, including the database",
@@ -93,8 +101,14 @@ CITY_ROWS = {
     "migration.pairs": ("Record pairs", "Пар записей"),
     "setup.workers": ("medmost processes", "Процессов medmost"),
     "setup.cores": ("CPU cores", "Ядер процессора"),
+    "policies.records": ("Policies", "Полисов"),
+    "policies.seconds": ("Reading policies in one process, s", "Чтение полисов одним процессом, с"),
+    "link_import.records": ("Links", "Подключений"),
+    "link_import.seconds": ("Link import in one process, s", "Загрузка согласий одним процессом, с"),
+    "link_import.statements_per_record": ("SQL statements per link", "SQL-запросов на подключение"),
     "migration.writes": ("Migration: records written", "Миграция: создано записей"),
     "migration.seconds": ("Migration: elapsed time, s", "Миграция: общее время, с"),
+    "migration.statements_per_pair": ("Migration: SQL statements per pair", "Миграция: SQL-запросов на пару"),
     "migration.cpu_ms_per_pair": (
         "Migration: CPU time of medmost per pair, ms",
         "Миграция: процессорное время medmost на пару, мс",
@@ -103,11 +117,11 @@ CITY_ROWS = {
         "Migration: CPU time of PostgreSQL per pair, ms",
         "Миграция: процессорное время PostgreSQL на пару, мс",
     ),
-    "migration.peak_memory_mb": (
-        "Migration: peak memory per process, MB",
-        "Миграция: пиковая память процесса, МБ",
-    ),
     "migration.kb_per_pair": ("Storage per pair, KB", "Объём базы на пару, КБ"),
+    "erasure.cpu_ms_per_record": (
+        "Erasing a patient: CPU time, ms",
+        "Уничтожение данных пациента: процессорное время, мс",
+    ),
     "full_audit.seconds": ("Full audit: elapsed time, s", "Полная сверка: общее время, с"),
     "full_audit.peak_memory_mb": (
         "Full audit: peak memory per process, MB",
@@ -122,6 +136,10 @@ CITY_ROWS = {
         "Ночная сверка в долях от полной: прочитано записей",
     ),
     "peak.changes_per_second": ("Peak traffic: changes per second", "Час пик: изменений в секунду"),
+    "peak.statements_per_change": (
+        "Peak traffic: SQL statements per change",
+        "Час пик: SQL-запросов на изменение",
+    ),
     "peak.cpu_ms_per_change": (
         "Peak traffic: CPU time per change, ms",
         "Час пик: процессорное время на изменение, мс",

@@ -60,7 +60,21 @@ ROWS = {f"mapping.read.{kind}" for kind in KINDS} | {
     "growth.sqlite.erase",
     "growth.sqlite.relink",
 }
-UNITS = {"records/s", "bodies/s", "PUT/s", "objects/s", "turns/s", "s", "ms", "MB", "KB", "calls", "%"}
+UNITS = {
+    "records/s",
+    "bodies/s",
+    "PUT/s",
+    "objects/s",
+    "turns/s",
+    "s",
+    "ms",
+    "MB",
+    "KB",
+    "calls",
+    "statements",
+    "rows",
+    "%",
+}
 MAY_BE_ZERO = ("growth.sqlite.idle", "workers.2.locked")
 TIMEOUT_SECONDS = 600
 
@@ -103,7 +117,11 @@ def test_each_benchmark_produces_complete_rows(tmp_path: Path) -> None:
 @pytest.mark.usefixtures("fresh_postgresql")  # skips the test if PostgreSQL is not installed
 @pytest.mark.parametrize(
     ("group", "rows"),
-    [("postgresql", ("absorb", "absorb.rows", "deliver", "workers")), ("workers.2", ("creates", "locked"))],
+    [
+        ("postgresql", ("absorb", "absorb.rows", "deliver", "workers")),
+        ("workers.2", ("creates", "locked")),
+        ("patients.erasures", ("status", "erase")),
+    ],
 )
 def test_selected_benchmark_starts_its_own_server(tmp_path: Path, group: str, rows: tuple[str, ...]) -> None:
     assert smoke_test(tmp_path, "--only", group) == {f"{group}.{row}" for row in rows}
@@ -129,7 +147,11 @@ def test_city_produces_the_results_that_the_sizing_needs(tmp_path: Path) -> None
         command, cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
     )
     assert result.returncode == 0, result.stderr
-    assert orjson.loads(file.read_bytes())["migration"]["slots_created"] == 200
+    results = orjson.loads(file.read_bytes())
+    assert (results["migration"]["slots_created"], results["migration"]["invalid_records"]) == (200, 1)
+    assert all(
+        results[step]["statements_per_record"] > 0 for step in ("link_import", "renumbering", "erasure")
+    )
     assert sizing("--results", str(file))["first migration, hours"] > 0
 
 
@@ -147,8 +169,12 @@ def test_sizing_follows_the_history_the_horizon_and_the_rate_limit() -> None:
     assert default["of which unlinked patients, millions"] > 0
     assert sizing("--set", "results_a_year=60")[hours] > default[hours]
     assert sizing("--set", "calls_a_minute=600")[hours] > default[hours]
-    serial = sizing("--set", "link_import_ms=27", "--set", "migration_processes=100")
-    assert serial[hours] == pytest.approx(58.5 + serial["migration calls at the rate limit, hours"], abs=1)
+    serial = sizing(
+        "--set", "link_import_ms=27", "--set", "policy_read_ms=3.6", "--set", "migration_processes=100"
+    )
+    assert serial[hours] == pytest.approx(
+        13 + 58.5 + serial["migration calls at the rate limit, hours"], abs=1
+    )
     limited = sizing("--set", "horizon_days=365")
     assert all(limited[name] < default[name] for name in (hours, "state, GB", "nightly audit, process hours"))
 

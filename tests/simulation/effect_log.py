@@ -473,10 +473,12 @@ class EffectLog:
             for _, end in self.links.get(number, ())
             if created_at <= end <= effect.at
         ]
+        rivals = related.union(*map(history.related, related))  # the source may have moved onto a duplicate
         creates = [
             v.side
-            for v in versions
-            if v.op == "create" and (v.side, v.collection, (v.after or {}).get("movedFrom")) not in related
+            for other in rivals
+            for v in history.versions[other]
+            if v.op == "create" and (v.side, v.collection, (v.after or {}).get("movedFrom")) not in rivals
         ]
         return bool(
             unlinked

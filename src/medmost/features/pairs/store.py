@@ -14,9 +14,10 @@ from medmost.store.transaction import Transaction, query_in
 _NOT_FOR_OPERATORS: Final = "', '".join(sorted({*AGE_SUSPENSIONS, Suspension.UNCHECKED}))
 """Suspensions that a new consent or the automatic check ends."""
 _NUMBERS: Final = (
-    "SELECT policy_index FROM link WHERE suspension != '' AND state = 'active' "
+    "SELECT policy_index FROM link WHERE suspension > '' AND suspension != '' AND state = 'active' "
     f"AND suspension NOT IN ('{_NOT_FOR_OPERATORS}')"
 )
+"""The range makes SQLite prefer the partial index `link_suspension` to a scan of all active links."""
 
 
 def withheld_ids(

@@ -44,7 +44,3 @@ def ids_linked_again(tx: Transaction, cipher: Cipher) -> set[int]:
         ids.update(id_ for id_, patient in batch if cipher.was_erased(patient))
         after = batch[-1][0]
     return ids
-
-
-_IS_SUSPENDED = "suspension > '' AND suspension != '' AND state = 'active'"
-"""The range makes SQLite prefer the partial index `link_suspension` to a scan of all active links."""

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Any
 
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
 from medmost.store.records import pairs
 from medmost.store.transaction import Deferred, Transaction, query_in
-
-_NUMBERS_PER_QUERY: Final = 500
 
 
 def any_exist(tx: Transaction) -> bool:

@@ -182,6 +182,7 @@ def _check_lost_edits(world: World, rows: dict[int, PairRow], recorded: set[str]
             fields is None
             or world.lineage.children.get(value)
             or value in recorded
+            or value in world.ledger.undone
             or casefolded(fields.get(name)) == value
         ):
             continue

@@ -176,6 +176,7 @@ class Ledger:
     # Patients whose baselines were erased by a withdrawal.
     unlinked: set[str] = field(default_factory=set)
     statuses: dict[str, list[str]] = field(default_factory=dict)  # ref -> statuses that users set
+    undone: set[str] = field(default_factory=set)  # rooms and doctors of moves that a withdrawal undid
     trace: list[str] = field(default_factory=list)
 
 
@@ -426,6 +427,13 @@ class World:
                 )
         if kind != "policy" and patient == UNLINKED_PATIENT:
             self.ledger.problems.append(f"unlinked: {kind} {stored.ref} written at {side}")
+        if (
+            (kind, side, effect.op) == ("visit", Side.GOSUSLUGI, "put")
+            and patient in self.ledger.unlinked
+            and fields.get("starts_at") != previous.get("starts_at")
+            and "Перенос отклонён" in (fields.get("comment") or "")
+        ):
+            self.ledger.undone |= {casefolded(previous.get(name)) for name in ("room", "doctor_name")}
         if effect.op == "delete" and mapping.kind.source is None and not self.ledger.exempt:
             lost = [
                 n

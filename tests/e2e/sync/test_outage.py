@@ -25,6 +25,7 @@ SETTINGS = {} if FULL else {"MEDMOST_NOTICES__QUIET": "5", "MEDMOST_DELIVER__DEA
 """Shorter timeouts for the short outage, because a write stays unconfirmed for 3.25 deadlines."""
 OTHER = {"emias": "gosuslugi", "gosuslugi": "emias"}
 TITLES = {"gosuslugi": "Госуслуги", "emias": "ЕМИАС"}
+WAITING_BOOKINGS = "medmost: ЕМИАС: не получены записи с портала"
 
 
 def add_contact(systems: Systems, url: str) -> None:
@@ -132,6 +133,14 @@ async def run_double_outage(directory: Path) -> tuple[float, list[str], list[str
     Return the seconds needed to converge, the duplicate records and the email subjects.
     """
     letters = MailHandler()
+
+    def subjects() -> list[str]:
+        """Omit the one alert that is due if a booking happens to be in transit when the systems stop."""
+        received = [str(email["Subject"]) for email in letters.messages]
+        if WAITING_BOOKINGS in received:
+            received.remove(WAITING_BOOKINGS)
+        return received
+
     with mail_server(letters) as port:
         async with simulator_process(directory, people=60, seed=18, apart=True) as systems:
             add_contact(systems, mailbox(port))
@@ -152,16 +161,12 @@ async def run_double_outage(directory: Path) -> tuple[float, list[str], list[str
                 seconds = await wait_until_in_sync(systems, service, linked)
 
                 async def all_notified() -> bool:
-                    return len(letters.messages) >= 6
+                    return len(subjects()) >= 6
 
                 await until(all_notified, "a warning, a critical notice and an all-clear of each", 120)
                 await asyncio.sleep(QUIET_SECONDS)  # check that no further email arrives
                 assert await service.process.stop() == 0
-            return (
-                seconds,
-                await duplicate_writes(systems),
-                [str(email["Subject"]) for email in letters.messages],
-            )
+            return seconds, await duplicate_writes(systems), subjects()
 
 
 @pytest.mark.full

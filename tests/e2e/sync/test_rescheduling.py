@@ -112,7 +112,7 @@ async def test_visit_moved_twice_keeps_portal_record_if_last_move_arrives_first(
         assert env.gosuslugi.written("visit")[-1].ref == portal
 
 
-@pytest.mark.parametrize("variant", ["canceled", "both canceled", "deleted", "moved on"])
+@pytest.mark.parametrize("variant", ["canceled", "both canceled", "deleted", "moved on", "retracted"])
 async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Path, variant: str) -> None:
     """Move a visit in EMIAS to a time that the patient just booked on the portal, then free it."""
     async with memory_env(tmp_path) as env:
@@ -125,7 +125,7 @@ async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Pat
         await env.engine.poll_once()  # not yet delivered to EMIAS
         env.emias.put("visit", booked | {"startTime": second.isoformat(), "movedFrom": "1"}, "2")
         env.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
-        await env.synchronize()
+        await env.engine.poll_once()  # the next delivery would retract the copy with the old time
         assert (await env.states("visit"))["ambiguous"] == 2
 
         if variant == "both canceled":
@@ -137,7 +137,7 @@ async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Pat
             env.gosuslugi.edit("visit", portal_ref, **{"Статус записи": "Отменена"})
         elif variant == "deleted":
             env.gosuslugi.remove("visit", portal_ref)
-        else:
+        elif variant == "moved on":
             env.emias.edit("visit", "2", startTime=first.isoformat())
         await env.synchronize()
         assert "ambiguous" not in await env.states("visit")
@@ -150,6 +150,7 @@ async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Pat
                 "canceled": [("11:00", "Записан"), ("11:00", "Отменена")],
                 "both canceled": [("11:00", "Отменена"), ("11:00", "Отменена")],
                 "deleted": [("11:00", "Записан")],
+                "retracted": [("11:00", "Записан")],
                 "moved on": [("10:00", "Записан"), ("11:00", "Записан")],
             }[variant]
         )

@@ -7,7 +7,14 @@ from msgspec.structs import replace
 
 from medmost.domain import decisions, pairing
 from medmost.domain.record import BOTH, Pair, SideState
-from medmost.domain.retractions import plan_retractions, rejection_of_booking
+from medmost.domain.retractions import (
+    is_unknown_booking,
+    may_have_slot,
+    plan_removed_booking,
+    plan_retractions,
+    rejection_of_booking,
+    slot_before_move,
+)
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import summary_of
 from medmost.domain.visibility import Consent, shows_wrong_copy, visibility
@@ -133,3 +140,48 @@ def test_a_wrong_copy_counts_until_it_is_withdrawn():
     assert not shows_wrong_copy(delivered(RESULT), "behind", "G")
     assert not shows_wrong_copy(delivered(RESULT, disowned=True, gosuslugi=None), "ambiguous", "")
     assert not shows_wrong_copy(delivered(RESULT, disowned=True, retraction="confirmed"), "ambiguous", "")
+
+
+@pytest.mark.parametrize(
+    ("changes", "now", "writes"),
+    [({}, 0, [E]), ({}, 2e9, []), ({"emias": MOVED}, 0, []), ({"misplaced": True}, 0, [])],
+)
+def test_removal_cancels_only_the_citizens_unchanged_upcoming_visit(changes, now, writes):
+    pair = delivered(VISIT, gosuslugi=None, **changes)
+    assert list(plan_removed_booking(pair, VISIT, visibility(pair, VISIT, Consent.SUSPENDED), now)) == writes
+
+
+@pytest.mark.parametrize("change", [None, (), MOVED | CANCELLED])
+def test_only_a_pending_move_has_a_previous_slot(change):
+    assert slot_before_move(delivered(VISIT, gosuslugi=change), VISIT) is None
+    assert slot_before_move(delivered(RESULT, gosuslugi={"conclusion": "1"}), RESULT) is None
+
+
+@pytest.mark.parametrize("change", [(), None, MOVED, CANCELLED])
+def test_only_an_unchanged_visit_still_has_the_slot(change):
+    pair = delivered(VISIT, emias=change)
+    assert may_have_slot(VISIT, pair.emias, pair.gosuslugi) is (change == ())
+
+
+def test_booking_is_unknown_without_a_summary():
+    pair = delivered(VISIT, stored=False)
+    pair.emias = SideState()
+    assert not is_unknown_booking(pair, VISIT)
+    pair.gosuslugi.summary = None
+    assert is_unknown_booking(pair, VISIT)
+
+
+def test_appointment_is_left_alone_while_the_clinics_version_is_unknown():
+    pair = delivered(VISIT, gosuslugi=MOVED, stored=False)
+    pair.emias.summary = None
+    assert outcome(pair, VISIT) == ("current", {})
+
+
+@pytest.mark.parametrize("makes_way", [False, True])
+def test_existing_source_outdates_a_delete_unless_it_makes_way(makes_way):
+    pair = delivered(VISIT)
+    pair.gosuslugi.must_recreate = makes_way
+    sent = pairing.record_pending_write(
+        pair, G, op="delete", fields={}, doc=None, key="", origin=None, until=0
+    )
+    assert decisions.source_has_changed(pair, E, sent) is not makes_way

@@ -19,6 +19,7 @@ from medmost.console.app import make_console
 from medmost.domain.record import Side
 from medmost.operations.base import Attention
 from medmost.operations.conditions import Conditions, Disruption
+from medmost.operations.results import Coverage
 from medmost.server.http import serve
 from medmost.web.ports import ConsolePorts
 from support.console.users import PASSWORD, auth_with_accounts
@@ -84,6 +85,7 @@ class StubBackend:
             "kinds": self.kinds,
             "deliveries": deliveries,
             "decided_conflicts": 31,
+            "tasks": {"open": 3},
             "oldest_delivery_seconds": 4,
         }
 
@@ -153,6 +155,7 @@ async def screen(browser: MonitoredBrowser, tmp_path: Path) -> AsyncIterator[Scr
             ready=list,
             conditions=backend.conditions,
             attention=lambda: backend.attention,
+            coverage=lambda: Coverage(visible=3772, total=3789),
             support="Горячая линия: 8-800-000-00-00, круглосуточно\nПочта: support@example.ru",
         )
         stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()

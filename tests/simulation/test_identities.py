@@ -62,6 +62,10 @@ def test_records_stay_with_their_owners_when_cards_change_hands(directory):
     assert all(result.faults[event] for event in CARD_EVENTS)
 
 
+def test_copy_in_transit_is_removed_if_its_number_changes_hands(directory):
+    assert not run_plan(campaign_plan(7035), directory).problems
+
+
 def test_misplaced_copy_that_is_never_retracted_is_detected(directory, monkeypatch):
     monkeypatch.setattr("medmost.sync.pairs.replan.is_misplaced", lambda *_: False)
 

@@ -106,8 +106,10 @@ def reassign_record(work: UnitOfWork, row: PairRow, record: MappedObservation) -
     work.add_journal_note("incident", f"{CORRECTED} {observation.side.value}")
     if other.presence == Presence.HERE:
         work.count_for_brakes(observation.side, observation.kind, delete=True)
-    if kind.source is observation.side.other:
+    if kind.source is observation.side.other or _is_unconfirmed_copy(work, row, record):
         correct_row = _create_stray_pair(work, observation.kind, observation.side)
+        if kind.source is None and record.reading is not None:  # it has no edits that need a review
+            correct_row.pair.side(observation.side).baseline = dict(record.reading.fields)
         recreate_copy(pair, observation.side)
         replan(work, row)
     else:
@@ -126,6 +128,16 @@ def reassign_record(work: UnitOfWork, row: PairRow, record: MappedObservation) -
     correct_row.pair.side(observation.side).ref = observation.ref
     work.bind(observation.kind, observation.side, observation.ref, correct_row.pair.id)
     return correct_row
+
+
+def _is_unconfirmed_copy(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether this is the first read of a portal copy that medmost created for the pair.
+
+    It names another patient if the source's number has changed hands meanwhile, so nobody has corrected it.
+    """
+    origin = work.context.cipher.parse_origin_id(record.observation.origin)
+    is_first_read = record.observation.side is Side.GOSUSLUGI and row.pair.gosuslugi.version < 0
+    return is_first_read and origin is not None and origin[0] == row.pair.id
 
 
 def _create_stray_pair(work: UnitOfWork, kind: str, side: Side) -> PairRow:

@@ -43,6 +43,8 @@ KILL_PROBABILITY = 0.03
 
 It is reduced for `FREQUENT_STEPS`, which would otherwise account for most crashes.
 """
+MIN_KILLS = 6
+"""A scenario is extended until it has had this many crashes."""
 FREQUENT_STEPS = ("Poller", "Deliverer", "read_", "absorb")
 TEXTS = {"result": "conclusion", "vaccination": "series"}
 """The field of each kind that users correct."""
@@ -181,7 +183,8 @@ async def run_scenario(seed: int, folder: Path, steps: int = 40) -> ScenarioResu
             process = _Process(env, day, rng, register)
             remd._soap._transport = process.call  # type: ignore[assignment]
             try:
-                while number < steps:
+                # Threads affect the number of commits, so a seed does not fix the number of crashes.
+                while number < (steps if day.kills.total() >= MIN_KILLS else 3 * steps):
                     number += 1
                     day.history.append(f"step {number}")
                     if rng.random() < 0.5:

@@ -112,7 +112,7 @@ class CardSimulation(IdentitySimulation):
 
     def _roll_back_database(self):
         yield from range(self.workload_rng.randrange(15, 60))
-        self.backup = self.path.read_bytes()
+        self.backup, backed_up_at = self.path.read_bytes(), self.loop.now
         identified = {person: person.identified_at for person in self.everyone}
         yield from range(4)
         self._kill(HISTORY_ROLLBACK)
@@ -120,4 +120,8 @@ class CardSimulation(IdentitySimulation):
         self.backup = None
         for person in self.everyone:
             person.identified_at = identified.get(person, math.inf)
+            person.consents = [  # the rollback has lost the later ones
+                (since, until if since < backed_up_at else min(until, self.loop.now))
+                for since, until in person.consents
+            ]
         self.record_fault(HISTORY_ROLLBACK, "emias", "", "", None)

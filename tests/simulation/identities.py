@@ -26,7 +26,9 @@ from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from simulation.documents import BOTH, DOCTORS, STATES, STATUS, letters, new_document, status_of
 from simulation.faults import BIRTHDAY, CORRECTED, IDENTITY_EVENTS, NAMESAKE, OVERWRITTEN, REUSED, TWIN_BIRTH
 from simulation.identity_oracle import IdentityLog, TruePerson, describes
-from simulation.medmost_process import Process
+from simulation.labelled_outcome import LABEL, check_copies, not_shown
+from simulation.medmost_process import Process, dump_state
+from simulation.outcome_invariants import listed_pairs
 from simulation.restores import FAULTS
 from simulation.runner import Plan, Simulation
 from simulation.system_model import EPOCH, Doc
@@ -111,6 +113,11 @@ class IdentityProcess(Process):
             "emias": "SELECT e_ref, MAX(e_version) FROM pair GROUP BY e_ref",
         }[side]
         return self.database.read_sync(lambda tx: dict(tx.execute(query)))
+
+    def is_suspended(self, person: TruePerson) -> bool:
+        query = "SELECT 1 FROM link WHERE state = 'active' AND suspension != '' AND account_index = ?"
+        index = self.context.cipher.blind("account", person.account)
+        return self.database.read_sync(lambda tx: tx.execute(query, (index,)).fetchone()) is not None
 
     def is_linked(self, person: TruePerson) -> bool:
         query = "SELECT 1 FROM link WHERE state = 'active' AND account_index = ?"
@@ -379,6 +386,8 @@ class IdentitySimulation(Simulation):
         return (
             self._unread_changes()
             + self._misplaced_records()
+            + list(check_copies(self.systems, unconsented=self.log.unconsented_bookings()))
+            + self._missing_records()
             + [
                 f"out-of-sync: {label} of a linked person has not arrived"
                 for label, (person, number) in self.expected.items()
@@ -388,6 +397,36 @@ class IdentitySimulation(Simulation):
                 and self.process.is_linked(person)
                 and self.process.card(person.ref)[1] == "level"
             ]
+        )
+
+    def _missing_records(self) -> list[str]:
+        """Report linked people's records that are not shown, unless they are listed because of a mix-up."""
+        assert self.process is not None
+        snapshot, problems = dump_state(self.process.database), []
+        pairs = listed_pairs(snapshot)
+        listed = {ref for _, side, ref, pair in snapshot["aliases"] if side == "emias" and pair in pairs}
+        for ref, label in not_shown(self.systems).items():
+            owner = self.log.owners[label]
+            if not owner.has_consented(self.loop.now, self.loop.now) or not self.process.is_linked(owner):
+                continue
+            if self._is_on_other_card(ref, owner):
+                continue
+            if ref not in listed and not self.process.is_suspended(owner):
+                problems.append(f"not-shown: {ref} ({label}) is neither at gosuslugi nor listed")
+            elif not self._was_mixed_up(owner):
+                problems.append(f"unexplained: {ref} ({label}) is held without a cause")
+        return problems
+
+    def _is_on_other_card(self, ref: str, owner: TruePerson) -> bool:
+        """Return whether the clinic has left a record under a previous number that another person now has."""
+        [doc] = [self.emias.doc(name, ref) for name in LABEL if ref in self.emias.live_refs(name)]
+        return any(other.number == doc["policyNumber"] != owner.number for other in self.patients_now)
+
+    def _was_mixed_up(self, person: TruePerson) -> bool:
+        """Return whether the clinic has deleted a person's card or used their number for someone else."""
+        numbers = {person.number, person.esia_number}
+        return person not in self.patients_now or any(
+            other is not person and numbers & {other.number, other.esia_number} for other in self.everyone
         )
 
     def _misplaced_records(self) -> list[str]:

@@ -10,7 +10,7 @@ import math
 from dataclasses import dataclass, field
 
 from simulation.effect_log import EffectLog
-from simulation.restore_oracle import LABEL
+from simulation.labelled_outcome import LABEL
 from simulation.system_model import Doc, Effect, StoredRecord, SystemModel
 
 IN_FLIGHT_SECONDS = 30.0
@@ -102,6 +102,14 @@ class IdentityLog(EffectLog):
             for doc in [portal.doc(collection, ref)]
             for policy in _with_number(portal, "policies", doc["Номер полиса"])
             if not describes(policy, self.owners[label := doc[names["gosuslugi"]]])
+        }
+
+    def unconsented_bookings(self) -> set[str]:
+        """Return the labels of portal bookings that were made without a consent."""
+        return {
+            label
+            for label, read_at in self.bookings_read_at.items()
+            if not self.owners[label].has_consented(read_at, math.inf)
         }
 
     def check_page(self, viewer: TruePerson, labels: list[str]) -> None:

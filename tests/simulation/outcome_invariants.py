@@ -29,6 +29,13 @@ from simulation.system_model import Effect, SystemModel
 LISTED_STATES = ("conflict", "invalid", "refused", "ambiguous", "quarantined", "foreign")
 
 
+def listed_pairs(snapshot: StateDump) -> set[int]:
+    """Return the pairs that medmost lists for an operator, and those that wait for such a pair."""
+    listed = {row[0] for row in snapshot["pairs"] if row[2] in LISTED_STATES}
+    parents = {f"parent:{pair}" for pair in listed}
+    return listed | {row[0] for row in snapshot["rows"] if row[3] in parents}
+
+
 class Outcome:
     """The final records of both systems, matched by patient and natural key."""
 
@@ -116,8 +123,7 @@ class Outcome:
         for pair, state in listed.items():
             if not self._has_cause(state, members[pair]):
                 yield f"unexplained: {sorted(members[pair])} is {state} without a cause"
-        parents = {f"parent:{pair}" for pair in listed}
-        explained = listed.keys() | {row[0] for row in snapshot["rows"] if row[3] in parents}
+        explained = listed_pairs(snapshot)
         # `invariants` checks that a linked patient's record is unread only because of a held policy.
         explained |= {row[0] for row in snapshot["pairs"] if row[2] == "no_consent"}
         excused = {record for pair in explained for record in members[pair]}

@@ -8,14 +8,8 @@ from typing import Any
 
 from simulation.documents import BOTH, patient_of, slot_of, status_of
 from simulation.effect_log import EffectLog
+from simulation.labelled_outcome import LABEL, check_copies, content_of, not_shown, records_by_label
 from simulation.system_model import Doc, Effect, StoredRecord, SystemModel
-
-LABEL = {
-    "visits": {"gosuslugi": "Врач", "emias": "doctorFio"},
-    "results": {"gosuslugi": "Наименование", "emias": "title"},
-}
-"""The field that identifies a real visit or result. Users never edit it."""
-CONCLUSION = {"gosuslugi": "Заключение", "emias": "conclusion"}
 
 
 @dataclass
@@ -101,7 +95,7 @@ class RestoreLog(EffectLog):
 
     def system_restored(self, systems: dict[str, SystemModel], side: str) -> None:
         """Stop expecting the records and cancellations that neither system has any more."""
-        visits, results = _records(systems, "visits"), _records(systems, "results")
+        visits, results = records_by_label(systems, "visits"), records_by_label(systems, "results")
         self.revived |= self.deleted_copies
         # Results are never written to EMIAS.
         self.lost |= (
@@ -115,17 +109,18 @@ class RestoreLog(EffectLog):
 
     def database_rolled_back(self, systems: dict[str, SystemModel], copied_before: set[str]) -> None:
         """Record the visits that lost their pair while their two records differed. Nothing links them now."""
-        visits = _records(systems, "visits")
+        visits = records_by_label(systems, "visits")
         self.unpaired |= visits.keys() - copied_before
         self._exempt_shared_keys()
         for label in self.unpaired & visits.keys():
-            if len({_content("visits", side, doc) for side in BOTH for doc in visits[label][side]}) > 1:
+            if len({content_of("visits", side, doc) for side in BOTH for doc in visits[label][side]}) > 1:
                 self.unmatchable.add(label)
 
     def check_final_state(self, systems: dict[str, SystemModel], held: set[str]) -> list[str]:
         """Check that each record exists once in each system and is the same there, unless it is `held`."""
         problems = [problem for system in systems.values() for problem in system.violations]
-        records = {collection: _records(systems, collection) for collection in LABEL}
+        problems += self._check_outcome(systems, held)
+        records = {collection: records_by_label(systems, collection) for collection in LABEL}
         for label, patient in self.owners.items():
             collection = "visits" if label in records["visits"] else "results"
             copies = records[collection][label]
@@ -146,6 +141,23 @@ class RestoreLog(EffectLog):
                 problems += self._compare(collection, label, copies)
         return problems
 
+    def _check_outcome(self, systems: dict[str, SystemModel], held: set[str]) -> list[str]:
+        """Check what the citizen sees. Neither a hold nor a withdrawal exempts a copy."""
+        unlinked = {
+            label
+            for label, patient in self.owners.items()
+            if patient in self.withdrawing or not self.has_link(patient or "")
+        }
+        reused = {label for labels in self._labels_by_id.values() if len(labels) > 1 for label in labels}
+        return [
+            *check_copies(systems, unconsented=unlinked - self.copied, destroyed=self.lost - self.mistakes),
+            *(
+                f"not-shown: {ref} ({label}) is neither at gosuslugi nor listed for a reused ID"
+                for ref, label in not_shown(systems).items()
+                if label not in unlinked | (held & reused)
+            ),
+        ]
+
     def _status_was_decided(self, label: str) -> bool:
         """Return whether an operator has resolved a conflict about the status of this visit."""
         return any(
@@ -155,7 +167,7 @@ class RestoreLog(EffectLog):
         )
 
     def _compare(self, collection: str, label: str, copies: dict[str, list[Doc]]) -> list[str]:
-        contents = [_content(collection, side, doc) for side in BOTH for doc in copies[side]]
+        contents = [content_of(collection, side, doc) for side in BOTH for doc in copies[side]]
         if len(contents) == 1 and "rejected" in contents[0]:
             return []
         if len(contents) < len(BOTH):
@@ -167,23 +179,7 @@ class RestoreLog(EffectLog):
         return []
 
 
-def _records(systems: dict[str, SystemModel], collection: str) -> dict[str, dict[str, list[Doc]]]:
-    """Return the existing records by label and system."""
-    records: dict[str, dict[str, list[Doc]]] = defaultdict(lambda: {side: [] for side in BOTH})
-    for side, system in systems.items():
-        for ref in system.live_refs(collection):
-            doc = system.doc(collection, ref)
-            records[doc[LABEL[collection][side]]][side].append(doc)
-    return records
-
-
 def _all_cancelled(collection: str, copies: dict[str, list[Doc]]) -> bool:
     return collection == "visits" and all(
         status_of(side, doc) == "cancelled" for side in BOTH for doc in copies[side]
-    )
-
-
-def _content(collection: str, side: str, doc: Doc) -> tuple[Any, ...]:
-    return (
-        (slot_of(side, doc)[3], status_of(side, doc)) if collection == "visits" else (doc[CONCLUSION[side]],)
     )

@@ -32,8 +32,9 @@ from simulation.faults import (
     SYSTEM_RESTORE,
     WEBHOOK_FAULTS,
 )
+from simulation.labelled_outcome import LABEL
 from simulation.medmost_process import CIPHER, Process, dump_state
-from simulation.restore_oracle import LABEL, RestoreLog
+from simulation.restore_oracle import RestoreLog
 from simulation.runner import Plan, Simulation
 from simulation.system_model import Doc, StoredRecord, SystemModel
 

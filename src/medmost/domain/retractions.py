@@ -19,13 +19,18 @@ NOT_BOOKED: Final = _(
     "The booking needs a review, or the policy's link has ended. Please book at the clinic."
 )
 BOOKED_TWICE: Final = _("You have already booked this time.")
+NOT_AT_CLINIC: Final = _(
+    "The clinic has no appointment for you at this time. Please check your other bookings."
+)
 _CANCEL: Final = PlannedWrite("put", {STATUS: CANCELLED})
 _DELETE: Final = PlannedWrite("delete", {})
 
 
 def was_synchronized(pair: Pair) -> bool:
     """Return whether medmost has made one of the two records, or keeps them in sync."""
-    return any(state.origin or state.create_sent or state.baseline for state in (pair.gosuslugi, pair.emias))
+    return Hold.ORPHANED in pair.holds or any(
+        state.origin or state.create_sent or state.baseline for state in (pair.gosuslugi, pair.emias)
+    )
 
 
 def is_reread(pair: Pair) -> bool:
@@ -170,8 +175,8 @@ def rejection_of_booking(pair: Pair, kind: Kind, now: float, reason: str = NOT_B
     """Return the fields that reject an upcoming portal booking, or None if it may have reached the clinic."""
     values = kind.write_back_fields(Side.EMIAS, "", "slot_taken")
     clinic = pair.emias
-    lacks_source = pair.gosuslugi.origin and not clinic.incarnation  # it may not have been read yet
-    if values is None or clinic.presence != Presence.NEVER or clinic.sent or lacks_source:
+    awaits_source = pair.gosuslugi.origin and not clinic.incarnation and Hold.ORPHANED not in pair.holds
+    if values is None or clinic.presence != Presence.NEVER or clinic.sent or awaits_source:
         return None
     booking = summary_of(kind, pair.gosuslugi)
     if booking is None or (booking.booked_until or 0) <= now or not kind.is_remote(Side.GOSUSLUGI):

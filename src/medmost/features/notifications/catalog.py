@@ -32,7 +32,7 @@ NOTIFICATIONS: Final = {
         NotificationText(
             "{since}: citizens see appointments that the clinic does not have yet ({code}).\n"
             "What to do: `medmost status` shows why they wait, and `medmost pairs list --state behind` "
-            "lists them. If the cause will last, warn the registry and the patients."
+            "or `--state invalid` lists them. If the cause will last, warn the registry and the patients."
         ),
     ),
     "brake": (

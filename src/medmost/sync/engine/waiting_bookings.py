@@ -67,7 +67,9 @@ def _any_overdue(tx: Transaction, context: Context, kind: Kind) -> bool:
     invalid = pairs.ids_in_states(tx, [kind.name], [PairState.INVALID], MAX_CHECKED)
     for id_, row in pairs.by_ids(tx, context.cipher, [*queued, *invalid]).items():
         since = queued.get(id_) or row.observed_at.get(Side.GOSUSLUGI.value, now)
-        if stage.writes(row.bucket) and (start := _unconfirmed_start(row.pair, kind)) and start > since:
+        start = _unconfirmed_start(row.pair, kind) if stage.writes(row.bucket) else None
+        # A past booking that stays invalid would keep the alert on, and so hide every later outage.
+        if start and start > (since if id_ in queued else now):
             is_urgent = start - now < URGENT_WITHIN_SECONDS
             if now - since > (MAX_URGENT_WAIT_SECONDS if is_urgent else MAX_WAIT_SECONDS):
                 return True

@@ -236,15 +236,21 @@ def _reconcile_previous_id(work: UnitOfWork, row: PairRow, record: MappedObserva
     """Handle a record that exists after a restore under an ID that the pair has stopped using.
 
     Another patient's record is a new one that was given the ID. The same patient's record is probably the
-    pair's previous record, which the restore brought back, so an operator must review it.
+    pair's previous record, which the restore brought back, so an operator must review it. A portal booking
+    gets a pair of its own, so that it can be rejected if the clinic does not have it (rule: booking-is-true).
     """
     observation, kind = record.observation, work.context.kind(row.pair.kind)
-    if record.reading is None or record.moved_to is not None or row.pair.closed:
+    side, reading = observation.side, record.reading
+    if reading is None or record.moved_to is not None:
         return
     if is_for_other_patient(work, row, record):
-        work.bind(kind.name, observation.side, observation.ref, None)
-    elif Hold.SURPLUS not in row.pair.holds and not _is_harmless_leftover(
-        kind, row, record.reading, observation.side
+        work.bind(kind.name, side, observation.ref, None)
+    elif side is Side.GOSUSLUGI and kind.is_appointment and kind.has_initial_status(reading.fields):
+        orphan = work.new_pair(kind.name).pair
+        orphan.gosuslugi.ref, orphan.holds = observation.ref, {Hold.ORPHANED}
+        work.bind(kind.name, side, observation.ref, orphan.id)
+    elif not (
+        row.pair.closed or Hold.SURPLUS in row.pair.holds or _is_harmless_leftover(kind, row, reading, side)
     ):
         row.pair.holds.add(Hold.SURPLUS)
         replan(work, row)

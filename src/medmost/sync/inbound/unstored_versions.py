@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from medmost.domain.attribution import OPEN
 from medmost.domain.horizon import starts_at
+from medmost.domain.record import Side
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.summaries import summarize
 from medmost.store.records import patients
@@ -35,7 +37,7 @@ def is_linked_booking(work: WorkingSet, record: MappedObservation) -> bool:
         kind.is_appointment
         and record.reading is not None
         and (starts_at(kind, record.reading.fields) or 0) > work.now
-        and (work.linked(number) or _awaits_link(work, number))
+        and (work.linked(number) or _awaits_link(work, number) or _is_in_linked_account(work, record))
     )
 
 
@@ -43,3 +45,16 @@ def _awaits_link(work: WorkingSet, number: bytes | None) -> bool:
     """Return whether an operator has yet to decide if a policy is a linked patient's new one."""
     ids = patients.ambiguous_policies(work.tx, number) if number else []
     return any(row.pair.may_follow is not None for row in work.open_pairs(ids))
+
+
+def _is_in_linked_account(work: WorkingSet, record: MappedObservation) -> bool:
+    """Return whether the portal still showed a linked patient under a number that EMIAS has reassigned."""
+    if record.observation.side is not Side.GOSUSLUGI:
+        return False
+    booked_at = record.observation.modified_ms or OPEN
+    policies = {
+        item.pair
+        for item in work.numbers.history(record.patient_index)
+        if item.side is Side.GOSUSLUGI and item.start <= booked_at <= item.end
+    }
+    return any(work.linked(row.patient_index) for row in work.open_pairs(policies))

@@ -312,7 +312,7 @@ def _prepare_request(
     if not plan.retracts and must_wait(work.context, kind.name, side, merged.writes[side].op):
         _postpone(work, claimed, STAGE_RECHECK_SECONDS, WaitReason.HELD_FIELD)
         return None
-    if polls.may_miss_counterpart(pair, merged.writes[side].op, retracts=plan.retracts):
+    if polls.may_miss_counterpart(row, merged.writes[side].op, retracts=plan.retracts):
         _postpone(work, claimed, FIRST_POLL_RECHECK_SECONDS, WaitReason.FIRST_READING)
         return None
     is_safe_create = merged.writes[side].op == "create" and not search.is_needed(row)

@@ -12,8 +12,8 @@ from functools import cached_property
 from medmost.domain.kinds import POLICY
 from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import BOTH, Pair, Side
-from medmost.domain.states import Presence
-from medmost.store.records import cursors
+from medmost.domain.states import Hold, Presence
+from medmost.store.records import cursors, pending_reads
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -24,13 +24,24 @@ class FirstPolls:
     def __init__(self, work: UnitOfWork, side: Side, recovered_at: float | None) -> None:
         self._work, self._side, self._recovered_at = work, side, recovered_at
 
-    def may_miss_counterpart(self, pair: Pair, op: str, *, retracts: bool) -> bool:
+    def may_miss_counterpart(self, row: PairRow, op: str, *, retracts: bool) -> bool:
         """Return whether a create or the rejection of a booking relies on a list that is still unread."""
+        pair = row.pair
         rejects_booking = retracts and pair.emias.presence == Presence.NEVER
         side = Side.EMIAS if rejects_booking else self._side
         if op != "create" and not rejects_booking:
             return False
-        return self._finish_times.get((side.value, pair.kind)) is None or self._may_miss_holder(pair)
+        finished_at = self._finish_times.get((side.value, pair.kind))
+        if finished_at is None or self._may_miss_holder(pair):
+            return True
+        return Hold.ORPHANED in pair.holds and self._may_find_source(row, finished_at)
+
+    def _may_find_source(self, row: PairRow, finished_at: float) -> bool:
+        """Return whether EMIAS has not been read to the end since an orphaned copy was found."""
+        found_at = row.observed_at.get(Side.GOSUSLUGI.value, 0.0)
+        return finished_at < found_at <= self._work.now or bool(
+            pending_reads.next_batch(self._work.tx, Side.EMIAS.value, [row.pair.kind])
+        )
 
     def _may_miss_holder(self, pair: Pair) -> bool:
         """Return whether a list of policies that is being read may show another person under the number."""

@@ -405,7 +405,7 @@ def _handle_not_found(work: UnitOfWork, row: PairRow, request: OutboundRequest, 
     """
     state = row.pair.side(request.side)
     assert state.sent is not None
-    if request.op == "put" and not request.unconfirmed:
+    if request.op != "create" and not request.unconfirmed:
         _handle_missing_target(work, row, request, delivery)
         return
     if not request.deadline_passed:
@@ -419,7 +419,7 @@ def _handle_not_found(work: UnitOfWork, row: PairRow, request: OutboundRequest, 
 def _handle_missing_target(
     work: UnitOfWork, row: PairRow, request: OutboundRequest, delivery: Delivery
 ) -> None:
-    """Retry an update whose record the system did not find, and then hold it for review."""
+    """Retry a write whose record the system did not find, and then hold it for review."""
     row.pair.side(request.side).sent = None
     if wait_with_backoff(work, row, delivery, WaitReason.MISSING, MAX_TEMPORARY_ATTEMPTS):
         return

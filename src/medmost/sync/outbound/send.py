@@ -210,7 +210,7 @@ async def _update_or_delete(
     if schema_check is not None and (request.base is not None or request.read_first):
         read = schema_check.read if request.read_first else schema_check.read_if_unverified
         current = await read(request.kind, request.ref, request.base or {})
-        if current is None and request.read_first and request.op == "put":
+        if current is None and request.read_first:
             # A restored system can give the ID of a lost record to a new record at any moment.
             return Outcome(request=request, result=SendResult.NOTHING)
         if current is not None and _is_unexpected(request, current):

@@ -10,6 +10,7 @@ from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.retractions import (
     BOOKED_TWICE,
+    NOT_AT_CLINIC,
     NOT_BOOKED,
     is_reread,
     may_have_slot,
@@ -96,8 +97,11 @@ def _reject_booking(work: WorkingSet, row: PairRow, visible: Visibility) -> dict
     pair, kind = row.pair, work.context.mappings[row.pair.kind].kind
     if not kind.is_appointment or pair.emias.presence != Presence.NEVER or row.key_index is None:
         return {}
-    is_unidentified = _awaits_identification(work, row, visible)
-    fields = rejection_of_booking(pair, kind, work.now, (NOT_BOOKED if is_unidentified else BOOKED_TWICE).ru)
+    if Hold.ORPHANED in pair.holds:
+        reason = NOT_AT_CLINIC
+    else:
+        reason = NOT_BOOKED if _awaits_identification(work, row, visible) else BOOKED_TWICE
+    fields = rejection_of_booking(pair, kind, work.now, reason.ru)
     if fields is None or (Hold.QUARANTINED in pair.holds and not is_reread(pair)):
         return {}
     work.preload_keys(pair.kind, [row.key_index])
@@ -115,7 +119,7 @@ def _reject_booking(work: WorkingSet, row: PairRow, visible: Visibility) -> dict
         and may_have_slot(kind, rival.gosuslugi, pair.gosuslugi)
         for rival in rivals
     )
-    return {Side.GOSUSLUGI: PlannedWrite("put", fields)} if is_unidentified or is_repeated else {}
+    return {Side.GOSUSLUGI: PlannedWrite("put", fields)} if reason is not BOOKED_TWICE or is_repeated else {}
 
 
 def _awaits_identification(work: WorkingSet, row: PairRow, visible: Visibility) -> bool:

@@ -403,3 +403,23 @@ async def test_wrong_patients_copy_is_deleted_before_the_poll_after_a_rollback(m
         await env.database.write(lambda tx: recover(tx, env.context, machine.files))
         await deliver_without_polling(env, G)
         assert results(env, G) == []
+
+
+@pytest.mark.parametrize("restore", [Machine.restore_file, Machine.restore_snapshot])
+@pytest.mark.parametrize("hour", [9, 10], ids=["unchanged", "moved"])
+async def test_copy_from_the_lost_period_is_rejected_only_if_the_clinic_lacks_it(machine, restore, hour):
+    await machine.prepare()
+    async with machine.run() as env:
+        ref = env.emias.put("visit", visit(E, ANNA, 9))
+        await env.synchronize()
+    machine.systems[E].put("visit", visit(E, ANNA, hour), ref)
+    restore(machine)
+    async with machine.run() as env:
+        await env.engine.pollers[G].poll_once("visit")
+        await deliver_without_polling(env, G)
+        assert visits(env, G) == [(ANNA, 9, "booked")]
+        await env.synchronize()
+        await env.database.write(lambda tx: tx.execute("UPDATE delivery SET not_before = 0"))
+        await env.synchronize()
+        assert visits(env, E) == [(ANNA, hour, "booked")]
+        assert visits(env, G) == [(ANNA, 9, "rejected")] * (hour != 9) + visits(env, E)

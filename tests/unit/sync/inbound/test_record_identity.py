@@ -91,7 +91,7 @@ async def test_copy_whose_source_has_vanished_is_held_until_it_is_deleted(
     env.emias.put("visit", visit(E, ANNA, 8))
     await env.synchronize()
     lose_visit = env.emias.back_up()
-    env.emias.put("visit", visit(E, ANNA, 9))
+    env.emias.put("visit", visit(E, ANNA, 9, "arrived"))
     await erase_anna(env)
     lose_visit()
     if not listed:
@@ -108,13 +108,29 @@ async def test_only_an_explicit_release_creates_a_visit_from_its_copy(
     env: MemoryEnv, check_only: bool
 ) -> None:
     lose_visit = env.emias.back_up()
-    env.emias.put("visit", visit(E, ANNA, 9))
+    env.emias.put("visit", visit(E, ANNA, 9, "arrived"))
     await erase_anna(env)
     lose_visit()
     await link_anna(env)
     (id_,) = await env.database.read(lambda tx: pairs.ids_in_states(tx, ["visit"], ["ambiguous"], 10))
     await release_pair(Clinic(env, ManualClock()).app, ReleasePair(pair=id_, check_only=check_only))
-    assert visits(env, E) == ([] if check_only else [(ANNA, 9, "booked")])
+    assert visits(env, E) == ([] if check_only else [(ANNA, 9, "arrived")])
+
+
+async def test_orphaned_booking_is_rejected_and_shown_again_if_its_source_returns(env):
+    lose_visit = env.emias.back_up()
+    env.emias.put("visit", visit(E, ANNA, 9))
+    return_visit = env.emias.back_up()
+    await erase_anna(env)
+    lose_visit()
+    await link_anna(env)
+    await env.synchronize()
+    assert (visits(env, G), visits(env, E)) == ([(ANNA, 9, "rejected")], [])
+    return_visit()
+    await env.engine.pollers[E].poll_once("visit", "everything")
+    await env.synchronize()
+    assert (ANNA, 9, "booked") in visits(env, G)
+    assert env.emias.written("visit") == []
 
 
 # ---------------------------------------------------------------- reused IDs

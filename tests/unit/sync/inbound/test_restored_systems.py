@@ -274,7 +274,21 @@ async def test_replaced_copy_is_held_if_a_restore_revives_it(env: MemoryEnv, sta
     await audit_and_repair(env)
     await env.synchronize()
     assert visits(env, E) == [(ANNA, 10, "booked")]
-    assert await env.states("visit") == {"ambiguous": 1}
+    assert (await env.states("visit"))["ambiguous"] == 1
+    shown = [(ANNA, 9, "rejected"), (ANNA, 10, "booked")] if status == "booked" else [(ANNA, 9, status)]
+    assert visits(env, G) == shown
+
+
+async def test_delete_is_not_sent_to_nonexistent_id(env):
+    restore = env.gosuslugi.back_up()
+    ref = env.emias.put("visit", visit(E, ANNA, 9))
+    await env.synchronize()
+    restore()
+    env.gosuslugi.before_call("delete", lambda: env.gosuslugi.put("visit", visit(G, BORIS, 10)))
+    env.emias.remove("visit", ref)
+    await env.engine.pollers[E].poll_once("visit")
+    await env.engine.deliverers[G].run_until_idle(0.0)
+    assert [write.op for write in env.gosuslugi.written("visit")] == ["create"]
 
 
 async def test_lost_record_is_repaired_despite_an_unconfirmed_update(tmp_path: Path) -> None:

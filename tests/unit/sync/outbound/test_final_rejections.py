@@ -177,3 +177,6 @@ async def test_invalid_booking_raises_the_alert_if_the_clinic_lacks_it(env, is_a
     env.context.clock.at += 7200
     assert await env.states("visit") == {"invalid": 1}
     assert await check_waiting_bookings(env.context, env.database) is not is_at_clinic
+    env.context.clock.at += 30 * 86400
+    await check_waiting_bookings(env.context, env.database)
+    assert ("booking-ok" in await events(env)) is not is_at_clinic

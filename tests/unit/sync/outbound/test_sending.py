@@ -358,7 +358,7 @@ def has_other_patient(doc: Any) -> bool:
         (modified(50, version=1), {"base": {"renamed": 1}}, SendResult.OK),  # a lagging replica
         (modified(200, version=3), {}, SendResult.OK),  # the system's version check decides
         (None, {}, SendResult.NOTHING),
-        (None, {"op": "delete"}, SendResult.OK),
+        (None, {"op": "delete"}, SendResult.NOTHING),
     ],
 )
 async def test_record_that_reuses_the_expected_version_is_not_overwritten(

@@ -472,3 +472,23 @@ async def test_erased_patient_who_links_again_receives_the_records(clinic: Clini
     assert not await clinic.sends(FIRST, "Anna's")
     await clinic.link(FIRST, proven=True, holder=Person(policy_number=FIRST, **ANNA))
     assert clinic.has_sent("Anna's")
+
+
+@pytest.mark.parametrize("read_late", [False, True])
+@pytest.mark.parametrize(("is_linked", "status"), [(True, "rejected"), (False, "booked")])
+async def test_linked_patients_booking_under_a_reassigned_number_is_rejected(
+    clinic, is_linked, status, read_late
+):
+    env, ref = clinic.env, await clinic.register(FIRST, ANNA)
+    if is_linked:
+        await clinic.link(FIRST, "1")
+    await clinic.set_policy_stage("observe")
+    await clinic.edit(ref, policy_number=SECOND)
+    await clinic.register(FIRST, ZOYA)
+    booked = datetime.now(MOSCOW)
+    if read_late:
+        await clinic.set_policy_stage("full")
+        await clinic.wait_minutes(2)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9), at=booked)
+    await clinic.wait_minutes(1)
+    assert (visits(env, Side.GOSUSLUGI), visits(env, Side.EMIAS)) == ([(FIRST, 9, status)], [])

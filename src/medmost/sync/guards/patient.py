@@ -217,10 +217,8 @@ def record_reread(work: UnitOfWork, row: PairRow, mapped: MappedObservation, *, 
     if mapped.patient_index is None or version < state.version:
         return
     previous = state.reread
-    # The number of a misplaced copy may have passed to another patient, although the copy is unchanged.
-    is_unchanged = row.pair.misplaced and mapped.patient_index == number_at(
-        work, row, mapped.observation.side
-    )
+    # The number may have passed to another patient, although the record is unchanged.
+    is_unchanged = mapped.patient_index == number_at(work, row, mapped.observation.side)
     if is_unchanged or not refers_to_other_patient(work, row, mapped):
         state.reread = "expected"
     elif previous != "other":

@@ -601,7 +601,7 @@ def _handle_rejection(
 def _wait_for_parent(work: UnitOfWork, row: PairRow, delivery: Delivery, sent: Sent) -> bool:
     """Postpone a write whose parent is pending or was renumbered. Return False if neither is the case.
 
-    A portal booking waits only for a parent that is being delivered, because a review can take days.
+    A booking or retraction waits only for a parent that is being delivered, because a review can take days.
     """
     if omit_unknown_parents(work, row, Side(delivery.side)):
         work.drop_delivery(row.pair.id, Side(delivery.side))
@@ -614,9 +614,10 @@ def _wait_for_parent(work: UnitOfWork, row: PairRow, delivery: Delivery, sent: S
             return False
         wait(work, row, delivery, work.now, WaitReason.PARENT)  # the claim adds the current number
         return True
-    if kind.write_back_fields(side, ANY_REJECTION, None) and kind.has_initial_status(
+    is_booking = kind.write_back_fields(side, ANY_REJECTION, None) and kind.has_initial_status(
         row.pair.side(side.other).current or {}
-    ):
+    )
+    if is_booking or sent.for_retraction:
         if work.delivery(parent, side) is None:
             return False
         retry_seconds = BOOKING_PARENT_RETRY_SECONDS

@@ -492,3 +492,32 @@ async def test_linked_patients_booking_under_a_reassigned_number_is_rejected(
     env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9), at=booked)
     await clinic.wait_minutes(1)
     assert (visits(env, Side.GOSUSLUGI), visits(env, Side.EMIAS)) == ([(FIRST, 9, status)], [])
+
+
+async def test_cancellation_does_not_wait_for_the_new_holders_held_policy(clinic, card):
+    env = clinic.env
+    ref = env.emias.put("visit", visit(Side.EMIAS, FIRST, 9))
+    await clinic.sync()
+    env.emias.remove("policy", card)
+    await clinic.sync()
+    await clinic.register(FIRST, ZOYA)
+    await clinic.link(FIRST, "2")
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 9, "booked")]
+    env.gosuslugi.reject_writes("visit", "unknown_reference")
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, 9, "cancelled"), ref)
+    await clinic.wait_minutes(3)
+    assert visits(env, Side.GOSUSLUGI) == []
+
+
+async def test_cancellation_reaches_a_booking_whose_number_has_passed_to_another_patient(clinic, card):
+    env = clinic.env
+    await clinic.edit(card, policy_number=SECOND)
+    env.emias.reject_writes("visit", "unknown_reference", when=lambda doc: doc["policyNumber"] == FIRST)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
+    await clinic.wait_minutes(1)
+    assert visits(env, Side.EMIAS) == [(SECOND, 9, "booked")]
+    env.gosuslugi.reject_writes("visit", "unknown_reference")
+    await clinic.register(FIRST, ZOYA)
+    env.emias.put("visit", visit(Side.EMIAS, SECOND, 9, "cancelled"), *env.emias.refs("visit"))
+    await clinic.wait_minutes(3)
+    assert visits(env, Side.GOSUSLUGI) == []

@@ -45,14 +45,12 @@ def check_rescheduled_visits(log: EffectLog, systems: dict[str, SystemModel]) ->
 
 
 def _cancelled_slots(emias: SystemModel) -> set[tuple[str, str, str, str]]:
-    """Return the slots of visits that EMIAS users cancelled without rescheduling."""
-    updated_docs = [
-        effect.after
-        for effect in emias.effects
-        if effect.collection == "visits" and effect.by == "person" and effect.after
-    ]
+    """Return the slots of visits that EMIAS users cancelled or deleted without rescheduling."""
     return {
-        slot_of("emias", doc) for doc in updated_docs if doc["status"] == "CANCELLED" and "movedTo" not in doc
+        slot_of("emias", doc)
+        for effect in emias.effects
+        if effect.collection == "visits" and effect.by == "person" and (doc := effect.after or effect.before)
+        if (effect.op == "delete" or doc["status"] == "CANCELLED") and "movedTo" not in doc
     }
 
 

@@ -96,6 +96,7 @@ def test_oracle_does_not_import_medmost() -> None:
     for name in (
         "identity_oracle",
         "invariants",
+        "labelled_outcome",
         "storage_invariants",
         "effect_log",
         "retraction_oracle",

@@ -375,7 +375,10 @@ def _handle_read_back(
         if owner_id not in (None, pair.id):
             wait(work, row, delivery, work.now + 1.0, WaitReason.BOUND)
             return
-        if state.ref is None or (state.presence == Presence.GONE and state.ref != observation.ref):
+        # The pair has already followed the record to its successor (rule: moved-visit-stays-paired).
+        was_followed = owner_id == pair.id and observed.moved_to is not None
+        is_replacement = state.presence == Presence.GONE and state.ref != observation.ref and not was_followed
+        if state.ref is None or is_replacement:
             state.ref, state.version = observation.ref, -1
             work.bind(observation.kind, side, observation.ref, pair.id)
     elif not request.unconfirmed and state.version == request.expected:

@@ -75,7 +75,11 @@ def release_waiting_visits(work: UnitOfWork, fresh: Iterable[MappedObservation] 
         ]
         # The pair may have been held because of the slot that it left, or it may have blocked other pairs
         # with a slot that it never obtained.
-        if row.key_index != previous_key or identifying_fields(row.pair) is None:
+        # An ended visit blocks them only while it may be their other half.
+        has_new_side = not row.key_live and any(
+            row.pair.side(side).current and not before[side] for side in BOTH
+        )
+        if row.key_index != previous_key or identifying_fields(row.pair) is None or has_new_side:
             keys[kind.name].update((previous_key, row.key_index))
     for mapped in fresh:
         kind = work.context.kind(mapped.observation.kind)

@@ -10,6 +10,7 @@ from medmost.store.records import links, pairs
 from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.link_review import report_death
 from support.memory.clinic import FIRST, SECOND
+from support.memory.conflicts import resolve_conflicts
 from support.memory.patients import records, visit, visits
 
 G, E = BOTH
@@ -144,3 +145,32 @@ async def test_copy_is_removed_if_the_portal_rejects_its_previous_time(clinic, c
     assert visits(env, G) == []
     await clinic.confirm()
     assert visits(env, G) == visits(env, E) == [(FIRST, 9, "booked")]
+
+
+async def test_create_is_settled_although_its_visit_was_moved_and_deleted(clinic, card):
+    env = clinic.env
+    env.gosuslugi.put("visit", visit(G, FIRST, 9))
+    await env.engine.poll_once(["visit"])
+    env.emias.drop_responses()
+    await env.engine.deliverers[E].run_until_idle(0.0)
+    (created,) = env.emias.refs("visit")
+    successor = env.emias.put("visit", visit(E, FIRST, 10) | {"movedFrom": created})
+    env.emias.edit("visit", created, status="CANCELLED", movedTo=successor)
+    env.emias.remove("visit", successor)
+    await clinic.wait_minutes(10)
+    assert (FIRST, 9, "booked") not in visits(env, G)
+    assert await env.database.read(lambda tx: tx.execute("SELECT pair FROM delivery").fetchall()) == []
+
+
+async def test_duplicate_is_released_when_the_canceled_rival_gets_its_own_counterpart(clinic, card):
+    env = clinic.env
+    booking = await book(clinic, G, 9)
+    (rival,) = env.emias.refs("visit")
+    env.emias.put("visit", visit(E, FIRST, 9), await book(clinic, E, 10))
+    await clinic.wait_minutes(1)
+    env.gosuslugi.put("visit", visit(G, FIRST, 9, comment="edited"), booking)
+    env.emias.put("visit", visit(E, SECOND, 9), rival)
+    await clinic.wait_minutes(1)
+    await resolve_conflicts(env, G)
+    await clinic.wait_minutes(2)
+    assert visits(env, G) == [(FIRST, 9, "booked"), (FIRST, 9, "cancelled")]

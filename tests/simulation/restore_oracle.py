@@ -152,9 +152,9 @@ class RestoreLog(EffectLog):
         return [
             *check_copies(systems, unconsented=unlinked - self.copied, destroyed=self.lost - self.mistakes),
             *(
-                f"not-shown: {ref} ({label}) is neither at gosuslugi nor listed for a reused ID"
+                f"not-shown: {ref} ({label}) is neither at gosuslugi nor listed because of a reused ID or a lost pair"
                 for ref, label in not_shown(systems).items()
-                if label not in unlinked | (held & reused)
+                if label not in unlinked | (held & (reused | self.unpaired))
             ),
         ]
 

@@ -149,14 +149,16 @@ async def test_copy_is_removed_if_the_portal_rejects_its_previous_time(clinic, c
 
 async def test_create_is_settled_although_its_visit_was_moved_and_deleted(clinic, card):
     env = clinic.env
-    env.gosuslugi.put("visit", visit(G, FIRST, 9))
+    booking = env.gosuslugi.put("visit", visit(G, FIRST, 9))
     await env.engine.poll_once(["visit"])
     env.emias.drop_responses()
     await env.engine.deliverers[E].run_until_idle(0.0)
+    env.gosuslugi.put("visit", visit(G, FIRST, 9, comment="edited"), booking)
     (created,) = env.emias.refs("visit")
     successor = env.emias.put("visit", visit(E, FIRST, 10) | {"movedFrom": created})
     env.emias.edit("visit", created, status="CANCELLED", movedTo=successor)
     env.emias.remove("visit", successor)
+    await env.engine.poll_once(["visit"])
     await clinic.wait_minutes(10)
     assert (FIRST, 9, "booked") not in visits(env, G)
     assert await env.database.read(lambda tx: tx.execute("SELECT pair FROM delivery").fetchall()) == []

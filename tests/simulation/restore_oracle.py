@@ -152,7 +152,7 @@ class RestoreLog(EffectLog):
         return [
             *check_copies(systems, unconsented=unlinked - self.copied, destroyed=self.lost - self.mistakes),
             *(
-                f"not-shown: {ref} ({label}) is neither at gosuslugi nor listed because of a reused ID or a lost pair"
+                f"not-shown: {ref} ({label}) is neither at gosuslugi nor listed for a real reason"
                 for ref, label in not_shown(systems).items()
                 if label not in unlinked | (held & (reused | self.unpaired))
             ),

@@ -6,8 +6,12 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain.record import BOTH
+from medmost.domain.states import Presence, SendResult
 from medmost.store.records import links, pairs
 from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.outbound.claim import claim
+from medmost.sync.outbound.results import apply_results
+from medmost.sync.outbound.send import Outcome, send
 from medmost.sync.pairs.link_review import report_death
 from support.memory.clinic import FIRST, SECOND
 from support.memory.conflicts import resolve_conflicts
@@ -147,21 +151,22 @@ async def test_copy_is_removed_if_the_portal_rejects_its_previous_time(clinic, c
     assert visits(env, G) == visits(env, E) == [(FIRST, 9, "booked")]
 
 
-async def test_create_is_settled_although_its_visit_was_moved_and_deleted(clinic, card):
+async def test_late_read_back_does_not_revive_a_visit_that_was_moved_and_deleted(clinic, card):
     env = clinic.env
     booking = env.gosuslugi.put("visit", visit(G, FIRST, 9))
     await env.engine.poll_once(["visit"])
-    env.emias.drop_responses()
-    await env.engine.deliverers[E].run_until_idle(0.0)
+    (request,) = (await env.database.write(lambda tx: claim(tx, env.context, E, 1))).requests
+    created = (await send(request, env.emias, lambda *_: "unrelated", env.context.clock.now)).observation.ref
     env.gosuslugi.put("visit", visit(G, FIRST, 9, comment="edited"), booking)
-    (created,) = env.emias.refs("visit")
     successor = env.emias.put("visit", visit(E, FIRST, 10) | {"movedFrom": created})
     env.emias.edit("visit", created, status="CANCELLED", movedTo=successor)
     env.emias.remove("visit", successor)
     await env.engine.poll_once(["visit"])
-    await clinic.wait_minutes(10)
-    assert (FIRST, 9, "booked") not in visits(env, G)
-    assert await env.database.read(lambda tx: tx.execute("SELECT pair FROM delivery").fetchall()) == []
+    found = await env.emias.read("visit", created)
+    outcome = Outcome(request=request, result=SendResult.SEEN, observation=found)
+    await env.database.write(lambda tx: apply_results(tx, env.context, [outcome], lambda: 0.5))
+    rows = await env.database.read(lambda tx: pairs.by_ids(tx, env.context.cipher, [request.pair]))
+    assert rows[request.pair].pair.emias.presence == Presence.GONE
 
 
 async def test_duplicate_is_released_when_the_canceled_rival_gets_its_own_counterpart(clinic, card):

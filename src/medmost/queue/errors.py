@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 import ssl
+from collections.abc import Iterator
 
 from medmost.domain.errors import Fatal, Transient
 from medmost.translation import gettext as _
@@ -11,8 +12,7 @@ from medmost.translation import gettext as _
 
 def connection_failed(broker: str, error: BaseException) -> Transient:
     """Return the error for a failed connection, naming the network problem that caused it."""
-    cause: BaseException | None = error
-    while cause is not None:
+    for cause in _causes(error):
         match cause:
             case ssl.SSLCertVerificationError():
                 return broker_unavailable(broker, f"TLS: {cause.verify_message}; queue.ca")
@@ -22,8 +22,17 @@ def connection_failed(broker: str, error: BaseException) -> Transient:
                 return broker_unavailable(broker, f"DNS: {cause.strerror}")
             case ConnectionRefusedError():
                 return broker_unavailable(broker, "connection refused")
-        cause = cause.__cause__ or cause.__context__
     return broker_unavailable(broker, type(error).__name__)
+
+
+def _causes(error: BaseException) -> Iterator[BaseException]:
+    """Yield an exception and its causes once each. The RabbitMQ client can chain them in a circle."""
+    visited: set[int] = set()
+    cause: BaseException | None = error
+    while cause is not None and id(cause) not in visited:
+        visited.add(id(cause))
+        yield cause
+        cause = cause.__cause__ or cause.__context__
 
 
 def broker_unavailable(broker: str, reason: str) -> Transient:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
+import struct
 
 import pytest
 from aiokafka.errors import (
@@ -12,6 +14,7 @@ from aiokafka.errors import (
 )
 
 from medmost.domain.errors import Transient
+from medmost.queue.errors import connection_failed
 from medmost.queue.kafka import Kafka
 from medmost.queue.kafka_topics import translate_error
 from medmost.queue.rabbitmq import RabbitMQ
@@ -30,6 +33,34 @@ async def test_closed_port_is_not_reported_as_a_wrong_password(backend, scheme: 
         with pytest.raises(Transient, match=r"MM-QUEUE-LOST.*connection refused"):
             await queue.prepare()
         await queue.close()
+
+
+def test_circular_exception_chain_ends() -> None:
+    reset, closed = ConnectionResetError(), RuntimeError()
+    reset.__cause__, closed.__context__ = closed, reset
+    assert "ConnectionResetError" in connection_failed("RabbitMQ", reset).en
+
+
+async def test_next_node_is_tried_after_a_reset_during_the_handshake() -> None:
+    contacted = []
+
+    async def reset(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readexactly(8)  # the protocol header
+        contacted.append(writer.get_extra_info("sockname")[1])
+        no_linger = struct.pack("ii", 1, 0)
+        writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, no_linger)
+        writer.transport.abort()
+
+    async with (
+        await asyncio.start_server(reset, "127.0.0.1", 0) as first,
+        await asyncio.start_server(reset, "127.0.0.1", 0) as second,
+    ):
+        ports = [server.sockets[0].getsockname()[1] for server in (first, second)]
+        queue = RabbitMQ(f"amqp://127.0.0.1:{ports[0]},127.0.0.1:{ports[1]}")
+        with pytest.raises(Transient, match="MM-QUEUE-LOST"):
+            await queue.prepare()
+        await queue.close()
+    assert contacted == ports
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import cache
 from typing import Any
 
@@ -14,6 +14,8 @@ Values = Mapping[str, Value | tuple[Value, ...]]
 """A map from a path to its expected value, or to a tuple of alternatives."""
 ReaderAt = Callable[[str], Callable[[Any], Any]]
 """A factory for path readers, such as `path_reader`."""
+MAX_JOINED_KEYS = 8
+"""The length up to which a path may have periods in its names. Each key doubles the number of spellings."""
 
 
 @cache
@@ -23,35 +25,54 @@ def keys_at(path: str) -> Keys:
 
 
 @cache
+def spellings(path: str) -> tuple[Keys, ...]:
+    """Return every sequence of keys that a path can stand for, starting with `keys_at(path)`.
+
+    A period either separates two keys or is part of a name, as in `odata.error` and `@odata.nextLink`.
+    """
+    return tuple(_joined(keys_at(path)))
+
+
+def _joined(keys: Keys) -> Iterator[Keys]:
+    if len(keys) < 2 or len(keys) > MAX_JOINED_KEYS:
+        yield keys
+        return
+    first = keys[0]
+    for rest in _joined(keys[1:]):
+        yield (first, *rest)
+        if isinstance(first, str):
+            second: Any = rest[0]
+            name = f"{first}.{second}" if isinstance(second, str) else (f"{first}.{second[0]}", *second[1:])
+            yield (name, *rest[1:])
+
+
+def members_of(path: str) -> frozenset[str]:
+    """Return the top-level members of a document that `path_reader(path)` may read."""
+    first_keys = (keys[0] for keys in spellings(path) if keys)
+    return frozenset(key if isinstance(key, str) else key[0] for key in first_keys)
+
+
+def keys_in(doc: Any, path: str) -> Keys:
+    """Return the keys at which a document has the value of a path, or `keys_at(path)` if it has none."""
+    present = (keys for keys in spellings(path) if path_writer.value_at(doc, keys) is not None)
+    return next(present, keys_at(path))
+
+
+@cache
 def path_reader(path: str) -> Callable[[Any], Any]:
     """Return a function that reads a path from a document, or returns None if it is missing."""
-    keys = keys_at(path)
+    keys, candidates = keys_at(path), spellings(path)
     if len(keys) == 1 and isinstance(keys[0], str):
         name = keys[0]
         return lambda doc: doc.get(name) if doc.__class__ is dict else None
-    names = tuple(key for key in keys if isinstance(key, str))
-    if len(names) < len(keys):
-        return lambda doc: path_writer.value_at(doc, keys)
 
     def read(doc: Any) -> Any:
-        value = path_writer.value_at(doc, keys)
-        return _read_dotted_keys(doc, names) if value is None else value
+        for candidate in candidates:
+            if (value := path_writer.value_at(doc, candidate)) is not None:
+                return value
+        return None
 
     return read
-
-
-def _read_dotted_keys(doc: Any, names: tuple[str, ...]) -> Any:
-    """Read a path whose keys may contain dots, such as `odata.error` and `@odata.nextLink`."""
-    if not names:
-        return doc
-    if not isinstance(doc, dict):
-        return None
-    found = (
-        _read_dotted_keys(doc[name], names[end:])
-        for end in range(len(names), 0, -1)
-        if (name := ".".join(names[:end])) in doc
-    )
-    return next((value for value in found if value is not None), None)
 
 
 def holds(doc: Any, values: Values, reader_at: ReaderAt = path_reader) -> bool:

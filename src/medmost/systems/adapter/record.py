@@ -9,7 +9,15 @@ from medmost.domain.errors import Transient
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.values import path_writer
 from medmost.systems.adapter.definition.language import MetadataKey, Record, SystemFile
-from medmost.systems.adapter.paths import ReaderAt, keys_at, path_reader, sign_reader
+from medmost.systems.adapter.paths import (
+    ReaderAt,
+    keys_at,
+    keys_in,
+    members_of,
+    path_reader,
+    sign_reader,
+    spellings,
+)
 from medmost.systems.adapter.times import BEGINNING, time_form
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.translation import gettext as _
@@ -25,7 +33,8 @@ LAST_VERSION = 2**53 - 1
 def own_members(system: SystemFile) -> frozenset[str]:
     """Return the top-level members that contain system metadata in the records of any kind."""
     records = [system.record, *(system.for_kind(kind).record for kind in system.kinds)]
-    keys = [keys_at(path)[0] for record in records for path in metadata_paths(record)]
+    paths = [path for record in records for path in metadata_paths(record)]
+    keys = [keys[0] for path in paths for keys in spellings(path)]
     return frozenset(key for key in keys if isinstance(key, str))
 
 
@@ -85,9 +94,7 @@ class RecordForm:
         in_change = (never | {*own.values()}) - sent
         self._never_created = _split_paths({*never, *own.values()})
         self._never_changed = _split_paths(in_change)
-        self._in_each_change = frozenset(
-            member_of(path) for name, path in own.items() if path and name in record.sent
-        )
+        self._in_each_change = frozenset(member for path in sent if path for member in members_of(path))
 
     def header(self, row: Any) -> Row:
         """Return a row's metadata without the record.
@@ -198,9 +205,9 @@ class RecordForm:
         if not self._record.sent:
             return body
         if "id" in self._record.sent and self._ref(body) is None:
-            path_writer.put(body, keys_at(self._record.id_at), self.id_value(ref))
+            path_writer.put(body, keys_in(doc, self._record.id_at), self.id_value(ref))
         if "version" in self._record.sent and not self._by_time:
-            path_writer.put(body, keys_at(self._record.version.at), expected)
+            path_writer.put(body, keys_in(doc, self._record.version.at), expected)
         return body
 
     def changed_members(self, body: Doc, base: Doc) -> Doc:
@@ -234,12 +241,6 @@ class RecordForm:
             return None
 
 
-def member_of(path: str) -> str:
-    """Return the top-level member that contains a path."""
-    key = keys_at(path)[0]
-    return key if isinstance(key, str) else key[0]
-
-
 class _Paths(NamedTuple):
     """A set of paths, split into top-level names and nested paths."""
 
@@ -248,7 +249,7 @@ class _Paths(NamedTuple):
 
 
 def _split_paths(paths: set[str | None]) -> _Paths:
-    keys = [keys_at(path) for path in paths if path is not None]
+    keys = [keys for path in paths if path is not None for keys in spellings(path)]
     names = frozenset(key[0] for key in keys if len(key) == 1 and isinstance(key[0], str))
     return _Paths(names, tuple(key for key in keys if key[0] not in names))
 

@@ -15,10 +15,9 @@ from typing import Any, TypedDict
 import msgspec
 
 from medmost.domain.record import Doc
-from medmost.domain.values import path_writer
-from medmost.systems.adapter.definition.language import SystemFile
-from medmost.systems.adapter.paths import keys_at, sign_reader
-from medmost.systems.adapter.record import member_of, metadata_paths
+from medmost.systems.adapter.definition.language import Sign, SystemFile
+from medmost.systems.adapter.paths import keys_at, members_of, path_reader, sign_reader
+from medmost.systems.adapter.record import metadata_paths
 from medmost.systems.contract import KnownRecords
 from medmost.systems.http.client import SystemResponse
 from medmost.systems.http.context_vars import set_temporarily
@@ -43,29 +42,31 @@ class RecordHeaderReader:
         config, pages, deleted = system.list, system.list.pages, system.record.deleted
         self._items, self._record = config.items, config.record
         named = [self._items] if self._record is None else [self._items, self._record]
+        page_members = _members_in(pages.at, pages.total, pages.size, pages.count, pages.more, config.clock)
+        # The rows and their records stay undecoded, so no other path may lead into them.
         self._supported = (
             config.rows == "whole"
             and all(keys_at(path) == (path,) and "{" not in path for path in named)
-            and (config.skip is None or self._record is not None)
+            and self._items not in page_members
+            and (config.skip is None or self._record not in (None, *_members_in(config.skip)))
         )
         self._skipped = sign_reader(config.skip) if config.skip is not None else None
-        header_paths = {*metadata_paths(system.record), *(deleted if isinstance(deleted, dict) else ())}
-        self._names = {member: f"m{number}" for number, member in enumerate({*map(member_of, header_paths)})}
+        header_members = _members_in(*metadata_paths(system.record), deleted)
+        self._names = {member: f"m{number}" for number, member in enumerate(header_members)}
         members = [
             (name, Any, msgspec.field(name=member, default=None)) for member, name in self._names.items()
         ]
         self._head = msgspec.json.Decoder(msgspec.defstruct("Head", members, gc=False)).decode
-        page_paths = [pages.at, pages.total, pages.size, pages.count, config.clock]
-        page_paths += [pages.more] if isinstance(pages.more, str) else [*(pages.more or ())]
         rows = list[msgspec.Raw] if self._record is None else list[dict[str, msgspec.Raw]]
-        page_members = {member_of(path): Any for path in page_paths if isinstance(path, str)}
-        self._page = _reader_of({**page_members, self._items: rows})
+        self._page = _reader_of({**dict.fromkeys(page_members, Any), self._items: rows})
 
     def reader_at(self, path: str) -> Callable[[Any], Any]:
-        """Return a function that reads a path from a decoded header."""
-        keys, member = keys_at(path), member_of(path)
-        read = attrgetter(self._names[member])
-        return read if keys == (member,) else lambda head: path_writer.value_at({member: read(head)}, keys)
+        """Return a function that reads a path from a decoded header, as `path_reader` does from a record."""
+        if keys_at(path) == (path,):
+            return attrgetter(self._names[path])
+        read = path_reader(path)
+        attributes = {member: self._names[member] for member in members_of(path)}
+        return lambda head: read({member: getattr(head, name) for member, name in attributes.items()})
 
     def page(self, response: SystemResponse) -> tuple[Doc, list[msgspec.Raw], list[Any]] | None:
         """Return the page metadata, the raw records and their headers, or None if the page is unsupported."""
@@ -86,6 +87,13 @@ class RecordHeaderReader:
             return records
         envelopes = [{name: decoded(value) for name, value in entry.items()} for entry in entries]
         return [raw for raw, entry in zip(records, envelopes, strict=True) if not self._skipped(entry)]
+
+
+def _members_in(*settings: Sign | int | None) -> set[str]:
+    """Return the top-level members that these paths and conditions read."""
+    paths = [setting for setting in settings if isinstance(setting, str)]
+    paths += [path for setting in settings if isinstance(setting, dict) for path in setting]
+    return {member for path in paths for member in members_of(path)}
 
 
 def _reader_of(members: Mapping[str, Any]) -> Callable[[bytes], Any]:

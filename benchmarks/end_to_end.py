@@ -20,7 +20,7 @@ from benchmarks.simulator import RawClient, Simulator, bare, run_simulator
 from medmost.app import App
 from medmost.bootstrap import open_app
 from medmost.domain.record import BOTH, Doc, Observation, Side
-from medmost.features.runs.audit.compare import audit
+from medmost.features.audit.compare import audit
 from medmost.sync.inbound.ingest import ingest_mapped
 
 KIND = "policy"

@@ -18,16 +18,16 @@ SOURCE, WORK = ROOT / "src/medmost", ROOT / "build/mutants"
 DEFAULT_MODULES = ("merge", "pairing", "decisions", "identity", "brakes", "history")
 ALIASES = {
     "guard": "domain/brakes",
-    "patient_guard": "sync/guards/patient",
-    "policy_changes": "sync/inbound/link_extension",
-    "reassignment": "sync/inbound/reassignment",
+    "patient_guard": "sync/matching/patient",
+    "policy_changes": "sync/matching/link_extension",
+    "reassignment": "sync/matching/reassignment",
     "reassignment_rules": "domain/reassignment",
     "absorb": "sync/inbound/ingest",
     "settle": "sync/outbound/results",
-    "visit_hours": "sync/pairs/slot_waits",
-    "new_policies": "sync/inbound/link_extension",
-    "quarantined": "sync/inbound/quarantine",
-    "hand_over": "sync/inbound/reassignment",
+    "visit_hours": "sync/waits/slot_waits",
+    "new_policies": "sync/matching/link_extension",
+    "quarantined": "sync/rereads/quarantine",
+    "hand_over": "sync/matching/reassignment",
     "reassigning": "domain/reassignment",
     "way": "sync/*/*",
 }

@@ -32,13 +32,13 @@ from medmost.store.leader import Leaders
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.live_settings import LiveSettings
-from medmost.sync.engine.mapping_amendments import AmendedMappings
 from medmost.sync.engine.outages import Subscribe
 from medmost.sync.engine.token_store import TokenStore, up_to_date_refs
 from medmost.sync.inbound.linked_patients import LinkedPatients
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.outbound.smev_replies import rejected_events
 from medmost.sync.pairs.context import Context
+from medmost.sync.remapping.mapping_amendments import AmendedMappings
 from medmost.systems.adapter.kind_router import KindRouter
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.connect import SecretsCallback, connect, create_transport

@@ -63,21 +63,21 @@ from medmost.store.leader import Leaders
 from medmost.store.records import deliveries, pairs, wakeups
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.channel_changes import verify_channels
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.live_settings import canaries_of, limits_of, system_fingerprints
-from medmost.sync.engine.mapping_versions import check_mapping_versions
 from medmost.sync.engine.outages import Subscribe
 from medmost.sync.engine.pruning import apply_horizons
 from medmost.sync.engine.recovery import check_for_rollback, newest_generation
 from medmost.sync.engine.schedule import PollInterval
 from medmost.sync.engine.token_store import StateClock
-from medmost.sync.guards.environment import EnvironmentGuard, verify_environment, verify_rules
 from medmost.sync.inbound.poll import PollResult
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.outbound.send import Outcome
 from medmost.sync.pairs.availability import prepare_offers
 from medmost.sync.pairs.context import Context, RetentionPeriods
+from medmost.sync.remapping.channel_changes import verify_channels
+from medmost.sync.remapping.mapping_versions import check_mapping_versions
+from medmost.sync.stops.environment import EnvironmentGuard, verify_environment, verify_rules
 from medmost.systems.adapter.record import own_members
 from medmost.systems.channels import EXCHANGE_CHANNELS, ChannelRouter, KindChannel, NoChannel
 from medmost.systems.connect import SecretsCallback

@@ -18,7 +18,7 @@ from medmost.domain.errors import Fatal
 from medmost.features.booking.schemas import ShowBookings
 from medmost.features.documents.schemas import ListDocuments
 from medmost.features.links.schemas import ImportLinks
-from medmost.features.runs.migration.cli import print_audit
+from medmost.features.migration.cli import print_audit
 from medmost.features.runs.schemas import AuditNow
 from medmost.features.status.schemas import ShowStatus
 from medmost.features.users.schemas import AddUser

@@ -28,7 +28,7 @@ from medmost.config import load_config
 from medmost.dispatch import run
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.links.schemas import ImportLinks
-from medmost.features.runs.migration.cli import print_audit
+from medmost.features.migration.cli import print_audit
 from medmost.features.runs.schemas import AuditNow, Migrate, MigrationResult
 from medmost.features.status.schemas import Status
 from medmost.features.users.schemas import AddUser

@@ -8,7 +8,7 @@ from pathlib import Path
 from playwright.async_api import Page, expect
 
 from browser.chromium import MARKS, MonitoredBrowser, axe_violations, has_no_overflow
-from medmost.sync.engine.mapping_versions import check_mapping_versions
+from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
 

@@ -15,7 +15,7 @@ from playwright.async_api import Page, expect
 from browser.chromium import MARKS, MonitoredBrowser, save_translated_screenshots
 from browser.effort import Effort, counted
 from medmost.store.history import events
-from medmost.sync.engine.mapping_versions import check_mapping_versions
+from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.console.populated import populate_all_pages
 from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD

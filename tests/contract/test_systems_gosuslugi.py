@@ -12,7 +12,8 @@ from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Observation, Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.systems.contract import Page, Write
-from medmost.systems.http.client import Call, HttpClient, SystemResponse
+from medmost.systems.http.calls import Call, SystemResponse
+from medmost.systems.http.client import HttpClient
 from medmost_stand.world import World, build_world
 
 ONE_SECOND = datetime(2026, 11, 20, 12, 0, 30, tzinfo=MOSCOW)

@@ -22,7 +22,8 @@ from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.gosuslugi.orders import OrdersClient
 from medmost.systems.http.aiohttp_transport import AiohttpTransport
-from medmost.systems.http.client import Call, HttpClient, SystemResponse
+from medmost.systems.http.calls import Call, SystemResponse
+from medmost.systems.http.client import HttpClient
 from medmost.systems.http.limits import CallLimits, request_deadline, request_purpose
 from medmost.systems.http.tokens import IssuedToken, TokenManager
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse

@@ -20,7 +20,7 @@ from medmost.store.records import compression, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction, creates_by_key, lock_exclusive
-from medmost.sync.guards import schema_drift
+from medmost.sync.drift import schema_drift
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.databases import FreshDatabase

@@ -55,15 +55,15 @@ from medmost.store.database import Work
 from medmost.store.history import counters, journal
 from medmost.store.records import deliveries, links, pairs
 from medmost.store.schema import upgrade
+from medmost.sync.drift import missing_fields
+from medmost.sync.drift.held_fields import restore_holds
 from medmost.sync.engine.engine import Engine, PollInterval
-from medmost.sync.guards import brakes as brake_checks
-from medmost.sync.guards import missing_fields
-from medmost.sync.guards.held_fields import restore_holds
-from medmost.sync.inbound.link_extension import compare_linked, record_holder_decision
-from medmost.sync.inbound.patient_links import close_link, read_backlog
 from medmost.sync.inbound.webhooks import Receiver
+from medmost.sync.matching.link_extension import compare_linked, record_holder_decision
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.rereads.patient_links import close_link, read_backlog
+from medmost.sync.stops import brakes as brake_checks
 from medmost.systems.connect import connect
 from medmost.systems.contract import System
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings

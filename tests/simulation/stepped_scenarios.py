@@ -14,7 +14,7 @@ from medmost.domain.errors import Fatal, MedmostError, Stale, Transient
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import DeliveryState
 from medmost.store.records import deliveries
-from medmost.sync.inbound.patient_links import read_pending_records
+from medmost.sync.rereads.patient_links import read_pending_records
 from simulation.stepped_invariants import check_final_state
 from simulation.stepped_systems import Behavior
 from simulation.stepped_users import CREATED_AT, EDITED, PATIENTS, STATUSES

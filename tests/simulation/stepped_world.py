@@ -36,13 +36,13 @@ from medmost.store.controls import stages
 from medmost.store.database import T, Work
 from medmost.store.records import links
 from medmost.sync.inbound.ingest import ingest_mapped
-from medmost.sync.inbound.patient_links import close_link, read_backlog
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.outbound import claim, results, send
 from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.context import Context
+from medmost.sync.rereads.patient_links import close_link, read_backlog
 from simulation.database import open_connection
 from simulation.stepped_systems import Behavior, PausePoint, PendingEvents, SteppedSystem, Webhook
 from simulation.stepped_users import (

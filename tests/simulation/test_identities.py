@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from medmost.sync.pairs import authorization, commit
+from medmost.sync import commit
+from medmost.sync.pairs import authorization
 from simulation.faults import CARD_EVENTS, IDENTITY_EVENTS
 from simulation.runner import campaign_plan, random_plan, run_plan
 from simulation.stepped_scenarios import memory_directory

@@ -24,9 +24,9 @@ from medmost.store.history import counters, journal
 from medmost.store.records import deliveries, links, pairs
 from medmost.sync.engine.engine import Engine, PollInterval
 from medmost.sync.inbound.ingest import ingest_mapped
-from medmost.sync.inbound.patient_links import close_link, read_backlog
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.rereads.patient_links import close_link, read_backlog
 from support.memory.database import InlineExecutor, empty_database
 from support.memory.systems import MemorySystem, both_systems
 

@@ -24,8 +24,8 @@ from medmost.features.checks.cli import check
 from medmost.features.conflicts.cli import conflicts_app
 from medmost.features.dead_letters.cli import dead_app
 from medmost.features.erasure.cli import erase
+from medmost.features.migration.cli import audit, migrate
 from medmost.features.pairs.cli import pairs_app
-from medmost.features.runs.migration.cli import audit, migrate
 from medmost.features.stages.schemas import SetPause
 from medmost.features.state.cli import back_up_state, print_restored, restore_summary
 from medmost.features.status.cli import (
@@ -61,9 +61,7 @@ GROUPS: Final[dict[str, typer.Typer]] = {
     "link": LazyGroup("medmost.features.links.cli", help="Manage links between accounts and policies"),
     "stage": LazyGroup("medmost.features.stages.cli", help="Manage the rollout stages"),
     "channel": LazyGroup("medmost.features.stages.channel_cli", help="Manage the channels to Gosuslugi"),
-    "system": LazyGroup(
-        "medmost.features.acceptance.system_cli", help="Check systems defined in system files"
-    ),
+    "system": LazyGroup("medmost.features.connect.cli", help="Check systems defined in system files"),
     "config": config_app,
     "journal": LazyGroup("medmost.features.journal.cli", help="Export and verify the audit log"),
     "dead": dead_app,

@@ -285,7 +285,7 @@ class Pair(msgspec.Struct, kw_only=True):
     recent_flips: dict[str, list[FieldFlip]] = msgspec.field(default_factory=dict)
     holds: set[Hold] = msgspec.field(default_factory=set)  # ending one leaves the others in force
     filing: Filing | None = None  # None for a record without a patient or from an earlier release
-    # Both are derived from the history of the policy number (`sync.pairs.numbers.owners`).
+    # Both are derived from the history of the policy number (`sync.pairs.owners`).
     owner_unclear: bool = False  # a write could give a record to the wrong person
     misplaced: bool = False  # Gosuslugi shows the record to a person who may not be its owner
     disowned: bool = False  # an operator confirmed the citizen's report that the record is not theirs

@@ -13,10 +13,10 @@ from medmost.app import App
 from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.record import Side
 from medmost.domain.rollout.stages import Stage
-from medmost.features.runs.audit.reservations import may_write_slots
+from medmost.features.audit.reservations import may_write_slots
 from medmost.sleep import sleep_unless_stopped
 from medmost.store.controls import stages
-from medmost.sync.inbound.held_rereads import HeldRereads
+from medmost.sync.rereads.held_records import HeldRereads
 from medmost.systems.contract import ComposesRecords, ReservesSlots
 
 log = structlog.get_logger()

@@ -34,7 +34,7 @@ COLUMNS: Final = {
 }
 """The columns that contain blind indexes. Each needs a database index."""
 CANARY: Final = "canary."
-"""The prefix of settings that store a blind index in hexadecimal. See `sync.guards.environment`."""
+"""The prefix of settings that store a blind index in hexadecimal. See `sync.stops.environment`."""
 
 
 class _IndexRange(NamedTuple):

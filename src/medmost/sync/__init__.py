@@ -5,19 +5,16 @@ in both systems, and the baseline from when the two were last in sync. A three-w
 determines which system is out of date. That system gets a *delivery*, which is an entry in the transactional
 outbox without a payload. The request is built from the pair when the delivery is sent.
 
-The subpackages are layered. Each layer may import only the layers to its right, and `guards` and
-`double_entry` may not import each other. `lint-imports` enforces this::
+Each subpackage is one concept, and imports only those below it. `lint-imports` enforces this::
 
-    engine > outbound > inbound > guards | double_entry > pairs
+    engine                             the polling, delivery and housekeeping loops
+    rereads | outbound                 reads of single records; claims, requests and their results
+    inbound                            polling, webhooks and ingestion
+    matching | remapping               the pair and patient of a record; changed mappings
+    drift | waits                      changed schemas; deliveries that cannot be sent yet
+    commit                             the end of every transaction
+    identity | stops | double_entry    who held a policy number; safety stops; the trial with two entries
+    pairs                              loading, planning and saving pairs
 
-Start with the merge rules in `medmost.domain.merge`, and then read the subpackages in this order:
-
-1. `pairs` loads and saves pairs in a unit of work, and plans their deliveries after every change.
-2. `inbound` receives changes through polling and webhooks, and stores them in their pairs.
-3. `outbound` claims deliveries, sends the write requests and processes the responses.
-4. `guards` stops synchronization that would damage data, for example after a mass delete, a schema change or
-   a response for the wrong patient.
-5. `engine` schedules and runs the polling, delivery and housekeeping loops.
-6. `double_entry` supports the trial in which staff enter every record in both systems and medmost compares
-   the entries.
+Start with the merge rules in `medmost.domain.merge`, and then read `pairs`, `inbound` and `outbound`.
 """

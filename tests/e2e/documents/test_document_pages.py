@@ -22,7 +22,7 @@ from medmost.store.channels.documents import DocumentContents, StoredDocument
 from medmost.store.controls import stages
 from medmost.store.records import links, pairs
 from medmost.store.settings import set_setting
-from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.rereads.patient_links import close_link
 from medmost.systems.signing.signer import make_signer
 from support.console.server import Client, ConsoleEnv, console_env
 from support.documents.samples import samples

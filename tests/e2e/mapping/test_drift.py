@@ -17,9 +17,9 @@ from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.controls import drift
 from medmost.store.history import events as event_log
 from medmost.store.records import deliveries
-from medmost.sync.engine.mapping_versions import approve, check_mapping_versions
-from medmost.sync.guards.held_fields import record_finding, release_fields
+from medmost.sync.drift.held_fields import record_finding, release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.remapping.mapping_versions import approve, check_mapping_versions
 from support.memory.app import MemoryEnv, memory_env
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}

@@ -11,12 +11,12 @@ import pytest
 
 from e2e.mapping.test_drift import POLICY, create_policies, held_fields, partner, policy_env, reshape
 from medmost.domain.record import Doc, Observation, Side
-from medmost.features.runs.audit.compare import audit
-from medmost.features.runs.audit.repair import repair
+from medmost.features.audit.compare import audit
+from medmost.features.audit.repair import repair
 from medmost.mapping import load_mappings
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.controls import drift
-from medmost.sync.guards.held_fields import record_finding, release_fields
+from medmost.sync.drift.held_fields import record_finding, release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.contract import Write
 from medmost.systems.error_mapping import local_limit_error

@@ -15,7 +15,7 @@ from medmost.domain.record import Side
 from medmost.features.mappings.diff import count_effects, rule_differences
 from medmost.mapping import load_mappings
 from medmost.store.controls import brakes, stages
-from medmost.sync.engine.mapping_versions import CODE, approve, check_mapping_versions
+from medmost.sync.remapping.mapping_versions import CODE, approve, check_mapping_versions
 from support.memory.app import MemoryEnv, memory_env
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}

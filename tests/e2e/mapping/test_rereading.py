@@ -16,9 +16,9 @@ from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.store.controls import stages
 from medmost.store.transaction import Transaction
-from medmost.sync.engine import remap
-from medmost.sync.engine.mapping_versions import approve, check_mapping_versions
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.remapping import remap
+from medmost.sync.remapping.mapping_versions import approve, check_mapping_versions
 from support.memory.app import MemoryEnv, memory_env
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields} | {"snils": None}

@@ -12,7 +12,7 @@ from e2e.mapping.test_drift import POLICY, events, held_fields, partner, policy_
 from e2e.mapping.test_drift_after_writes import altered_responses, create_policy, ended
 from medmost.domain.record import Doc, Side
 from medmost.store.controls import drift
-from medmost.sync.engine.mapping_versions import check_mapping_versions
+from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.memory.app import MemoryEnv
 
 COUNT, WITH_FIELD = 60, 12

@@ -14,10 +14,10 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation
-from medmost.features.runs.audit import compare
-from medmost.features.runs.audit.compare import audit
-from medmost.features.runs.audit.repair import RepairSummary, plan, repair
-from medmost.features.runs.audit.schemas import AuditReport
+from medmost.features.audit import compare
+from medmost.features.audit.compare import audit
+from medmost.features.audit.repair import RepairSummary, plan, repair
+from medmost.features.audit.schemas import AuditReport
 from medmost.sync.engine.engine import PollInterval
 from support.memory.app import MemoryEnv, memory_env
 
@@ -316,13 +316,13 @@ async def _simulate_activity(env: MemoryEnv, stop: asyncio.Event, rng: random.Ra
 # ---------------------------------------------------------------- outages, brakes
 async def test_audit_survives_short_outage(env: MemoryEnv, monkeypatch: pytest.MonkeyPatch):
     await add_synced_policy(env)
-    monkeypatch.setattr("medmost.features.runs.audit.scan.RETRY_SECONDS", 0.0)
+    monkeypatch.setattr("medmost.features.audit.scan.RETRY_SECONDS", 0.0)
     env.emias.corrupt_pages(2)
     assert (await run_audit(env)).healthy
 
 
 async def test_audit_fails_if_system_is_unreachable(env: MemoryEnv, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("medmost.features.runs.audit.scan.RETRY_SECONDS", 0.0)
+    monkeypatch.setattr("medmost.features.audit.scan.RETRY_SECONDS", 0.0)
     env.emias.start_outage()
     with pytest.raises(Transient, match="MM-SYS-UNREACHABLE"):
         await run_audit(env, "policy")

@@ -18,9 +18,9 @@ import pytest
 
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
+from medmost.features.audit import sliced
 from medmost.features.double_entry import review
-from medmost.features.runs.audit import sliced
-from medmost.features.runs.migration.cli import print_audit
+from medmost.features.migration.cli import print_audit
 from medmost.features.runs.schemas import AuditResult
 from medmost.store.controls import comparisons
 from medmost.terminal.output import out

@@ -17,11 +17,11 @@ from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.history import journal
 from medmost.store.history.journal import JournalPosition
 from medmost.store.records import deliveries, wakeups
+from medmost.sync.drift import held_releases
+from medmost.sync.drift.held_fields import record_finding
 from medmost.sync.engine.housekeeping import ClockMonitor
-from medmost.sync.engine.mapping_versions import check_mapping_versions
-from medmost.sync.guards import held_releases
-from medmost.sync.guards.held_fields import record_finding
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.memory.app import ManualClock, MemoryEnv
 
 PART = 10

@@ -18,10 +18,10 @@ from medmost.mapping.drift.classify import SchemaChange
 from medmost.queue.embedded import Wakeup
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import drift
+from medmost.sync.drift.held_fields import record_finding, release_fields
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.live_settings import LiveSettings, Override, store_override
 from medmost.sync.engine.schedule import PollInterval
-from medmost.sync.guards.held_fields import record_finding, release_fields
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.console.server import CONFIG, Client, ConsoleEnv, console_env

@@ -16,7 +16,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.store import settings
 from medmost.store.history import journal
 from medmost.sync.inbound import ingest
-from medmost.sync.inbound.link_extension import SEARCH
+from medmost.sync.matching.link_extension import SEARCH
 from support.console.server import ConsoleEnv, console_env
 from support.memory.app import mappings
 

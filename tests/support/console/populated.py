@@ -16,8 +16,8 @@ from medmost.store.controls.drift import DriftRow
 from medmost.store.controls.trials import Proposal
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.mapping_versions import check_mapping_versions
 from medmost.sync.pairs.causes import index_causes
+from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.console.server import ConsoleEnv, policy
 
 PROPOSER = "anna"

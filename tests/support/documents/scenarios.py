@@ -25,9 +25,9 @@ from medmost.domain.record import Side
 from medmost.features.documents.remd.client import load_error_actions
 from medmost.store.records import links, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.rereads.patient_links import close_link
 from medmost_stand.world.identifiers import snils
 from support.documents.clinic import clinic, deliver, record, sign_all
 from support.fakes.remd import Register

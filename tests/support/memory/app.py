@@ -31,8 +31,8 @@ from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.records import deliveries, links
 from medmost.sync.engine.engine import Engine, PollInterval
-from medmost.sync.inbound.patient_links import read_backlog
 from medmost.sync.pairs.context import Context
+from medmost.sync.rereads.patient_links import read_backlog
 from medmost_stand.world import World, build_world
 from support.memory.database import InlineDatabase, empty_database
 from support.memory.systems import MemorySystem

@@ -6,7 +6,7 @@ from typing import Any
 
 from medmost.domain.record import Side
 from medmost.store.controls import brakes
-from medmost.sync.guards.brakes import release
+from medmost.sync.stops.brakes import release
 from support.memory.app import MemoryEnv, mappings
 
 ANNA, BORIS, VERA = PATIENTS = "7756410834123459", "7752410895000045", "7754240826000015"

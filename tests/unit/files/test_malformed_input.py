@@ -45,7 +45,7 @@ from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record import RecordForm
 from medmost.systems.gosuslugi.esia_certificates import EsiaCertificates
 from medmost.systems.gosuslugi.token_check import Subject, TokenValidator
-from medmost.systems.http.client import SystemResponse
+from medmost.systems.http.calls import SystemResponse
 from medmost.systems.signing.certificates import read_certificate, read_key
 from medmost.systems.soap.envelope import IncomingCall, Templates, build_envelope, read_message
 from medmost_stand.official import sample_responses

@@ -15,7 +15,7 @@ import pytest
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Doc, Side
 from medmost.domain.states import DeliveryState
-from medmost.features.runs.audit.known_state import paired_refs
+from medmost.features.audit.known_state import paired_refs
 from medmost.mapping import load_mappings
 from medmost.store.controls import brakes
 from medmost.store.records import broker_marks, deliveries, pairs

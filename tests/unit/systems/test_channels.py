@@ -9,10 +9,10 @@ import pytest
 
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import BOTH, Side
-from medmost.features.runs.audit.compare import audit
+from medmost.features.audit.compare import audit
 from medmost.store.controls import stages
 from medmost.store.records import deliveries
-from medmost.sync.engine.channel_changes import reset_channel, verify_channels
+from medmost.sync.remapping.channel_changes import reset_channel, verify_channels
 from medmost.systems.channels import ChannelRouter, NoChannel
 from medmost.systems.contract import Write
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env

@@ -12,7 +12,8 @@ from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.error_mapping import error_for_status, lost_response_error, unreachable_error
 from medmost.systems.gosuslugi.orders import MAX_MISSING_ORDERS, OrdersClient, without_order
-from medmost.systems.http.client import Call, HttpClient, SystemResponse
+from medmost.systems.http.calls import Call, SystemResponse
+from medmost.systems.http.client import HttpClient
 from medmost.systems.settings import GosuslugiSettings
 
 G = Side.GOSUSLUGI

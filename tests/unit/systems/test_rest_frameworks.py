@@ -14,10 +14,10 @@ from typer.testing import CliRunner
 from contract.system_harness import MemoryVault
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
-from medmost.features.acceptance import system_cli
-from medmost.features.acceptance.system_probe import SystemProbe
+from medmost.features.connect import cli as system_cli
+from medmost.features.connect.system_probe import SystemProbe
 from medmost.mapping.load import KindFolders, load_mappings
-from medmost.sync.guards.environment import verify_rules
+from medmost.sync.stops.environment import verify_rules
 from medmost.systems.adapter.definition.load import load_system
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.clock import MachineClock

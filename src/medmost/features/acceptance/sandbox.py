@@ -24,9 +24,9 @@ from medmost.store.records import links, pair_queries
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.schedule import PollInterval
-from medmost.sync.inbound.patient_links import read_backlog
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.schema_profiles import SchemaWatch
+from medmost.sync.rereads.patient_links import read_backlog
 from medmost.systems.contract import System, Write
 
 DELIVERY_TIMEOUT_SECONDS = 20.0

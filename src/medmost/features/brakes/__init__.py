@@ -1,6 +1,6 @@
 """Inspection and release of brakes, the safety stops that pause writes until an operator has reviewed them.
 
-The checks that engage a brake are in `medmost.sync.guards.brakes`.
+The checks that engage a brake are in `medmost.sync.stops.brakes`.
 
 - Commands: `medmost brakes list`, `show` and `release`.
 - Pages: `/brakes` and `/brakes/{id}`.

@@ -48,10 +48,10 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.schema.upgrade import UPGRADED_FROM
 from medmost.store.transaction import Transaction
-from medmost.sync.engine import mapping_versions
-from medmost.sync.guards import brakes as brake_checks
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.remapping import mapping_versions
+from medmost.sync.stops import brakes as brake_checks
 from medmost.translation import gettext as _
 
 RELEASE_ACTION: Final = "brakes.release"

@@ -13,11 +13,11 @@ from medmost.features.links.matching import person_of_holder
 from medmost.store.records import links, pair_queries
 from medmost.store.records.links import StoredLink
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.link_extension import can_extend_account_link
-from medmost.sync.inbound.patient_links import personal_kinds
+from medmost.sync.matching.link_extension import can_extend_account_link
 from medmost.sync.pairs.authorization import Access, authorize, expiry_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.rereads.patient_links import personal_kinds
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 
 

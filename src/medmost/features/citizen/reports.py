@@ -35,8 +35,8 @@ from medmost.store.database import Database
 from medmost.store.records.pairs import PairRow
 from medmost.store.recovery_files import DisputeEntry
 from medmost.store.transaction import Transaction, is_shared, lock_exclusive
+from medmost.sync.commit import commit
 from medmost.sync.pairs import lost_reports
-from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork

@@ -39,8 +39,8 @@ from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.recovery import withdraw_durably
-from medmost.sync.inbound.patient_links import read_backlog
 from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.rereads.patient_links import read_backlog
 from medmost.systems.gosuslugi.login import EsiaLogin, login_error, unverified_account_error
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 from medmost.translation import Message

@@ -16,7 +16,7 @@ from medmost.features.conflicts.schemas import Resolved, RestoreValue
 from medmost.store.records import conflicts
 from medmost.store.records.conflicts import StoredConflict
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.commit import commit
+from medmost.sync.commit import commit
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _

@@ -48,8 +48,8 @@ from medmost.store.records import conflicts, pairs
 from medmost.store.records.conflicts import StoredConflict
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.lost_deletes import may_be_own_delete
-from medmost.sync.pairs.commit import commit
+from medmost.sync.commit import commit
+from medmost.sync.matching.lost_deletes import may_be_own_delete
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import Message

@@ -15,7 +15,7 @@ from medmost.features.common.service import (
 from medmost.features.dead_letters.schemas import CountDead, DeadLetter, DropDead, ListDead, RetryDead
 from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.commit import commit
+from medmost.sync.commit import commit
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _

@@ -17,11 +17,11 @@ from medmost.app import App
 from medmost.domain.errors import Fatal, MedmostError, NotFound
 from medmost.domain.record import BOTH
 from medmost.domain.values import parse
+from medmost.features.audit.scratch_db import DIGEST_CACHE_FILE
 from medmost.features.common.service import kind_title
 from medmost.features.erasure.certificate import ErasureCertificate, render_certificate
 from medmost.features.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureCertificate
 from medmost.features.erasure.scope import numbers_of_patient
-from medmost.features.runs.audit.scratch_db import DIGEST_CACHE_FILE
 from medmost.files.access import inherit_owner, make_directory, reason
 from medmost.mapping import cache
 from medmost.store import erasure

@@ -20,9 +20,9 @@ from medmost.store.records import pairs
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.link_extension import extend_confirmed_link
+from medmost.sync.identity.link_review import report_death
+from medmost.sync.matching.link_extension import extend_confirmed_link
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.link_review import report_death
 
 DIFFERS: Final = "MM-FERZL-DIFFERS"
 UNKNOWN_STATUS: Final = "MM-FERZL-STATUS"

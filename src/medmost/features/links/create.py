@@ -14,13 +14,13 @@ from medmost.domain.values.normalize import policy_number
 from medmost.features.links.consent_wording import is_consent
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.link_extension import compare_linked, extend_account_link
-from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.identity.link_review import review_links
+from medmost.sync.matching.link_extension import compare_linked, extend_account_link
 from medmost.sync.pairs.authorization import expiry_of
 from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.link_review import review_links
 from medmost.sync.pairs.policy_identity import is_deleted, person_on
+from medmost.sync.rereads.patient_links import close_link
 from medmost.translation import Message
 from medmost.translation import gettext as _
 

@@ -30,8 +30,8 @@ from medmost.logging import mask_user_text
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.recovery import withdraw_durably
-from medmost.sync.inbound.link_extension import compare_linked, compare_policies, record_holder_decision
-from medmost.sync.pairs import link_review
+from medmost.sync.identity import link_review
+from medmost.sync.matching.link_extension import compare_linked, compare_policies, record_holder_decision
 from medmost.translation import gettext as _
 
 LIST_PART = 500

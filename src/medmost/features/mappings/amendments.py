@@ -20,8 +20,8 @@ from medmost.mapping.amendments import Amendment, amended
 from medmost.mapping.compiler import KindMapping
 from medmost.store.controls import drift
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.mapping_amendments import amendments, store_amendments
-from medmost.sync.engine.mapping_versions import check_mapping_versions
+from medmost.sync.remapping.mapping_amendments import amendments, store_amendments
+from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from medmost.translation import gettext as _
 
 

@@ -23,9 +23,9 @@ from medmost.mapping.drift.classify import SchemaChange
 from medmost.mapping.language import KindRule, RowField
 from medmost.store.controls import drift
 from medmost.store.transaction import Transaction
-from medmost.sync.guards import missing_fields
-from medmost.sync.guards.held_fields import release_fields
-from medmost.sync.pairs.commit import commit
+from medmost.sync.commit import commit
+from medmost.sync.drift import missing_fields
+from medmost.sync.drift.held_fields import release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
 

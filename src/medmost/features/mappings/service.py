@@ -37,8 +37,8 @@ from medmost.operations.results import Tried
 from medmost.store.controls import mapping_versions
 from medmost.store.records import deliveries, pair_queries, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.engine import remap
-from medmost.sync.engine.mapping_versions import approve
+from medmost.sync.remapping import remap
+from medmost.sync.remapping.mapping_versions import approve
 from medmost.translation import gettext as _
 
 

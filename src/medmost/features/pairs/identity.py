@@ -12,8 +12,8 @@ from medmost.domain.states import Hold
 from medmost.features.pairs.schemas import IdentityReview, ShownPerson
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
+from medmost.sync.identity.decisions import recipient_of, similar_holders
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.numbers.decisions import recipient_of, similar_holders
 from medmost.sync.pairs.policy_identity import person_at, person_on
 from medmost.sync.pairs.review_reasons import review_reason
 from medmost.sync.pairs.working_set import WorkingSet

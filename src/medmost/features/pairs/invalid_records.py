@@ -20,7 +20,7 @@ from medmost.store.records import causes as cause_index
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.mapping_amendments import amendments
+from medmost.sync.remapping.mapping_amendments import amendments
 
 MAX_RECORDS_READ: Final = 5000
 """The maximum number of records to examine while an upgrade has not classified them yet."""

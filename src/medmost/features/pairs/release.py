@@ -35,11 +35,11 @@ from medmost.store.channels import citizen_reports
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.commit import commit
+from medmost.sync.identity import decisions
 from medmost.sync.inbound.ingest import ingest_record
-from medmost.sync.inbound.link_extension import match_changed_policies
-from medmost.sync.pairs.commit import commit
+from medmost.sync.matching.link_extension import match_changed_policies
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.numbers import decisions
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.review_reasons import review_reason
 from medmost.sync.pairs.unit_of_work import UnitOfWork

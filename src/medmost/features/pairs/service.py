@@ -55,8 +55,8 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import visibility_of
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.review_reasons import review_reason, review_reasons
-from medmost.sync.pairs.waits import PARENT_REASON_PREFIX
 from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.waits.postpone import PARENT_REASON_PREFIX
 from medmost.systems.channels import EXCHANGE
 from medmost.translation import gettext as _
 

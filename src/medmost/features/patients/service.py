@@ -36,9 +36,9 @@ from medmost.store.records import cursors, links, number_assignments, pairs, pat
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.patient_links import personal_kinds
 from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.rereads.patient_links import personal_kinds
 from medmost.translation import Message
 from medmost.translation import gettext as _
 

@@ -1,10 +1,9 @@
-"""Long-running jobs: audits, migration plans and migrations.
+"""Long-running jobs: the queue, progress and reports that audits, migration plans and migrations share.
 
-`audit` and `migration` do the work, and `slices` shares it among workers. The modules in this package queue
-and schedule runs, track their progress and store their reports.
+`slices` divides a run among the workers. `features.audit` and `features.migration` do the work, and
+`server.run_scheduler` starts the queued runs.
 
-- Commands: `medmost audit`, `medmost migrate`, `medmost runs`
-- Pages: `/runs`, `/runs/{what}/{id}`
+- Commands: `medmost runs`
 - API: `/api/v1/runs/{what}`
-- Tables: `run`, `run_slice`, `audit_coverage`
+- Tables: `run`, `run_slice`
 """

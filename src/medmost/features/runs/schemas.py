@@ -7,7 +7,7 @@ from typing import Any, Literal
 from msgspec import UNSET, Struct, UnsetType
 
 from medmost.domain.record import Side
-from medmost.features.runs.audit.schemas import AuditFinding, KindCounts, Scope, VerifiedSlice
+from medmost.features.audit.schemas import AuditFinding, KindCounts, Scope, VerifiedSlice
 from medmost.features.status.schemas import SyncResult, is_in_sync
 from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right

@@ -1,4 +1,4 @@
-"""Request handlers for listing, requesting, exporting and signing off runs."""
+"""Request handlers for listing, requesting and signing off runs."""
 
 from __future__ import annotations
 
@@ -13,15 +13,9 @@ from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.runs import store as runs
-from medmost.features.runs.audit.report import report_file
-from medmost.features.runs.audit.schemas import AuditReport
-from medmost.features.runs.migration.dry_run import Plan
-from medmost.features.runs.migration.report import plan_file
 from medmost.features.runs.schemas import (
     ListRuns,
-    MakeReport,
     ReportedRun,
-    ReportFile,
     Run,
     ShowRun,
     SignedRun,
@@ -54,30 +48,9 @@ async def show_run(app: App, request: ShowRun) -> ReportedRun:
     what = _parse_run_type(request.what)
     run = await app.database.read(lambda tx: runs.by_id(tx, request.id))
     if run is None or run.what != what:
-        raise _not_found_error(request.id)
+        raise not_found_error(request.id)
     report = await app.database.read(lambda tx: runs.report(tx, request.id))
     return ReportedRun(**_response_fields(run, app.context.clock.now()), report=report)
-
-
-async def make_report(app: App, request: MakeReport) -> ReportFile:
-    """Return the report of an audit, plan or migration as a printable page or a workbook.
-
-    Raises:
-        Fatal: MM-RUN-NONE if the run does not exist or has no stored report.
-    """
-    run = await show_run(app, ShowRun(request.what, request.id))
-    stored, kinds = run.report, {name: mapping.kind for name, mapping in app.context.mappings.items()}
-    if not stored:
-        raise _not_found_error(request.id)
-    suffix = f".{request.format}"
-    if request.what == "plan":
-        content = plan_file(msgspec.convert(stored, Plan), suffix, kinds, request.lang)
-    else:  # the report of a migration contains its final audit
-        report = msgspec.convert(stored.get("compared") or stored, AuditReport)
-        content = report_file(report, suffix, kinds, request.lang)
-    entry = {"act": "export", "what": f"{request.what} {request.id}", "actor": request.actor}
-    await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
-    return ReportFile(f"medmost-{request.what}-{request.id}{suffix}", content)
 
 
 async def start_run(app: App, request: StartRun) -> dict[str, int]:
@@ -108,7 +81,7 @@ async def sign_run(app: App, request: SignRun) -> SignedRun:
     def write(tx: Transaction) -> str:
         run = runs.by_id(tx, id_)
         if run is None or run.what != what:
-            raise _not_found_error(id_)
+            raise not_found_error(id_)
         if run.state != "done" or run.signed_at is not None:
             message = (
                 _("run {id} is already signed off").format(id=id_)
@@ -126,7 +99,7 @@ async def sign_run(app: App, request: SignRun) -> SignedRun:
     return SignedRun(id_, by, await app.database.write(write))
 
 
-def _not_found_error(id_: int) -> Fatal:
+def not_found_error(id_: int) -> Fatal:
     return Fatal("MM-RUN-NONE", _("no such run: {id}").format(id=id_))
 
 

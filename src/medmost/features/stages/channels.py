@@ -5,7 +5,7 @@ from __future__ import annotations
 from medmost.app import App
 from medmost.features.common.service import resolve_kinds
 from medmost.features.stages.schemas import ChannelReset, ResetChannel
-from medmost.sync.engine import channel_changes
+from medmost.sync.remapping import channel_changes
 
 
 async def reset_channel(app: App, request: ResetChannel) -> ChannelReset:

@@ -22,9 +22,9 @@ from medmost.store.controls import stages as kind_stages
 from medmost.store.history import events, journal
 from medmost.store.records import wakeups
 from medmost.store.transaction import Transaction
-from medmost.sync.guards import brakes as brake_checks
-from medmost.sync.guards.brakes import THRESHOLD_CODES
 from medmost.sync.pairs.context import Context
+from medmost.sync.stops import brakes as brake_checks
+from medmost.sync.stops.brakes import THRESHOLD_CODES
 from medmost.translation import Message
 from medmost.translation import gettext as _
 

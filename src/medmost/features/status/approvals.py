@@ -9,7 +9,7 @@ from medmost.i18n.names import iso
 from medmost.operations.base import Attention
 from medmost.store.controls import bulk_proposals, mapping_versions, trials
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.mapping_amendments import amendments
+from medmost.sync.remapping.mapping_amendments import amendments
 
 
 def pending_attention_items(tx: Transaction) -> list[Attention]:

@@ -26,7 +26,7 @@ from medmost.store.history import activity, incidents, journal, throughput
 from medmost.store.records import conflicts, deliveries
 from medmost.store.records import counts as state_counts
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.mapping_amendments import amendments
+from medmost.sync.remapping.mapping_amendments import amendments
 
 SPANS: Final = {
     "hour": (3600, 60),

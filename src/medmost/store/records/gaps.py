@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Sequence
 
 from medmost.domain.record import UNKNOWN_PARENT, Pair
 from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.transaction import Transaction, query_in
-
-if TYPE_CHECKING:
-    from medmost.store.records.pairs import PairRow
 
 
 def entries_of(pair: Pair) -> tuple[tuple[str, str], ...]:
@@ -26,15 +22,10 @@ def entries_of(pair: Pair) -> tuple[tuple[str, str], ...]:
     return tuple(parents.items())
 
 
-def update_index(tx: Transaction, rows: Iterable[PairRow]) -> None:
-    """Index the gaps that have changed since the pairs were loaded."""
-    changed = [row for row in rows if entries_of(row.pair) != row.indexed_gaps]
-    if not changed:
-        return
-    for row in changed:
-        row.indexed_gaps = entries_of(row.pair)
-    tx.executemany("DELETE FROM record_gap WHERE pair = ?", [(row.pair.id,) for row in changed])
-    if entries := [(row.pair.id, row.pair.kind, *entry) for row in changed for entry in row.indexed_gaps]:
+def replace_entries(tx: Transaction, pairs: Sequence[Pair]) -> None:
+    """Index the current gaps of these pairs."""
+    tx.executemany("DELETE FROM record_gap WHERE pair = ?", [(pair.id,) for pair in pairs])
+    if entries := [(pair.id, pair.kind, *entry) for pair in pairs for entry in entries_of(pair)]:
         tx.executemany("INSERT INTO record_gap (pair, kind, field, parent) VALUES (?, ?, ?, ?)", entries)
 
 

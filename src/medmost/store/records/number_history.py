@@ -1,6 +1,6 @@
 """The other numbers that each policy had, as recorded by earlier releases, without people or times.
 
-`sync.pairs.numbers.first_assignments` converts them when a number is next used.
+`sync.identity.first_assignments` converts them when a number is next used.
 """
 
 from __future__ import annotations

@@ -30,21 +30,22 @@ from medmost.store.poll_leases import PollLeases
 from medmost.store.records import cursors, deliveries, wakeups
 from medmost.store.retention import DAY
 from medmost.store.transaction import Transaction
-from medmost.sync.engine import housekeeping, remap
+from medmost.sync.engine import housekeeping
 from medmost.sync.engine.housekeeping import ClockMonitor
 from medmost.sync.engine.lists import ListReaders
 from medmost.sync.engine.outages import OutageMonitor, Subscribe
 from medmost.sync.engine.roles import ALL
 from medmost.sync.engine.schedule import Freshness, PollInterval, PollSchedule
 from medmost.sync.engine.waiting_bookings import check_waiting_bookings
-from medmost.sync.guards.environment import EnvironmentGuard
-from medmost.sync.inbound.patient_links import read_pending_records
 from medmost.sync.inbound.poll import Poller, PollResult, ProgressCallback
 from medmost.sync.outbound.broker_consumer import BrokerFeed
 from medmost.sync.outbound.broker_relay import Relay
 from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.outbound.send import Outcome
 from medmost.sync.pairs.context import Context
+from medmost.sync.remapping import remap
+from medmost.sync.rereads.patient_links import read_pending_records
+from medmost.sync.stops.environment import EnvironmentGuard
 from medmost.systems.contract import System
 
 log = structlog.get_logger()

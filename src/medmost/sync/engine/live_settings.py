@@ -20,12 +20,12 @@ from medmost.domain.record import BOTH, Side
 from medmost.sleep import sleep_unless_stopped
 from medmost.store import settings
 from medmost.store.transaction import Transaction
+from medmost.sync.drift.held_fields import reload_holds
 from medmost.sync.engine.engine import Engine
-from medmost.sync.engine.mapping_amendments import AmendedMappings
 from medmost.sync.engine.schedule import PollInterval
-from medmost.sync.guards.environment import Canary
-from medmost.sync.guards.held_fields import reload_holds
 from medmost.sync.pairs.context import Limits
+from medmost.sync.remapping.mapping_amendments import AmendedMappings
+from medmost.sync.stops.environment import Canary
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.translation import gettext as _
 

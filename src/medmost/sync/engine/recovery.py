@@ -26,13 +26,13 @@ from medmost.store.recovery_files import (
     find_evidence,
 )
 from medmost.store.transaction import Transaction, is_shared, lock_exclusive
-from medmost.sync.guards.brakes import ROLLBACK, trigger_brake
-from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.commit import commit
 from medmost.sync.pairs import lost_reports
-from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.rereads.patient_links import close_link
+from medmost.sync.stops.brakes import ROLLBACK, trigger_brake
 
 log = structlog.get_logger()
 CONFIRMATION_SECONDS = 90.0

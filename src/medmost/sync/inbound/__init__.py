@@ -8,11 +8,6 @@ each system, one page at a time. `webhooks` verifies the signature of a webhook 
 a record has changed. The payload is used only if a pair already tracks the record. Otherwise, the record is
 read from the system. Webhooks only reduce latency: if a webhook is lost, the next poll finds the change.
 
-**Finding the pair.** `find_pair` first looks up the record's ID. If the ID is unknown, it tries the origin ID
-that medmost puts in the records it creates, then the predecessor of a moved visit, then the natural key, and
-finally the key of an unconfirmed create or a previous key. If nothing matches, it creates a pair. If two
-records claim the same side of a pair, the duplicate is held for manual review (rule: one-pair-per-record).
-
 **Ingesting in one transaction.** `ingest` processes a page or a batch of webhooks in one database
 transaction. It skips records that are in sync at their stored version, apart from a sample that it checks for
 schema drift, and maps the others to canonical fields. For each of those, it finds the pair, validates the
@@ -32,17 +27,10 @@ duplicate, late and out-of-order pages or webhooks are ignored. Tombstones are r
 cannot restore a deleted record (rule: tombstones-stay). When a system reports a change that medmost itself
 made, the value matches the baseline or the unconfirmed write, and it is not sent back.
 
-Read `poll`, `webhooks`, `ingest` and `find_pair` first. The other modules handle special cases:
+Read `poll`, `webhooks` and `ingest` first. `medmost.sync.matching` finds the pair of a record.
 
 - `failed_records` holds a record that causes an unexpected exception, so that the others continue.
 - `new_records` is the fast path for previously unknown records.
-- `old_records` skips past slots and records beyond the history horizon.
-- `reassignment` moves a corrected record to the correct patient.
-- `quarantine` reads quarantined records again and releases those that were corrected.
-- `restored_records` detects a system that was restored from a backup.
-- `lost_deletes` holds a deletion that medmost may have made before its database was rolled back.
-- `field_probes` reads sample records to check whether a system still returns a field.
-- `patient_links` reads a patient's records when a policy is linked, and purges them when it is unlinked.
-- `link_extension` extends a link to a patient's new policy.
-- `erased_patients` blocks the records of erased patients.
+- `ranges` and `linked_patients` serve lists that are read in parts or per patient.
+- `repair` reconciles the differences that an audit found.
 """

@@ -24,31 +24,32 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import cursors, refs, unknown_keys
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.commit import commit
 from medmost.sync.double_entry import compare
-from medmost.sync.guards import brakes, patient, schema_drift
-from medmost.sync.guards.held_fields import apply_field_holds
-from medmost.sync.guards.repair import reset_if_content_changed
-from medmost.sync.inbound import old_records, previous_pairs
-from medmost.sync.inbound.find_pair import find_or_create_pair, follow_moved_visit
-from medmost.sync.inbound.link_extension import match_changed_policies
-from medmost.sync.inbound.lost_deletes import review_possible_own_delete
+from medmost.sync.drift import schema_drift
+from medmost.sync.drift.held_fields import apply_field_holds
+from medmost.sync.identity.filing import file_record
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
-from medmost.sync.inbound.reassignment import (
+from medmost.sync.inbound.repair import reset_if_content_changed
+from medmost.sync.inbound.unstored_versions import is_linked_booking, update_summary
+from medmost.sync.matching import old_records, patient, previous_pairs
+from medmost.sync.matching.find_pair import find_or_create_pair, follow_moved_visit
+from medmost.sync.matching.link_extension import match_changed_policies
+from medmost.sync.matching.lost_deletes import review_possible_own_delete
+from medmost.sync.matching.reassignment import (
     awaits_holder_review,
     is_correction,
     reassign_record,
     verify_mismatch,
 )
-from medmost.sync.inbound.restored_records import reconcile_history
-from medmost.sync.inbound.unstored_versions import is_linked_booking, update_summary
-from medmost.sync.pairs import slot_waits, swaps
+from medmost.sync.matching.restored_records import reconcile_history
 from medmost.sync.pairs.authorization import consent_of
-from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.sync.pairs.numbers.filing import file_record
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
-from medmost.sync.pairs.waits import release_children
+from medmost.sync.stops import brakes
+from medmost.sync.waits import slot_waits, swaps
+from medmost.sync.waits.postpone import release_children
 
 WEBHOOK, READ = "webhook", "read"
 """The actions for webhooks and single-record reads. A newer version may have been stored in the meantime."""

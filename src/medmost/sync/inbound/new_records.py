@@ -11,10 +11,10 @@ from medmost.domain.pairing import apply_version
 from medmost.domain.states import Presence
 from medmost.domain.visibility import Consent
 from medmost.sync.double_entry import compare
+from medmost.sync.identity.filing import file_record
 from medmost.sync.inbound.unstored_versions import update_summary
 from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.numbers.filing import file_record
 from medmost.sync.pairs.replan import plan_new_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 

@@ -21,8 +21,6 @@ from medmost.store.records import cursors, unknown_keys, wakeups
 from medmost.store.records import refs as record_refs
 from medmost.store.records.pair_queries import count_at_side
 from medmost.store.transaction import Transaction
-from medmost.sync.guards.brakes import check_emptied
-from medmost.sync.guards.patient import quarantine_ref
 from medmost.sync.inbound.failed_records import IsolatedIngest
 from medmost.sync.inbound.ingest import (
     READ,
@@ -32,7 +30,9 @@ from medmost.sync.inbound.ingest import (
     ingest_mapped,
     sample,
 )
+from medmost.sync.matching.patient import quarantine_ref
 from medmost.sync.pairs.context import Context
+from medmost.sync.stops.brakes import check_emptied
 from medmost.systems.adapter.kind_router import lists_per_patient
 from medmost.systems.adapter.paging.guards import EmptyPages
 from medmost.systems.adapter.record_headers import headers_only_for

@@ -32,7 +32,7 @@ polls the outbox every second. If a message broker is configured, `broker_relay`
 deliveries and `broker_consumer` receives them. The database remains the source of truth: a message only
 prompts a claim, so duplicates are harmless, and workers poll the outbox if the broker is unavailable.
 
-`send_slots` limits the number of concurrent requests, `schema_check` prevents updates based on an outdated
-schema, and `smev_replies` processes rejections that arrive asynchronously through SMEV. `failed_deliveries`
-turns a delivery that causes an unexpected exception into a dead letter.
+`attempt` names the ways in which a delivery continues after a result. `send_slots` limits the number of
+concurrent requests, and `smev_replies` processes rejections that arrive asynchronously through SMEV.
+`failed_deliveries` turns a delivery that causes an unexpected exception into a dead letter.
 """

@@ -20,12 +20,12 @@ from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
 from medmost.store.records import deliveries, pairs, refs
 from medmost.store.transaction import Transaction
+from medmost.sync.drift.schema_check import SchemaCheck
 from medmost.sync.outbound.broker_consumer import BrokerFeed, ClaimFilter
 from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed, claim
 from medmost.sync.outbound.failed_deliveries import hold_delivery
 from medmost.sync.outbound.patient_turns import start_turns
 from medmost.sync.outbound.results import apply_results
-from medmost.sync.outbound.schema_check import SchemaCheck
 from medmost.sync.outbound.send import MatchType, OutboundRequest, Outcome, not_sent, send
 from medmost.sync.outbound.send_slots import SendSlots
 from medmost.sync.pairs.context import Context

@@ -14,7 +14,7 @@ from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.restores import compare_times
 from medmost.domain.states import SendResult
 from medmost.domain.traffic.rate_limits import Purpose
-from medmost.sync.outbound.schema_check import SchemaCheck, is_outdated
+from medmost.sync.drift.schema_check import SchemaCheck, is_outdated
 from medmost.systems.contract import Accepted, System, Unready, Write
 from medmost.systems.error_mapping import local_limit_error, lost_response_error
 from medmost.systems.http.limits import request_purpose

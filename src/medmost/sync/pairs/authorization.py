@@ -1,7 +1,7 @@
 """The single check of whether a patient's record may be sent or shown now (rule: linked-only).
 
 Deliveries, РЭМД files, the booking endpoint, the console and the citizen's pages all reach
-`domain.visibility` through this module. It relies on the state of the link, which `sync.pairs.link_review`
+`domain.visibility` through this module. It relies on the state of the link, which `sync.identity.link_review`
 updates in the transaction that changes a policy.
 """
 

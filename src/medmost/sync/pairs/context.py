@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from collections.abc import Mapping as Mapped
 from dataclasses import dataclass, field
 from datetime import timedelta
 from random import Random
-from typing import NamedTuple
 
 import msgspec
 
@@ -27,6 +26,7 @@ from medmost.store.records import pairs
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs import remap
 from medmost.sync.pairs.schema_profiles import SchemaWatch
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record import own_members
@@ -110,15 +110,6 @@ class PendingPairCache:
         return {id_: row for id_ in ids if (row := self._rows.pop(id_, None)) is not None}
 
 
-class ActiveRemap(NamedTuple):
-    """An ongoing remap of a kind's stored records to the current mapping (`sync.engine.remap`)."""
-
-    version: str
-    """Name of the mapping version."""
-    remap: Callable[[Transaction, Sequence[PairRow]], set[int]]
-    """Callback that remaps rows stored by another version and returns the IDs of the changed pairs."""
-
-
 @dataclass(frozen=True)
 class Context:
     """The dependencies, configuration and in-memory state that all synchronization steps share."""
@@ -152,8 +143,8 @@ class Context:
     overlaps: Mapped[Side, float] = field(
         default_factory=lambda: dict.fromkeys(Side, MIN_DEFAULT_OVERLAP_SECONDS)
     )
-    # Kinds whose stored records are still being remapped after a mapping change.
-    active_remaps: dict[str, ActiveRemap] = field(default_factory=dict)
+    # The new mapping version of each kind whose stored records are still being remapped.
+    active_remaps: dict[str, str] = field(default_factory=dict)
     pending_pairs: PendingPairCache = field(default_factory=PendingPairCache)
     started_at: float = field(init=False)  # when this process opened the database
 
@@ -217,8 +208,15 @@ class Context:
         changed: set[int] = set()
         if self.active_remaps:
             rows = list(rows)
-            for kind, rereading in self.active_remaps.items():
-                changed |= rereading.remap(tx, [row for row in rows if row.pair.kind == kind])
+            for kind, version in self.active_remaps.items():
+                changed |= remap.remap_rows(
+                    tx,
+                    [row for row in rows if row.pair.kind == kind],
+                    self.mappings[kind],
+                    version,
+                    schema_watch=self.schema_watch,
+                    is_normalized=kind in self.normalized_kinds,
+                )
         return changed
 
     def kind_order(self, name: str) -> int:

@@ -11,17 +11,24 @@ during the hold, and that change is propagated.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from medmost.domain import pairing
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Fields, Pair, Problem, Reading, Side, SideState
-from medmost.domain.states import Presence
+from medmost.domain.states import PairState, Presence
 from medmost.mapping.compiler import KindMapping
+from medmost.store.controls import drift, mapping_versions
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.schema_profiles import SchemaWatch
 
+INVALID_ONLY_SUFFIX = " unfit"
+"""The suffix of a version hash while only invalid records are being remapped with that version."""
 HoldFilter = Callable[[Side, Reading], Reading]
-"""Callback that applies a side's field holds to a reading (`sync.guards.held_fields.with_held_values`)."""
+"""Callback that applies a side's field holds to a reading (`SchemaWatch.with_held_values`)."""
 
 
 class _Mapped(NamedTuple):
@@ -35,6 +42,50 @@ class _Mapped(NamedTuple):
 
 def _stored(state: SideState) -> _Mapped:
     return _Mapped(state.current, state.problems, state.gaps, state.restricted)
+
+
+def remap_rows(
+    tx: Transaction,
+    rows: Sequence[PairRow],
+    mapping: KindMapping,
+    version: str,
+    *,
+    schema_watch: SchemaWatch,
+    is_normalized: bool,
+) -> set[int]:
+    """Remap the rows of one kind that do not use `version` yet. Return the IDs of the pairs that changed."""
+    kind = mapping.kind.name
+    stored_version, last_id = mapping_versions.remap_progress(tx, kind)
+    if stored_version.removesuffix(INVALID_ONLY_SUFFIX) == version:
+        rows = [row for row in rows if last_id is not None and row.pair.id > last_id]
+        if stored_version.endswith(INVALID_ONLY_SUFFIX):
+            rows = [row for row in rows if row.state == PairState.INVALID]
+    rows = [row for row in rows if row.read_by != version and not row.pair.closed]
+    if not rows:
+        return set()
+    was_held = drift.ended_by_mapping(tx, kind, mapping_versions.previous_stored_at(tx, kind, version))
+
+    def apply_holds(row: PairRow, side: Side, reading: Reading) -> Reading:
+        return schema_watch.with_held_values((side, kind), reading, row)
+
+    changed = set()
+    for row in rows:
+        discarded = is_normalized and discard_invalid_document(row.pair)
+        if remap_pair(row.pair, mapping, partial(apply_holds, row), was_held) or discarded:
+            changed.add(row.pair.id)
+    return changed
+
+
+def discard_invalid_document(pair: Pair) -> bool:
+    """Discard an invalid clinical document that a connector has normalized, so that it is read again.
+
+    The stored form reflects the release and the dictionaries of its time, so it must not be delivered.
+    """
+    if not pair.emias.problems:
+        return False
+    pair.emias.doc = None
+    pair.emias.problems = ()
+    return True
 
 
 def remap_pair(

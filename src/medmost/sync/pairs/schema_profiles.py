@@ -5,10 +5,12 @@ from __future__ import annotations
 import msgspec
 
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Side
+from medmost.domain.record import Reading, Side
 from medmost.mapping.drift.classify import sections_of
+from medmost.mapping.drift.lost_values import lost_member
 from medmost.mapping.drift.profile import SchemaLearner
 from medmost.mapping.language import KindRule
+from medmost.store.records.pairs import PairRow
 
 SideKind = tuple[Side, str]
 """A system and the name of a kind."""
@@ -30,7 +32,7 @@ class SchemaWatch:
         self.invalid_refs: dict[tuple[Side, str, str], set[str]] = {}
         # consecutive refs in which a held field is back
         self.returned_refs: dict[tuple[Side, str, str], set[str]] = {}
-        # Refs to read in order to check a field (`sync.inbound.field_probes`).
+        # Refs to read in order to check a field (`sync.rereads.field_probes`).
         self.sample_requests: dict[tuple[Side, str, str], frozenset[str]] = {}
         self.sampled_at: dict[tuple[Side, str, str], float] = {}
         self.to_read: set[Side] = set()  # systems with pending reads of individual records
@@ -100,3 +102,32 @@ class SchemaWatch:
             )
             self._kinds[cache_key] = msgspec.structs.replace(kind, fields=fields)
         return self._kinds[cache_key]
+
+    def with_held_values(self, side_kind: SideKind, reading: Reading, row: PairRow) -> Reading:
+        """Return a reading in which missing or invalid held fields have their last known values."""
+        held = self.held.get(side_kind, frozenset())
+        state = row.pair.side(side_kind[0])
+        # For fields in `omitted_fields`, accept the new reading even if it has no value.
+        retained = self.retained_fields(side_kind, state.ref) - set(state.omitted_fields)
+        if state.sent is not None:
+            retained -= state.sent.fields.keys()  # medmost's own write may have cleared these fields
+        if not held and not retained:
+            return reading
+        last_known = state.current or state.baseline or {}
+        invalid = {problem.field.split("[")[0] for problem in reading.problems}
+
+        def is_missing(name: str) -> bool:
+            return lost_member(last_known.get(name), reading.fields.get(name)) is not None
+
+        lost = {
+            name
+            for name in held
+            if name in last_known
+            and (reading.fields.get(name) is None or name in invalid or is_missing(name))
+        }
+        lost |= {name for name in retained - invalid if is_missing(name)}
+        if not lost:
+            return reading
+        problems = tuple(problem for problem in reading.problems if problem.field.split("[")[0] not in lost)
+        fields = reading.fields | {name: last_known[name] for name in lost}
+        return Reading(fields, problems, reading.gaps, reading.restricted)

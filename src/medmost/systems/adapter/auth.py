@@ -14,7 +14,8 @@ from medmost.systems.adapter.definition.language import Login, SystemFile
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.templates import filled_all, filled_body
 from medmost.systems.error_mapping import invalid_response_error
-from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient, SystemResponse, encode_json
+from medmost.systems.http.calls import Call, SystemResponse
+from medmost.systems.http.client import FORM_CONTENT_TYPE, HttpClient, encode_json
 from medmost.systems.http.tokens import IssuedToken
 from medmost.systems.settings import EmiasSettings
 from medmost.translation import gettext as _

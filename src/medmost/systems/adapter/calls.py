@@ -23,14 +23,8 @@ from medmost.systems.adapter.paths import keys_at, path_reader, sign_reader
 from medmost.systems.adapter.patients import PATIENT
 from medmost.systems.adapter.templates import Values, filled_all, filled_body, names_in
 from medmost.systems.error_mapping import invalid_response_error
-from medmost.systems.http.client import (
-    FORM_CONTENT_TYPE,
-    TOKEN_PLACEHOLDER,
-    Call,
-    HttpClient,
-    SystemResponse,
-    encode_json,
-)
+from medmost.systems.http.calls import Call, SystemResponse
+from medmost.systems.http.client import FORM_CONTENT_TYPE, TOKEN_PLACEHOLDER, HttpClient, encode_json
 from medmost.systems.http.limits import Operation
 from medmost.systems.http.urls import query, segment
 from medmost.translation import gettext as _

@@ -19,7 +19,7 @@ from medmost.systems.adapter.definition.language import Sign, SystemFile
 from medmost.systems.adapter.paths import keys_at, members_of, path_reader, sign_reader
 from medmost.systems.adapter.record import metadata_paths
 from medmost.systems.contract import KnownRecords
-from medmost.systems.http.client import SystemResponse
+from medmost.systems.http.calls import SystemResponse
 from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.record_filter import parse_records
 

@@ -34,7 +34,8 @@ from medmost.systems.error_mapping import (
     stale_error,
 )
 from medmost.systems.health import HealthView
-from medmost.systems.http.client import Call, HttpClient, SystemResponse, encode_json
+from medmost.systems.http.calls import Call, SystemResponse
+from medmost.systems.http.client import HttpClient, encode_json
 from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.gateway import ErrorForm, health_check
 from medmost.systems.http.tokens import TokenManager

@@ -18,7 +18,8 @@ from medmost.systems.error_mapping import before_write, invalid_response_error, 
 from medmost.systems.fhir.client import FhirClient, member
 from medmost.systems.fhir.datatypes import instant
 from medmost.systems.fhir.slots import OCCUPYING, UPCOMING, VACATED, Slots, freed
-from medmost.systems.http.client import Call, HttpClient, SystemResponse, encode_json
+from medmost.systems.http.calls import Call, SystemResponse
+from medmost.systems.http.client import HttpClient, encode_json
 from medmost.systems.http.urls import segment
 from medmost.translation import gettext as _
 

@@ -8,7 +8,8 @@ from typing import Any
 from medmost.domain.record import Side
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.gosuslugi.token_check import decode_jwt_part
-from medmost.systems.http.client import Call, HttpClient
+from medmost.systems.http.calls import Call
+from medmost.systems.http.client import HttpClient
 from medmost.systems.http.tokens import IssuedToken
 from medmost.systems.http.urls import query, segment
 from medmost.systems.settings import GosuslugiSettings

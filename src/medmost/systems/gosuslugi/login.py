@@ -22,7 +22,8 @@ from medmost.systems.error_mapping import RemoteError, invalid_response_error
 from medmost.systems.gosuslugi.esia_certificates import EsiaCertificates
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, parse_holders
 from medmost.systems.gosuslugi.token_check import Subject, TokenValidator
-from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient
+from medmost.systems.http.calls import Call
+from medmost.systems.http.client import FORM_CONTENT_TYPE, HttpClient
 from medmost.systems.http.tokens import TokenVault
 from medmost.systems.http.urls import segment
 from medmost.systems.settings import GosuslugiSettings

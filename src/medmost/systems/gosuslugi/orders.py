@@ -27,7 +27,8 @@ from medmost.systems.error_mapping import (
     is_rejection,
     rejection_error,
 )
-from medmost.systems.http.client import Call, HttpClient
+from medmost.systems.http.calls import Call
+from medmost.systems.http.client import HttpClient
 from medmost.systems.http.urls import segment
 from medmost.systems.settings import GosuslugiSettings
 from medmost.translation import Message

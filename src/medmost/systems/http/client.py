@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import codecs
 import logging
 import secrets
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
@@ -11,7 +10,7 @@ from contextvars import ContextVar
 from datetime import datetime
 from functools import cache, partial
 from string import punctuation
-from typing import Any, Protocol
+from typing import Any
 from urllib.parse import quote, urljoin
 
 import msgspec
@@ -23,12 +22,11 @@ from medmost.domain.traffic.rate_limits import Breaker
 from medmost.systems import error_mapping
 from medmost.systems.clock import Clock
 from medmost.systems.error_mapping import RemoteError
+from medmost.systems.http.calls import Call, ResponseRules, SystemResponse, decode_json
 from medmost.systems.http.gateway import GATEWAY_STATUSES, IN_HEALTH_CHECK, ApiCheck, ErrorForm, Sender
-from medmost.systems.http.limits import TASK_DEADLINE, CallLimits, Operation
-from medmost.systems.http.record_filter import parse_records
+from medmost.systems.http.limits import TASK_DEADLINE, CallLimits
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, ResponseTooLarge, Transport
-from medmost.translation import gettext as _
 
 _log = logging.getLogger("medmost.systems")
 
@@ -42,70 +40,6 @@ ErrorParser = Callable[[int, Any], RemoteError]
 """A system's error parser. It receives the status and the decoded body (None if it is not JSON)."""
 
 
-class Call(msgspec.Struct, frozen=True, kw_only=True):
-    """A request to a system.
-
-    `route` is the path template used in logs. `path` is URL-encoded and may include a query string. `until`
-    is the deadline on the monotonic clock.
-    """
-
-    operation: Operation
-    method: str
-    route: str
-    path: str
-    until: float
-    url: str = ""  # replaces the base URL and `path`, for a token endpoint on another host
-    headers: dict[str, str] = {}
-    body: bytes | None = None
-    content_type: str = "application/json"
-    ok: tuple[int, ...] = (200,)  # the statuses that the caller handles
-    record_depth: int | None = None  # see `HttpRequest.record_depth`
-    kind: str = ""  # for a request about one record, the kind whose list shows that the route works
-    rules: ResponseRules | msgspec.UnsetType | None = msgspec.UNSET  # replaces the client's, for one kind
-    defined_by: tuple[str, str] = ("", "")  # the kind and the key of the system file, for `TRACE`
-
-    @property
-    def reads_one_record(self) -> bool:
-        """Whether this request reads a single record, in which case status 500 does not imply an outage."""
-        return self.operation in ("read", "orders") and "{id}" in self.route
-
-
-class SystemResponse(msgspec.Struct, frozen=True):
-    """A response from a system."""
-
-    side: Side
-    status: int
-    headers: Mapping[str, str]
-    body: bytes
-    record_depth: int | None = None  # see `HttpRequest.record_depth`
-
-    def object(self) -> dict[str, Any]:
-        """Return the body as a JSON object. Raise `Transient` (MM-SYS-PAGE) if it is anything else."""
-        data = self.object_or_list()
-        if not isinstance(data, dict):
-            raise error_mapping.invalid_response_error(self.side, _("the response contains malformed JSON"))
-        return data
-
-    def object_or_list(self) -> dict[str, Any] | list[Any]:
-        """Return the body as a JSON object or array. Raise `Transient` (MM-SYS-PAGE) otherwise."""
-        data = _decode_json(self.json(), self.record_depth)
-        if not isinstance(data, dict | list):
-            raise error_mapping.invalid_response_error(self.side, _("the response contains malformed JSON"))
-        return data
-
-    def json(self) -> bytes:
-        """Check the content type and return the undecoded JSON body.
-
-        Some servers send JSON as plain text or without a content type, so both are accepted.
-        """
-        media_type = self.headers.get("Content-Type", "").partition(";")[0].strip().lower()
-        if media_type not in ("application/json", "text/json", "text/plain", "") and not media_type.endswith(
-            "+json"
-        ):
-            raise error_mapping.invalid_response_error(self.side, _("the response is not JSON"))
-        return self.body.removeprefix(codecs.BOM_UTF8)
-
-
 class Exchange(msgspec.Struct):
     """A request, the token that it used, and its response if one arrived."""
 
@@ -116,18 +50,6 @@ class Exchange(msgspec.Struct):
 
 TRACE: ContextVar[list[Exchange] | None] = ContextVar("trace", default=None)
 """A list that receives the requests of the current task, for `medmost system try`."""
-
-
-class ResponseRules(Protocol):
-    """Rules for detecting errors in responses with a success status. `body` is None if it is not JSON."""
-
-    def failed(self, body: Any) -> bool:
-        """Return whether the request failed."""
-        ...
-
-    def session_over(self, status: int, body: Any) -> bool:
-        """Return whether the token is no longer valid and must be renewed."""
-        ...
 
 
 class HttpClient:
@@ -228,7 +150,7 @@ class HttpClient:
         def sender_of(response: SystemResponse) -> Sender:
             if response.status not in GATEWAY_STATUSES:
                 return Sender.SYSTEM
-            body = _decode_json(response.body)
+            body = decode_json(response.body)
             return form.sender(response, body, self._parse_error(response.status, body), call)
 
         sender = sender_of(response)
@@ -246,7 +168,7 @@ class HttpClient:
 
     def _is_session_expired(self, response: SystemResponse) -> bool:
         return self._response_rules is not None and self._response_rules.session_over(
-            response.status, _decode_json(response.body, response.record_depth)
+            response.status, decode_json(response.body, response.record_depth)
         )
 
     async def _await_token(self, token_request: Coroutine[Any, Any, str], until: float) -> str:
@@ -367,7 +289,7 @@ class HttpClient:
     def check_response(self, call: Call, response: SystemResponse) -> SystemResponse:
         """Return the response if the caller can handle it. Otherwise, raise the corresponding error."""
         rules = self._response_rules if call.rules is msgspec.UNSET else call.rules
-        failed = rules is not None and rules.failed(_decode_json(response.body, response.record_depth))
+        failed = rules is not None and rules.failed(decode_json(response.body, response.record_depth))
         if response.status in call.ok and not failed:
             return response
         raise self._error_for(call, response)
@@ -379,7 +301,7 @@ class HttpClient:
         if wait is None and response.status == 429:
             reset = headers.get("X-RateLimit-Reset") or headers.get("RateLimit-Reset")
             wait = error_mapping.seconds_until_reset(reset, now, date)
-        body, status = _decode_json(response.body), response.status
+        body, status = decode_json(response.body), response.status
         remote_error = self._parse_error(status, body)
         if status in call.ok:  # the status indicates success, but the body reports an error
             status = 401 if self._is_session_expired(response) else 400
@@ -402,12 +324,3 @@ def _quote_path(path: str) -> str:
 def encode_json(value: Any) -> bytes:
     """Serialize a value as a JSON request body."""
     return orjson.dumps(value)
-
-
-def _decode_json(body: bytes, record_depth: int | None = None) -> Any:
-    """Parse JSON, or return None if it is invalid. Ignore the byte order mark that Windows servers send."""
-    body = body.removeprefix(codecs.BOM_UTF8)
-    try:
-        return parse_records(body, record_depth)
-    except orjson.JSONDecodeError:
-        return None

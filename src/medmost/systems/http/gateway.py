@@ -13,15 +13,13 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from enum import Enum, auto
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from medmost.domain.errors import MedmostError, Refused, Stale
+from medmost.systems.error_mapping import RemoteError
+from medmost.systems.http.calls import Call, SystemResponse
 from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.limits import request_deadline
-
-if TYPE_CHECKING:
-    from medmost.systems.error_mapping import RemoteError
-    from medmost.systems.http.client import Call, SystemResponse
 
 GATEWAY_STATUSES = frozenset(range(400, 500)) - {401, 408, 425, 429} - {409, 412, 422, 423, 428}
 """Client errors, except those that are always retried and those that require knowledge of the record."""

@@ -20,11 +20,11 @@ from medmost.store.controls import brakes
 from medmost.store.controls import stages as kind_stages
 from medmost.store.history import events as event_log
 from medmost.store.records import cursors
-from medmost.sync.guards import brakes as brake_checks
-from medmost.sync.guards.environment import Canary, EnvironmentGuard, verify_environment, verify_rules
 from medmost.sync.inbound.ingest import READ, WEBHOOK, ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.context import Limits
+from medmost.sync.stops import brakes as brake_checks
+from medmost.sync.stops.environment import Canary, EnvironmentGuard, verify_environment, verify_rules
 from medmost.systems.contract import Page
 from support.memory.app import MemoryEnv, memory_env
 

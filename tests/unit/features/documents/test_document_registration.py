@@ -18,9 +18,9 @@ from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.records import links, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.rereads.patient_links import close_link
 from medmost.systems.signing.signer import make_signer
 from medmost.systems.soap.envelope import (
     Addressing,

@@ -16,7 +16,7 @@ from medmost.features.documents.drafts import KINDS_OF_DOCUMENTS, DraftBuilder
 from medmost.features.documents.signatures import validate_signature
 from medmost.store.channels import documents
 from medmost.store.records import deliveries, links
-from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.rereads.patient_links import close_link
 from medmost.systems.signing.signer import make_signer
 from support.documents.clinic import DOCTOR, clinic, deliver, record, sign, signature, waiting
 from support.documents.samples import EDITIONS, samples

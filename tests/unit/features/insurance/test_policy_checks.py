@@ -26,7 +26,7 @@ from medmost.store.history import events as event_log
 from medmost.store.history import journal
 from medmost.store.records import links
 from medmost.store.records.links import patient_index
-from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.rereads.patient_links import close_link
 from support.databases import FreshDatabase
 from support.fakes.ferzl import Register, person
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env

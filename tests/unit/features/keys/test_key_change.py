@@ -30,7 +30,7 @@ from medmost.store.history import journal
 from medmost.store.records import links, pairs, patients
 from medmost.store.schema.tables import metadata
 from medmost.sync.inbound.ingest import ingest_mapped
-from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.rereads.patient_links import close_link
 from support.console.conflicts import listed_conflicts
 from support.memory.app import MASTER_KEY, MemoryEnv, mappings, memory_env
 from support.memory.citizen import citizen_pages, session_of

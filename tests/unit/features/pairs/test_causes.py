@@ -14,7 +14,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.mapping.amendments import Amendment, amended
-from medmost.sync.engine.mapping_versions import check_mapping_versions
+from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.console import server as console_server
 from support.console.server import ConsoleEnv, policy
 

@@ -17,8 +17,8 @@ from medmost.domain.record import BOTH, Observation, Pair, Reading, Side
 from medmost.store import rollback, settings
 from medmost.store.controls import brakes
 from medmost.store.records.links import patient_index
-from medmost.sync.inbound.find_pair import _is_same_occurrence, is_for_other_patient
 from medmost.sync.inbound.ingest import ingest_mapped
+from medmost.sync.matching.find_pair import _is_same_occurrence, is_for_other_patient
 from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork

@@ -11,9 +11,9 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from medmost.config.settings import AuditSettings
+from medmost.features.audit.schedule import schedule_audit
 from medmost.features.runs import store as runs
 from medmost.features.runs.progress import report_stall
-from medmost.features.runs.scheduler import schedule_audit
 from medmost.store.history import events, journal
 from support.memory.database import empty_database
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from medmost.features.runs import scheduler
 from medmost.features.runs import store as runs
+from medmost.server import run_scheduler as scheduler
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from support.console.server import app_of
 from support.databases import FreshDatabase

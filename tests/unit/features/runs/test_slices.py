@@ -24,19 +24,19 @@ from medmost.bootstrap import open_app
 from medmost.config import load_config
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
-from medmost.features.runs import scheduler
+from medmost.features.audit import compare, sliced
+from medmost.features.audit.schemas import Scope
+from medmost.features.audit.service import audit_now
+from medmost.features.migration import slices as migration_slices
+from medmost.features.migration.cli import print_audit
+from medmost.features.migration.service import migrate
 from medmost.features.runs import store as runs
-from medmost.features.runs.audit import compare, sliced
-from medmost.features.runs.audit.schemas import Scope
-from medmost.features.runs.audit.service import audit_now
 from medmost.features.runs.cli import app as runs_command
-from medmost.features.runs.migration import slices as migration_slices
-from medmost.features.runs.migration.cli import print_audit
-from medmost.features.runs.migration.service import migrate
 from medmost.features.runs.schemas import AuditNow, AuditResult, Migrate, MigrationResult
 from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import no_progress
+from medmost.server import run_scheduler as scheduler
 from medmost.store.leader import LEASE_SECONDS
 from medmost.store.transaction import Transaction
 from medmost.systems.clock import MachineClock

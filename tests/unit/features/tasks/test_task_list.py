@@ -21,9 +21,9 @@ from medmost.features.tasks.schemas import ListTaskRefs, ListTasks, ShowTask, Up
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels import citizen_reports
 from medmost.store.records import pairs
-from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.causes import classify_next_batch
 from medmost.sync.pairs.review_reasons import REVIEW_REASONS
+from medmost.sync.rereads.patient_links import close_link
 from support.console.server import app_of
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic

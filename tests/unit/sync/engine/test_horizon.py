@@ -13,8 +13,8 @@ import pytest
 from medmost.config.horizons import horizons_of
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Doc, Side
-from medmost.features.runs.audit.compare import audit
-from medmost.features.runs.migration.dry_run import plan_migration
+from medmost.features.audit.compare import audit
+from medmost.features.migration.dry_run import plan_migration
 from medmost.store.leader import SoleProcess
 from medmost.store.records import cursors, horizon, pairs
 from medmost.sync.engine.housekeeping import run_housekeeping

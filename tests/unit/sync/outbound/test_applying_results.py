@@ -23,13 +23,13 @@ from medmost.store.records import cursors, refs
 from medmost.store.records.deliveries import Delivery, of_pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import ingest_mapped
-from medmost.sync.inbound.restored_records import rescan_setting
+from medmost.sync.matching.restored_records import rescan_setting
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.pairs.waits import pending_parent
+from medmost.sync.waits.postpone import pending_parent
 from medmost.systems.contract import Accepted, Unready
 from simulation.stepped_systems import Behavior
 from unit.sync.test_exchange_rules import NUMBER, Bench, E, G

@@ -25,7 +25,7 @@ from medmost.store.history.journal import JournalPosition
 from medmost.store.records import cursors
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
-from medmost.sync.guards.held_releases import TASKS_SETTING, Task
+from medmost.sync.drift.held_releases import TASKS_SETTING, Task
 from medmost.sync.inbound.ingest import CITIZEN_REQUEST, ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results

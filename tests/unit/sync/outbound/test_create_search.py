@@ -13,7 +13,7 @@ from medmost.store import erasure, rollback, settings
 from medmost.store.records import cursors, links
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound import ingest
-from medmost.sync.inbound.restored_records import rescan_setting
+from medmost.sync.matching.restored_records import rescan_setting
 from medmost.sync.outbound.create_search import SEARCH_AFTER_RESTORE_SECONDS
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.samples import POLICY_NUMBER, document, iso_time

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.record import BOTH, Side
-from medmost.features.runs.audit.compare import audit
+from medmost.features.audit.compare import audit
 from medmost.store.records import links
-from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.rereads.patient_links import close_link
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.visits import ANNA, register_anna, visit
 

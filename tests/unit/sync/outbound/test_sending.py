@@ -13,7 +13,7 @@ from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import SendResult
 from medmost.domain.wait_reasons import WaitReason
-from medmost.sync.outbound.schema_check import SchemaCheck
+from medmost.sync.drift.schema_check import SchemaCheck
 from medmost.sync.outbound.send import FATAL_RETRY_SECONDS, MatchType, OutboundRequest, Outcome, send
 from medmost.sync.pairs.unit_of_work import set_correlation
 from medmost.systems.contract import Accepted, Unready

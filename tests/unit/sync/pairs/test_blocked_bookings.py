@@ -8,11 +8,11 @@ from msgspec.structs import replace
 from medmost.domain.record import BOTH
 from medmost.domain.states import Presence, SendResult
 from medmost.store.records import links, pairs
-from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.identity.link_review import report_death
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome, send
-from medmost.sync.pairs.link_review import report_death
+from medmost.sync.rereads.patient_links import close_link
 from support.memory.clinic import FIRST, SECOND
 from support.memory.conflicts import resolve_conflicts
 from support.memory.patients import records, visit, visits

@@ -19,7 +19,7 @@ from medmost.features.pairs.schemas import ListPairs, ReleasePair
 from medmost.features.pairs.service import list_pairs
 from medmost.store.leader import SoleProcess
 from medmost.store.records import links
-from medmost.sync.pairs.link_review import report_death
+from medmost.sync.identity.link_review import report_death
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
 from support.memory.patients import document, result
 
@@ -255,8 +255,8 @@ async def test_existing_links_are_migrated_and_ambiguous_links_are_held(
     clinic: Clinic, monkeypatch: pytest.MonkeyPatch, event: str, suspension: Suspension | None
 ) -> None:
     with monkeypatch.context() as previous_release:
-        previous_release.setattr("medmost.sync.pairs.link_review.LinkReview.apply", lambda *_: None)
-        previous_release.setattr("medmost.sync.pairs.numbers.history.record_changes", lambda *_: None)
+        previous_release.setattr("medmost.sync.identity.link_review.LinkReview.apply", lambda *_: None)
+        previous_release.setattr("medmost.sync.identity.history.record_changes", lambda *_: None)
         previous_release.setattr(links, "ids_unreviewed", lambda *_: [])
         ref = await clinic.register(FIRST, ANNA)
         await clinic.env.link(FIRST)

@@ -18,8 +18,8 @@ from medmost.domain.states import DeliveryState, Hold, PairState, Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
+from medmost.sync.identity.link_review import report_death
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.link_review import report_death
 from medmost.sync.pairs.replan import (
     _competing_pairs,
     drop_past_creates,

@@ -11,8 +11,8 @@ from medmost.features.pairs.schemas import ListPairs
 from medmost.features.pairs.service import list_pairs
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.controls import brakes, stages
-from medmost.sync.inbound.patient_links import close_link
-from medmost.sync.pairs.link_review import report_death
+from medmost.sync.identity.link_review import report_death
+from medmost.sync.rereads.patient_links import close_link
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA
 from support.memory.faults import rejection
 from support.memory.patients import document, records, result, visit, visits

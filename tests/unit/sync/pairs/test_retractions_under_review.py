@@ -7,8 +7,8 @@ from functools import partial
 import pytest
 
 from medmost.domain.record import BOTH
-from medmost.sync.guards.patient import quarantine_ref
-from medmost.sync.pairs.link_review import report_death
+from medmost.sync.identity.link_review import report_death
+from medmost.sync.matching.patient import quarantine_ref
 from support.memory.app import ManualClock, memory_env
 from support.memory.conflicts import open_fields
 from support.memory.patients import records, result

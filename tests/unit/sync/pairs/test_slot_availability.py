@@ -18,8 +18,8 @@ from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
-from medmost.sync.pairs.slot_waits import refresh_affected_slots, waiting_for_slot_of
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.waits.slot_waits import refresh_affected_slots, waiting_for_slot_of
 from simulation.stepped_systems import Behavior
 from simulation.stepped_users import UNLINKED_PATIENT
 from unit.sync.test_exchange_rules import NUMBER, Bench, E, G

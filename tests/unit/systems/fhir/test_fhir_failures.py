@@ -10,12 +10,12 @@ import pytest
 
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Side
+from medmost.features.audit.repair import repair
+from medmost.features.audit.reservations import leaked_slot_findings
 from medmost.features.checks.connectivity import check
-from medmost.features.runs.audit.repair import repair
-from medmost.features.runs.audit.reservations import leaked_slot_findings
 from medmost.queue.embedded import Wakeup
-from medmost.sync.inbound.held_rereads import HeldRereads
 from medmost.sync.inbound.poll import Poller
+from medmost.sync.rereads.held_records import HeldRereads
 from medmost.systems.fhir.slots import RESERVATION
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 from support.memory.app import MemoryEnv

@@ -9,7 +9,7 @@ import pytest
 
 from medmost.features.documents.dictionaries.loader import import_dictionary
 from medmost.features.documents.dictionaries.model import Dictionary
-from medmost.sync.engine.remap import reread_invalid
+from medmost.sync.remapping.remap import reread_invalid
 from medmost.systems.fhir.terminology import (
     LOINC,
     NSI,

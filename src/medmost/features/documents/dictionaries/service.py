@@ -18,7 +18,7 @@ from medmost.features.documents.dictionaries.schemas import (
 from medmost.features.documents.signing_queue import retry_missing_data
 from medmost.operations.progress import Progress
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.remap import reread_invalid
+from medmost.sync.remapping.remap import reread_invalid
 
 
 async def load_dictionaries(app: App, request: LoadDictionaries, progress: Progress) -> list[DictionaryLoad]:

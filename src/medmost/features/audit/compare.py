@@ -1,0 +1,341 @@
+"""The audit itself: read both systems in full, compare digests and report the unknown differences.
+
+The comparison is independent of the merge and the stored baselines. The database is used to determine whether
+a difference is already waiting for an operator, and to match records that have released their natural key.
+Neither the systems nor the database are modified.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+
+from medmost.domain.kinds import Kind
+from medmost.domain.record import BOTH, Side
+from medmost.domain.states import PairState
+from medmost.features.audit.copies import CopyChecker
+from medmost.features.audit.digest import Digester
+from medmost.features.audit.documents import document_findings
+from medmost.features.audit.known_state import (
+    KnownPair,
+    RecordLocation,
+    cannot_be_created,
+    explain_difference,
+    find_known_pairs,
+    is_replaced,
+    one_sided_category,
+    refine_finding_type,
+)
+from medmost.features.audit.recheck import RECHECK_DELAYS, Rechecker, RecheckVerdict, Suspect
+from medmost.features.audit.reservations import leaked_slot_findings
+from medmost.features.audit.scan import RecordLoader
+from medmost.features.audit.schemas import (
+    MISSING_AT,
+    WRONG_COPIES,
+    AuditFinding,
+    AuditReport,
+    KindCounts,
+)
+from medmost.features.audit.scratch_db import ScratchDb, in_thread
+from medmost.features.audit.sql_compare import ComparedObject, SqlComparison
+from medmost.mapping.version import kind_hash
+from medmost.store.database import Database
+from medmost.store.records.pair_queries import count_at_side
+from medmost.sync.pairs.context import Context
+from medmost.systems.contract import System
+
+Progress = Callable[[str, int, int | None], None]
+"""A callback that receives the kind, the number of records read and the total, if the systems report one."""
+DIGEST_VERSION = 2
+"""The version of the digest format. Increment it when the format changes, to invalidate cached digests."""
+MAX_RECHECKS = 2_000
+"""The maximum number of pending suspects. If most of so many persist, the systems are clearly out of sync."""
+
+
+async def audit(
+    context: Context,
+    database: Database,
+    systems: Mapping[Side, System],
+    kinds: Sequence[str],
+    progress: Progress,
+    *,
+    mapping: str = "",
+    pauses: Sequence[float] = RECHECK_DELAYS,
+    memory: int = 512,
+    notes: Path | None = None,
+) -> AuditReport:
+    """Compare both systems, one kind at a time.
+
+    If a system remains unavailable, its error is propagated, because a partial audit would be misleading.
+
+    Args:
+        mapping: The hash of the mappings, which is stored in the report.
+        pauses: The delay before each round of rechecks, in seconds.
+        memory: The memory limit of the scratch database, in megabytes.
+        notes: The file that caches the digests of records that need no consent, so that the next audit maps
+            only changed records.
+    """
+    with await in_thread(ScratchDb, memory, notes) as scratch_db:
+        auditor = _Audit(context, database, systems, progress, scratch_db)
+        auditor.report.mapping = mapping
+        for kind in kinds:
+            await auditor.compare(context.kind(kind), pauses)
+    return await auditor.recheck(pauses)
+
+
+def _now(context: Context) -> str:
+    return datetime.fromtimestamp(context.clock.now(), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def digest_cache_key(context: Context, kind: Kind) -> str:
+    """Return a cache key for a kind's digests.
+
+    It covers the digest format, the mapping, the synchronized fields, the sides that request records on
+    demand and the history horizon.
+    """
+    dependencies = ",".join([*(field.name for field in kind.fields if field.only is None), *kind.asks])
+    if kind.name in context.horizons:
+        dependencies += f" {context.horizons[kind.name].days}"
+    return f"{DIGEST_VERSION} {kind.name} {kind_hash(context.mappings[kind.name].rule)} {dependencies}"
+
+
+class Classifier:
+    """The report of an audit in progress, and the suspects that need a recheck."""
+
+    def __init__(self, context: Context, database: Database, systems: Mapping[Side, System]) -> None:
+        self._context, self._database, self._systems = context, database, systems
+        self.report = AuditReport(started=_now(context))
+        self.digesters: dict[str, Digester] = {}
+        self.suspects: list[Suspect] = []
+        self._is_out_of_sync = False
+        self.copies = {
+            name: CopyChecker(context, database, systems, context.kind(name)) for name in context.mappings
+        }
+
+    async def confirm_copies(self, pauses: Sequence[float] = RECHECK_DELAYS) -> None:
+        """Report the suspect copies that are outdated or misplaced."""
+        for checker in self.copies.values():
+            for finding in await checker.confirm(pauses):
+                self.report.find(finding)
+
+    async def recheck(self, pauses: Sequence[float] = RECHECK_DELAYS) -> AuditReport:
+        """Read the suspects again, and return the finished report."""
+        await self.confirm_copies(pauses)
+        if self._is_out_of_sync:  # the first round has already run
+            pauses = pauses[1:] or pauses
+        rechecker = Rechecker(self._context, self._database, self._systems, self.digesters, pauses)
+        for suspect, verdict in await rechecker.recheck(self.suspects):
+            self.add_verdict(suspect, verdict)
+        self.report.finished = _now(self._context)
+        return self.report
+
+    async def check_side_effects(self, kind: str) -> None:
+        """Compare the documents of a kind with their registry, and reserved slots with their visits."""
+        for finding in await leaked_slot_findings(self._systems, kind):
+            self.report.find(finding)
+        for finding in await document_findings(self._context, self._database, self._systems, kind):
+            if finding.what == "document_unknown":  # the clinic's other software may have registered it
+                self.report.kinds[kind].increment(finding.what)
+                self.report.list_foreign(finding)
+            elif finding.what == "document_erased":  # not listed, because the ID would identify the patient
+                self.report.kinds[kind].increment(finding.what)
+            else:
+                self.report.find(finding)
+
+    def suspect_again(self, finding: AuditFinding) -> None:
+        """Add the finding of an earlier audit to the suspects."""
+        if finding.kind not in self.digesters:
+            self.report.kinds[finding.kind] = KindCounts()
+            self.digesters[finding.kind] = Digester(self._context.kind(finding.kind))
+        if finding.what in WRONG_COPIES:
+            copy_ref, source_ref = (finding.refs.get(side.value) or "" for side in BOTH)
+            self.copies[finding.kind].suspects.add((copy_ref, source_ref))
+            return
+        suspect = Suspect(
+            kind=finding.kind,
+            what=finding.what,
+            refs={side: finding.refs.get(side.value) for side in BOTH},
+            versions={},
+            others=tuple(finding.others),
+            fields=finding.fields,
+        )
+        self._add_suspect(suspect, foreign=False)
+
+    async def classify_batch(self, kind: Kind, counts: KindCounts, batch: Sequence[ComparedObject]) -> None:
+        """Count the mismatches that the stored pairs explain, and add the others to the suspects."""
+        locations = [location for mismatch in batch for location in _locations(mismatch)]
+        known = await self._database.read(partial(find_known_pairs, kind=kind.name, locations=locations))
+        for mismatch in batch:
+            if len(self.suspects) >= MAX_RECHECKS and not self._is_out_of_sync:
+                await self._dismiss_suspects()
+            if self.copies[kind.name].reported.isdisjoint(_locations(mismatch)):
+                self._classify(kind, counts, mismatch, known)
+            else:
+                counts.increment(mismatch.what)
+
+    async def _dismiss_suspects(self) -> None:
+        """Make room for more suspects. Any number can be harmless, such as records with a previous number."""
+        rechecker = Rechecker(self._context, self._database, self._systems, self.digesters)
+        suspects, self.suspects = self.suspects, []
+        for suspect, verdict in zip(suspects, await rechecker.check_once(suspects), strict=True):
+            if verdict is None or verdict.finding is not None:
+                self.suspects.append(suspect)
+            else:
+                self.add_verdict(suspect, verdict)
+        self._is_out_of_sync = 2 * len(self.suspects) > MAX_RECHECKS
+
+    def _classify(
+        self,
+        kind: Kind,
+        counts: KindCounts,
+        mismatch: ComparedObject,
+        known: Mapping[RecordLocation, KnownPair],
+    ) -> None:
+        """Count a mismatch as a replaced record or a known difference, or add it to the suspects."""
+        owners = [known[location] for location in _locations(mismatch) if location in known]
+        known_pair = owners[0] if owners else None
+        what = refine_finding_type(mismatch.what, mismatch.versions, known_pair)
+        if what == "duplicate":
+            known_pair = next((owner for owner in owners if owner.state == PairState.AMBIGUOUS), None)
+        if what != "orphan":
+            counts.differ_in(mismatch.fields)
+        side = next(side for side in BOTH if mismatch.refs[side])
+        missing = what == MISSING_AT[side.other]
+        if missing and is_replaced(kind, side, mismatch.refs[side] or "", known_pair):
+            counts.former += 1
+            return
+        foreign = (
+            missing
+            and cannot_be_created(kind, side.other)
+            and (known_pair is None or known_pair.state == PairState.FOREIGN)
+        )
+        state, unexplained = explain_difference(kind, what, mismatch.fields, known_pair)
+        if state is not None and not foreign:
+            counts.enter_known(what, state)
+            return
+        suspect = Suspect(
+            kind=kind.name,
+            what=what,
+            refs=mismatch.refs,
+            versions=mismatch.versions,
+            others=mismatch.others,
+            fields=unexplained,
+        )
+        self._add_suspect(suspect, foreign)
+
+    def _add_suspect(self, suspect: Suspect, foreign: bool) -> None:
+        if len(self.suspects) < MAX_RECHECKS:
+            self.suspects.append(suspect)
+        else:
+            self.add_verdict(suspect, _verdict_without_recheck(suspect, foreign))
+
+    def add_verdict(self, suspect: Suspect, verdict: RecheckVerdict) -> None:
+        """Add a verdict to the counts and findings of the report."""
+        counts = self.report.kinds[suspect.kind]
+        if verdict.account == "foreign" and verdict.finding is not None:
+            self.report.list_foreign(verdict.finding)
+        elif verdict.finding is not None:
+            self.report.find(verdict.finding)
+        elif verdict.state is not None:
+            counts.enter_known(verdict.account, verdict.state)
+        elif verdict.account != "gone":
+            counts.increment(verdict.account)
+
+
+class _Audit(Classifier):
+    """An audit that reads entire lists and compares their digests."""
+
+    def __init__(
+        self,
+        context: Context,
+        database: Database,
+        systems: Mapping[Side, System],
+        progress: Progress,
+        scratch_db: ScratchDb,
+    ) -> None:
+        super().__init__(context, database, systems)
+        self._progress, self._scratch_db = progress, scratch_db
+        self._comparisons: dict[str, SqlComparison] = {}
+
+    async def compare(self, kind: Kind, pauses: Sequence[float]) -> None:
+        """Read and compare all records of one kind."""
+        cipher, rules = self._context.cipher, digest_cache_key(self._context, kind)
+        secret = None if kind.personal else cipher.blind("audit", rules)
+        digester = self.digesters[kind.name] = Digester(
+            kind, secret, cipher.blind("audit", "references"), self._context.horizons.get(kind.name)
+        )
+        reader = RecordLoader(
+            self._context,
+            self._database,
+            self._systems,
+            partial(self._progress, kind.name),
+            self.copies[kind.name],
+        )
+        name = cipher.blind("audit name", rules)[:6].hex()
+        comparison = await in_thread(
+            partial(SqlComparison, self._scratch_db, digester, name=name, temporary=kind.personal)
+        )
+        self._comparisons[kind.name] = comparison
+        await reader.load_into(comparison, digester)
+        await in_thread(comparison.classify, self._context.clock.now())
+        counts = self.report.kinds[kind.name] = _initial_counts(kind, comparison)
+        counts.recalled, counts.from_list = reader.cache_hits, reader.from_list
+        await self._compare_totals(kind, counts, reader)
+        await self.confirm_copies(pauses)
+        batches = comparison.mismatches()
+        while (batch := await in_thread(next, batches, None)) is not None:
+            await self.classify_batch(kind, counts, batch)
+        await self._find_orphans(kind, counts, comparison)
+        await self.check_side_effects(kind.name)
+
+    async def _compare_totals(self, kind: Kind, counts: KindCounts, reader: RecordLoader) -> None:
+        """Record each system's reported total, any shortfall in the records read, and the stored count."""
+        for side in BOTH:
+            reported = counts.said[side.value] = reader.totals.get(side)
+            counts.unlisted += max(0, (reported or 0) - counts.listed.get(side.value, 0))
+            counts.held[side.value] = await self._database.read(
+                partial(count_at_side, side=side, kind=kind.name)
+            )
+
+    async def _find_orphans(self, kind: Kind, counts: KindCounts, comparison: SqlComparison) -> None:
+        for field, parent in kind.parents.items():
+            if parent not in self._comparisons or len(self._context.kind(parent).key) > 1:
+                continue  # the parent kind was not read or has a composite key, so it cannot be checked
+            batches = comparison.orphans(field, self._comparisons[parent])
+            # A channel that has no list of parents, such as КУ ФЭР, cannot show that one is missing.
+            unlisted = self._context.kind(parent).asks
+            while (batch := await in_thread(next, batches, None)) is not None:
+                orphans = [item for item in batch if not any(item.refs.get(side) for side in unlisted)]
+                await self.classify_batch(kind, counts, orphans)
+
+
+def _verdict_without_recheck(suspect: Suspect, foreign: bool) -> RecheckVerdict:
+    finding = AuditFinding(
+        kind=suspect.kind,
+        what=suspect.what,  # type: ignore[arg-type]  # a mismatch from the SQL comparison is always a What
+        refs={side.value: suspect.refs.get(side) for side in BOTH},
+        fields=suspect.fields,
+        others=list(suspect.others),
+    )
+    return RecheckVerdict(account="foreign" if foreign else suspect.what, finding=finding)
+
+
+def _locations(mismatch: ComparedObject) -> list[RecordLocation]:
+    locations = [(side, ref) for side in BOTH if (ref := mismatch.refs.get(side))]
+    return locations + [(locations[0][0], ref) for ref in mismatch.others]
+
+
+def _initial_counts(kind: Kind, comparison: SqlComparison) -> KindCounts:
+    """Return the counts that do not depend on a recheck."""
+    counts = KindCounts()
+    for (side, category), count in comparison.records().items():
+        counts.listed[side.value] = counts.listed.get(side.value, 0) + count
+        if category != "gone":
+            counts.increment(side.value, count)
+        if category in ("no_consent", "expired"):
+            counts.increment(category, count)
+    for category, count in comparison.count_without_recheck().items():
+        counts.increment(one_sided_category(kind) if category == "rejected" else category, count)
+    return counts

@@ -1,0 +1,178 @@
+"""Audit of the copies that ordinary deliveries no longer update: those of held, unlinked and pruned records.
+
+A hold explains why a copy is missing, but not why a wrong one is on display. The stored state selects the
+suspects. Both records of each are then read, and `domain.visibility` decides what the citizen should see.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Mapping, Sequence
+from copy import deepcopy
+from functools import partial
+
+from medmost.domain.kinds import Kind
+from medmost.domain.reasons import WRONG_COPY
+from medmost.domain.record import BOTH, Observation, Pair, Side, SideState
+from medmost.domain.retractions import plan_retractions, was_synchronized
+from medmost.domain.states import Hold, Presence
+from medmost.domain.summaries import summarize, summary_of
+from medmost.domain.visibility import Consent, visibility
+from medmost.features.audit.recheck import MAX_CONCURRENT_READS, with_retries
+from medmost.features.audit.schemas import AuditFinding, What
+from medmost.store.database import Database
+from medmost.store.records import counterparts, pair_queries, refs
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.matching.old_records import was_changed_after_pruning
+from medmost.sync.matching.reassignment import awaits_holder_review
+from medmost.sync.pairs.authorization import consent_of, visibility_of
+from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.planning import plan_pair
+from medmost.sync.pairs.replan import update_owner
+from medmost.sync.pairs.working_set import WorkingSet
+from medmost.systems.contract import System
+
+G, E = Side.GOSUSLUGI, Side.EMIAS
+Refs = tuple[str, str]
+"""The IDs of a copy and of its source. The second is empty if the source has left the pair."""
+
+
+class CopyChecker:
+    """A collector and checker of one kind's suspect copies."""
+
+    def __init__(
+        self, context: Context, database: Database, systems: Mapping[Side, System], kind: Kind
+    ) -> None:
+        self._context, self._database, self._systems, self._kind = context, database, systems, kind
+        self.suspects: set[Refs] = set()
+        self.reported: set[tuple[Side, str]] = set()
+
+    async def collect(self, page: Sequence[Observation], restricted: Collection[str]) -> None:
+        """Add the suspects in a page of either system. `restricted` has the IDs of its restricted records."""
+        kind = self._kind
+        if not (page and kind.personal and G in kind.creates and kind.source is not G):
+            return
+
+        def select(tx: Transaction) -> set[Refs]:
+            work = WorkingSet(tx, self._context)
+            return (
+                _suspect_copies(work, page) if page[0].side is G else _suspect_sources(work, page, restricted)
+            )
+
+        self.suspects.update(await self._database.read(select))
+
+    async def confirm(self, pauses: Sequence[float]) -> list[AuditFinding]:
+        """Return the suspects that are wrong in every round of reads, so no retraction was in transit."""
+        pending = sorted(item for item in self.suspects if (G, item[0]) not in self.reported)
+        self.suspects.clear()
+        found: dict[Refs, AuditFinding] = {}
+        for pause in pauses:
+            if not pending:
+                break
+            await asyncio.sleep(pause)
+            found = {}
+            for start in range(0, len(pending), MAX_CONCURRENT_READS):
+                batch = pending[start : start + MAX_CONCURRENT_READS]
+                findings = await asyncio.gather(*map(self._check, batch))
+                found |= {item: finding for item, finding in zip(batch, findings, strict=True) if finding}
+            pending = list(found)
+        self.reported.update(location for item in found for location in zip(BOTH, item, strict=True))
+        return list(found.values())
+
+    async def _check(self, suspect: Refs) -> AuditFinding | None:
+        copy, source = [await self._read(side, ref) for side, ref in zip(BOTH, suspect, strict=True)]
+        if copy is None or copy.reading is None:
+            return None
+        what = await self._database.read(lambda tx: _classify(WorkingSet(tx, self._context), copy, source))
+        if what is None:
+            return None
+        ids = {G.value: suspect[0], E.value: suspect[1] or None}
+        return AuditFinding(
+            kind=self._kind.name, what=what, refs=ids, key=self._kind.masked_key(copy.reading.fields)
+        )
+
+    async def _read(self, side: Side, ref: str) -> MappedObservation | None:
+        record = await with_retries(partial(self._systems[side].read, self._kind.name, ref)) if ref else None
+        return self._context.map_observation(record) if record is not None and record.ref == ref else None
+
+
+def _suspect_copies(work: WorkingSet, page: Sequence[Observation]) -> set[Refs]:
+    """Return the listed copies of blocked pairs, and the pruned ones that were or became out of sync."""
+    kind, live = page[0].kind, {record.ref: record for record in page if not record.gone}
+    rows = work.open_pairs(pair_queries.ids_out_of_sync(work.tx, kind, G, list(live)))
+    suspects = {
+        (row.pair.gosuslugi.ref or "", row.pair.emias.ref or "") for row in rows if _may_be_wrong(work, row)
+    }
+    pruned = counterparts.find(work.tx, kind, G, list(live))
+    known_sources = refs.find(work.tx, kind, E.value, [previous.other_ref for previous in pruned.values()])
+    for ref, previous in pruned.items():
+        was_blocked = previous.version is not None and not previous.in_sync and live[ref].origin
+        if was_blocked or previous.other_ref in known_sources:
+            suspects.add((ref, previous.other_ref))
+    return suspects
+
+
+def _may_be_wrong(work: WorkingSet, row: PairRow) -> bool:
+    pair, kind = row.pair, work.context.mappings[row.pair.kind].kind
+    if Hold.QUARANTINED in pair.holds:
+        return True
+    if not was_synchronized(pair) or not visibility_of(work, row).is_blocked:
+        return False
+    # Earlier releases stored no summaries of invalid and unlinked records.
+    is_unknown = pair.emias.version > 1 and any(summary_of(kind, pair.side(side)) is None for side in BOTH)
+    return is_unknown or pair.disputed or pair.hold is not None or plan_pair(work, row).retracts
+
+
+def _suspect_sources(work: WorkingSet, page: Sequence[Observation], restricted: Collection[str]) -> set[Refs]:
+    """Return the copies of the listed records that are restricted, or have changed since they were pruned."""
+    kind = page[0].kind
+    pruned = counterparts.find(work.tx, kind, E, [record.ref for record in page])
+    paired = counterparts.of_pairs(
+        work.tx, list(refs.pair_ids(work.tx, kind, E.value, list(restricted)).values())
+    )
+    return {(copy.other_ref, ref) for (_, side, ref), copy in paired.items() if side == E} | {
+        (previous.other_ref, record.ref)
+        for record in page
+        if (previous := pruned.get(record.ref))
+        and (record.ref in restricted or was_changed_after_pruning(work, record, previous))
+    }
+
+
+def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservation | None) -> What | None:
+    """Return the finding for a copy and its source as they were just read, or None if the copy may stay."""
+    kind = work.context.mappings[copy.observation.kind].kind
+    row = work.rows.get(work.holder(kind.name, G, copy.observation.ref)[0] or 0)
+    if row is not None:
+        if row.pair.retraction == "confirmed" or (source and awaits_holder_review(work, row, source)):
+            return None
+        update_owner(work, row)
+    pair = Pair(id=0, kind=kind.name) if row is None else deepcopy(row.pair)
+    for record in filter(None, (copy, source)):
+        _apply(kind, pair.side(record.observation.side), record)
+    owner = None if source is None else source.patient_index
+    if (
+        was_synchronized(pair)
+        and owner
+        and copy.patient_index
+        and not work.same_patient(copy.patient_index, owner)
+    ):
+        return "misplaced_copy"
+    # Nothing is delivered without a pair, as if there were no consent.
+    visible = visibility(
+        pair, kind, Consent.MISSING if row is None else consent_of(work, row.patient_index, pair)
+    )
+    pair.holds.discard(Hold.QUARANTINED)  # both records have been read again, and they name the same patient
+    if not visible.is_blocked or G not in plan_retractions(pair, kind, visible):
+        return None
+    return "misplaced_copy" if visible.reasons & WRONG_COPY else "outdated_copy"
+
+
+def _apply(kind: Kind, state: SideState, record: MappedObservation) -> None:
+    """Replace the stored version of a side with the summary of a new read."""
+    observation, reading = record.observation, record.reading
+    state.version, state.origin, state.current = observation.version, observation.origin or state.origin, None
+    state.presence = Presence.GONE if reading is None else Presence.HERE
+    if reading is not None:
+        state.summary = summarize(kind, state, observation.version, reading)
+        state.problems, state.restricted = reading.problems, reading.restricted

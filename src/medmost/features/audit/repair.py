@@ -1,0 +1,274 @@
+"""Repair of audit findings.
+
+A repair reads the affected records again and ingests them in the normal way, and the engine then delivers the
+changes. A plan does the same work in a transaction that is rolled back, so it predicts the repair exactly.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from functools import partial
+
+import msgspec
+
+from medmost.domain.record import BOTH, Observation, Side
+from medmost.domain.rollout.stages import Stage
+from medmost.domain.states import PairState
+from medmost.features.audit.documents import PLANS, resubmit_document
+from medmost.features.audit.known_state import (
+    KnownPair,
+    RecordLocation,
+    explain_difference,
+    find_known_pairs,
+)
+from medmost.features.audit.reservations import free_leaked_slot
+from medmost.features.audit.schemas import MISSING_AT, WRONG_COPIES, AuditFinding
+from medmost.features.runs.schemas import RepairSummary
+from medmost.store.controls import stages
+from medmost.store.database import Database
+from medmost.store.transaction import Transaction
+from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
+from medmost.sync.inbound.repair import RepairResult, RepairTask, repair_pairs
+from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.rereads import quarantine
+from medmost.systems.contract import System
+
+PAGE = 100
+MAX_CONCURRENT_READS = 16
+MANUAL_ACTIONS = {MISSING_AT[side]: f"enter_{side}" for side in BOTH}
+MAX_PLANNED_FINDINGS = 500
+"""The maximum number of findings that get a repair plan, because each plan reads the records again."""
+SIDE_EFFECTS = frozenset({*PLANS, "slot_leaked"})
+"""The findings that are repaired in the system itself, without a delivery."""
+
+
+class _RollbackPlan(Exception):
+    """An exception that rolls back a planning transaction and returns its result. It is not an error."""
+
+    def __init__(self, result: _BatchResult) -> None:
+        self.result = result
+
+
+class _BatchResult(msgspec.Struct):
+    learned: int
+    repaired: dict[int, RepairResult]
+    known: dict[RecordLocation, KnownPair]
+
+
+async def repair(
+    context: Context, database: Database, systems: Mapping[Side, System], findings: Sequence[AuditFinding]
+) -> RepairSummary:
+    """Read the records of these findings again and ingest them, in one transaction per batch.
+
+    If records differ although neither has changed, their baseline is discarded (`sync.inbound.repair`), so
+    the field's owner wins or an operator decides. Errors from the systems are propagated.
+    """
+    totals = RepairSummary()
+    correlation = context.new_correlation_id()
+    double_entry_kinds = await database.read(_double_entry_kinds)
+    for finding in findings:
+        if finding.what in SIDE_EFFECTS:
+            if finding.what == "slot_leaked":
+                repaired = await free_leaked_slot(context, database, systems, finding)
+            else:
+                repaired = await resubmit_document(systems, finding)
+            totals.queued += repaired
+            totals.left += [] if repaired else [finding]
+    for kind in context.mappings:  # parents first
+        kind_findings = [
+            finding for finding in findings if finding.kind == kind and finding.what not in SIDE_EFFECTS
+        ]
+        for start in range(0, len(kind_findings), PAGE):
+            batch = kind_findings[start : start + PAGE]
+            records, lost = await _fetch_records(context, database, systems, batch)
+            work = partial(
+                _repair_batch,
+                context=context,
+                batch=batch,
+                records=records,
+                lost=lost,
+                correlation=correlation,
+            )
+            result = await database.write(work)
+            totals.read += len(records)
+            totals.learned += result.learned
+            for finding in batch:
+                _count_outcome(context, finding, result, totals, sends=kind not in double_entry_kinds)
+    return totals
+
+
+async def release_quarantined(
+    context: Context, database: Database, systems: Mapping[Side, System], kinds: Sequence[str]
+) -> int:
+    """Read all quarantined records of these kinds again, and return the number of pairs released.
+
+    See `sync.rereads.quarantine`. Errors from the systems are propagated.
+    """
+    released, after, correlation = 0, 0, context.new_correlation_id()
+    while ids := await database.read(partial(quarantine.quarantined, kinds=kinds, after=after)):
+        locations = await database.read(partial(quarantine.refs_of, context=context, ids=ids))
+        reads = await asyncio.gather(*(systems[side].read(kind, ref) for side, kind, ref in locations))
+        responses = zip(locations, reads, strict=True)
+        records = [
+            context.map_observation(observation)
+            for (_, _, ref), observation in responses
+            if observation is not None and observation.ref == ref
+        ]
+        work = partial(
+            quarantine.release_corrected, context=context, ids=ids, records=records, correlation=correlation
+        )
+        released += await database.write(work)
+        after = ids[-1]
+    return released
+
+
+async def plan(
+    context: Context, database: Database, systems: Mapping[Side, System], findings: Sequence[AuditFinding]
+) -> None:
+    """Set the `plan` of each finding to the action that a repair would take.
+
+    Examples are `gosuslugi create`, `emias put phone` and `person conflict`. Because medmost sends nothing
+    during double entry, the plan for such a kind is a manual action: `person enter_emias` for a record that
+    is missing from EMIAS, or `person correct` if the records differ.
+
+    Neither the systems nor the database are modified. Errors from the systems are propagated.
+    """
+    double_entry_kinds = await database.read(_double_entry_kinds)
+    for kind in context.mappings:
+        kind_findings = [
+            finding
+            for finding in findings[:MAX_PLANNED_FINDINGS]
+            if finding.kind == kind and finding.what not in SIDE_EFFECTS
+        ]
+        for start in range(0, len(kind_findings), PAGE):
+            batch = kind_findings[start : start + PAGE]
+            records, lost = await _fetch_records(context, database, systems, batch)
+            try:
+                await database.write(
+                    partial(_repair_and_roll_back, context=context, batch=batch, records=records, lost=lost)
+                )
+            except _RollbackPlan as rollback:
+                for finding in batch:
+                    finding.plan = _describe_plan(context, finding, rollback.result)
+                    if (
+                        kind in double_entry_kinds
+                        and finding.what != "orphan"
+                        and not finding.plan.startswith("person ")
+                    ):
+                        finding.plan = f"person {MANUAL_ACTIONS.get(finding.what, 'correct')}"
+
+
+def _double_entry_kinds(tx: Transaction) -> set[str]:
+    """Return the kinds that medmost does not send because users enter them in both systems."""
+    return {kind for kind, state in stages.stages(tx).items() if state.stage == Stage.DOUBLE_ENTRY}
+
+
+def _repair_and_roll_back(
+    tx: Transaction,
+    context: Context,
+    batch: Sequence[AuditFinding],
+    records: Sequence[MappedObservation],
+    lost: Sequence[RecordLocation],
+) -> None:
+    raise _RollbackPlan(_repair_batch(tx, context, batch, records=records, lost=lost, correlation=""))
+
+
+def _repair_batch(
+    tx: Transaction,
+    context: Context,
+    batch: Sequence[AuditFinding],
+    *,
+    records: Sequence[MappedObservation],
+    lost: Sequence[RecordLocation],
+    correlation: str,
+) -> _BatchResult:
+    kind = batch[0].kind
+    learned = ingest_mapped(tx, context, records, action=REPAIR, correlation=correlation).new_count
+    known = find_known_pairs(tx, kind, _locations(batch))
+    tasks = []
+    for finding in batch:
+        owner = _owner(finding, known)
+        if owner is not None:
+            gone = [side for side, ref in lost if owner.refs[side] == ref]
+            tasks.append(RepairTask(owner.pair, finding.fields, gone))
+    results = repair_pairs(tx, context, REPAIR, tasks, correlation)
+    return _BatchResult(learned, results, find_known_pairs(tx, kind, _locations(batch)))
+
+
+def _owner(finding: AuditFinding, known: Mapping[RecordLocation, KnownPair]) -> KnownPair | None:
+    return next((known[location] for location in _locations([finding]) if location in known), None)
+
+
+def _count_outcome(
+    context: Context, finding: AuditFinding, result: _BatchResult, totals: RepairSummary, *, sends: bool
+) -> None:
+    """Count a finding as queued for delivery, waiting for an operator or unresolved."""
+    owners = [result.known[location] for location in _locations([finding]) if location in result.known]
+    if finding.what in WRONG_COPIES:  # a wrong copy stays a finding until it is retracted
+        if sends and any(owner.delivering or owner.state == PairState.CLOSED for owner in owners[:1]):
+            totals.queued += 1
+        else:
+            totals.left.append(finding)
+    elif sends and finding.what != "orphan" and any(owner.delivering for owner in owners):
+        totals.queued += 1
+    elif finding.what != "orphan" and any(_is_listed(context, finding, owner) for owner in owners):
+        totals.listed += 1
+    else:
+        totals.left.append(finding)
+
+
+def _is_listed(context: Context, finding: AuditFinding, owner: KnownPair) -> bool:
+    return explain_difference(context.kind(finding.kind), finding.what, finding.fields, owner)[0] is not None
+
+
+def _describe_plan(context: Context, finding: AuditFinding, result: _BatchResult) -> str:
+    owner = _owner(finding, result.known)
+    pair_result = result.repaired.get(owner.pair) if owner is not None else None
+    if finding.what == "orphan" or owner is None or pair_result is None:
+        return "person"
+    writes = [
+        f"{side} {op}" + (f" {', '.join(fields)}" if op == "put" else "")
+        for side, (op, fields) in pair_result.writes.items()
+    ]
+    if writes:
+        return "; ".join(writes)
+    return f"person {pair_result.state}" if _is_listed(context, finding, owner) else "person"
+
+
+async def _fetch_records(
+    context: Context, database: Database, systems: Mapping[Side, System], batch: Sequence[AuditFinding]
+) -> tuple[list[MappedObservation], list[RecordLocation]]:
+    """Return the current records, and the locations at which a record no longer exists.
+
+    If a finding has no reference for one side, the reference stored in its pair is read instead.
+    """
+    kind, locations, semaphore = batch[0].kind, _locations(batch), asyncio.Semaphore(MAX_CONCURRENT_READS)
+    known = await database.read(partial(find_known_pairs, kind=kind, locations=locations))
+    locations += [(side, ref) for owner in known.values() for side, ref in owner.refs.items() if ref]
+    locations = list(dict.fromkeys(locations))
+
+    async def fetch(side: Side, ref: str) -> Observation | None:
+        async with semaphore:
+            return await systems[side].read(kind, ref)
+
+    started_at = context.clock.now()
+    observations = await asyncio.gather(*(fetch(side, ref) for side, ref in locations))
+    records = [
+        context.map_observation(observation) for observation in observations if observation is not None
+    ]
+    for record in records:
+        record.read_at = started_at
+    return records, [
+        location for location, observation in zip(locations, observations, strict=True) if observation is None
+    ]
+
+
+def _locations(findings: Sequence[AuditFinding]) -> list[RecordLocation]:
+    locations: list[RecordLocation] = []
+    for finding in findings:
+        for side in BOTH:
+            ref = finding.refs.get(side.value)
+            if ref:
+                locations += [(side, record_ref) for record_ref in (ref, *finding.others)]
+    return locations

@@ -1,0 +1,47 @@
+"""Audit of the slots that medmost reserves separately from their visits, as on a FHIR server."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from medmost.domain.record import Side
+from medmost.features.audit.schemas import AuditFinding
+from medmost.store import settings
+from medmost.store.controls import stages
+from medmost.store.database import Database
+from medmost.sync.pairs.context import Context
+from medmost.systems.contract import ReservesSlots, System
+
+E = Side.EMIAS
+
+
+def reserving_system(systems: Mapping[Side, System], kind: str = "slot") -> ReservesSlots | None:
+    system = systems.get(E)
+    return system if kind == "slot" and isinstance(system, ReservesSlots) else None
+
+
+async def leaked_slot_findings(systems: Mapping[Side, System], kind: str) -> list[AuditFinding]:
+    """Return a finding for each slot that medmost has reserved and that no visit uses."""
+    system = reserving_system(systems, kind)
+    return [
+        AuditFinding(
+            kind=kind, what="slot_leaked", refs={E.other.value: None, E.value: ref}, plan=f"{E} put status"
+        )
+        for ref in (await system.leaked_slots() if system is not None else ())
+    ]
+
+
+async def may_write_slots(context: Context, database: Database) -> bool:
+    """Return whether no stage, pause or safety stop prevents sending visits, whose slots these are."""
+    return "visit" in context.mappings and await database.read(
+        lambda tx: (
+            bool(stages.stages(tx).open_kinds(["visit"])) and E.value not in settings.paused_systems(tx)
+        )
+    )
+
+
+async def free_leaked_slot(
+    context: Context, database: Database, systems: Mapping[Side, System], finding: AuditFinding
+) -> bool:
+    system, ref = reserving_system(systems), finding.refs.get(E.value)
+    return bool(system and ref and await may_write_slots(context, database) and await system.free_slot(ref))

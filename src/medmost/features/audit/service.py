@@ -1,0 +1,175 @@
+"""Request handlers that run an audit, store and report its findings, and optionally repair them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from medmost.app import App
+from medmost.domain.errors import Transient
+from medmost.domain.rollout.stages import Stage
+from medmost.features.audit.period import compared_periods
+from medmost.features.audit.period_report import write_period
+from medmost.features.audit.repair import plan, release_quarantined, repair
+from medmost.features.audit.report import check_target, finding_rows, write_report
+from medmost.features.audit.restores import changed_around_restore
+from medmost.features.audit.schemas import FOR_INFORMATION, AuditFinding, AuditReport
+from medmost.features.audit.sliced import audit_in_full, audit_in_slices
+from medmost.features.common.service import resolve_kinds
+from medmost.features.runs import store as runs
+from medmost.features.runs.progress import RunTracker, hold_run_lease, track_run
+from medmost.features.runs.schemas import AuditNow, AuditResult, ComparedPeriods, Period, ShowPeriod
+from medmost.features.stages.gate import Refs, record_audit_result
+from medmost.features.status.service import until_delivered
+from medmost.operations.progress import Progress
+from medmost.store.controls import stages as kind_stages
+from medmost.store.history import events, journal
+from medmost.store.transaction import Transaction
+
+DAY = 86400.0
+TREND_RUNS = 30
+MAX_DISPLAYED_FINDINGS = 50
+"""The maximum number of findings that are formatted for display. The report contains the full list."""
+
+
+async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditResult:
+    """Read and compare both systems. Differences already waiting for an operator are not findings."""
+    kinds = resolve_kinds(app, request.kind)
+    target = check_target(Path(request.report)) if request.report else None
+    async with hold_run_lease(app, "audit", request), track_run(app, "audit", request, progress) as run:
+        if request.scope == "full":
+            report = await audit_in_full(app, kinds, run)
+        else:
+            report = await audit_in_slices(app, kinds, request.scope, run)
+        for item in await app.database.read(lambda tx: changed_around_restore(tx, app.context, kinds)):
+            report.kinds[item.kind].increment(item.what)
+            report.foreign.append(item)
+        result = await _process_report(app, request, report, run)
+    titles, lang = {name: mapping.kind for name, mapping in app.context.mappings.items()}, request.lang
+    result["totals"] = [
+        {"title": titles[kind].title.text(lang), "known": sum(report.kinds[kind].known.values()), **counts}
+        for kind, counts in report.summary()["kinds"].items()
+    ]
+    unknown = [finding for finding in report.foreign if finding.what in FOR_INFORMATION]
+    result["lines"] = finding_rows([*report.findings, *unknown][:MAX_DISPLAYED_FINDINGS], titles, lang)
+    stages = await app.database.read(kind_stages.stages)
+    result["unsent"] = [
+        {
+            "kind": kind,
+            "title": titles[kind].title.text(lang),
+            "stage": str(stage),
+        }
+        for kind in app.context.mappings
+        if any(finding.kind == kind for finding in report.findings)
+        and not (stage := stages[kind].stage).share
+        and stage != Stage.DOUBLE_ENTRY
+    ]
+    if target is not None:
+        trend = await app.database.read(lambda tx: runs.newest(tx, "audit", limit=TREND_RUNS))
+        write_report(report, target, titles, lang, trend[::-1])
+        result["report"] = target.name
+    return msgspec.convert(result, AuditResult)
+
+
+async def _process_report(
+    app: App, request: AuditNow, report: AuditReport, run: RunTracker
+) -> dict[str, Any]:
+    """Plan the repair and apply it if requested, then store the report and send notifications."""
+    repaired = None
+    try:
+        await plan(app.context, app.database, app.systems, report.findings)
+    except Transient:  # the findings are still valid without a repair plan
+        run.summary["planned"] = False
+    released = await _release_quarantined(app, report) if request.repair else 0
+    if request.repair and (report.findings or released):
+        repaired = await repair(app.context, app.database, app.systems, report.findings)
+        repaired.released = released
+        app.wakeup.notify("deliver.gosuslugi", "deliver.emias")
+        await until_delivered(app)
+    unresolved = report.findings if repaired is None else repaired.left
+    await _update_gates(app, report, unresolved)
+    result = report.as_json()
+    run.summary |= report.summary()
+    if repaired is not None:
+        result["repaired"] = msgspec.to_builtins(repaired)
+        run.summary["repaired"] = repaired.queued + repaired.listed + repaired.released
+    result["run"], run.report = run.id, dict(result)
+    await app.database.write(
+        lambda tx: _record_result(
+            tx,
+            app,
+            run,
+            actor=request.actor,
+            report=report,
+            out_of_sync={finding.kind for finding in unresolved},
+        )
+    )
+    app.wakeup.notify("notify")
+    return result
+
+
+async def _release_quarantined(app: App, report: AuditReport) -> int:
+    kinds = [kind for kind in app.context.mappings if kind in report.kinds]
+    return await release_quarantined(app.context, app.database, app.systems, kinds)
+
+
+async def _update_gates(app: App, report: AuditReport, unresolved: list[AuditFinding]) -> None:
+    """Store the unresolved findings, because unexplained differences block the promotion of a kind."""
+    differing: dict[str, list[Refs]] = {}
+    for finding in unresolved:
+        differing.setdefault(finding.kind, []).append(finding.refs)
+    # An audit of some slices can block a promotion, but it is not the audit that a promotion needs.
+    kinds = [kind for kind in report.kinds if kind not in report.partial or kind in differing]
+    await app.database.write(lambda tx: record_audit_result(tx, app.context, kinds, differing))
+
+
+def _record_result(
+    tx: Transaction,
+    app: App,
+    run: RunTracker,
+    *,
+    actor: str,
+    report: AuditReport,
+    out_of_sync: Collection[str],
+) -> None:
+    """Write the journal entry, and an audit event for each kind in the `full` stage.
+
+    Kinds in other stages are expected to differ, so they do not trigger notifications.
+    """
+    now, stages = app.context.clock.now(), kind_stages.stages(tx)
+    for kind, counts in report.kinds.items():
+        if stages[kind].stage == Stage.FULL:
+            failed = counts.unlisted or kind in out_of_sync
+            events.add_event(
+                tx, now, "audit" if failed else "audit-ok", system="", kind=kind, code="MM-AUDIT-APART"
+            )
+    entry = {"act": "audit", "run": run.id, "actor": actor}
+    entry |= {
+        name: run.summary[name]
+        for name in ("objects", "level", "findings", "repaired")
+        if name in run.summary
+    }
+    journal.append(tx, app.context.writer, now, entry, [])
+
+
+async def show_period(app: App, request: ShowPeriod) -> ComparedPeriods:
+    """Return audit statistics for the last `request.days` days and for the preceding period."""
+    days, now = request.days, app.context.clock.now()
+    target = check_target(Path(request.report)) if request.report else None
+
+    def query(tx: Transaction) -> tuple[Period, Period]:
+        since, previous_since = now - days * DAY, now - 2 * days * DAY
+        return compared_periods(
+            runs.between(tx, "audit", previous_since, since), runs.between(tx, "audit", since, now + 1)
+        )
+
+    previous, current = await app.database.read(query)
+    result = ComparedPeriods(days, current, previous)
+    if target is not None:
+        titles = {name: mapping.kind for name, mapping in app.context.mappings.items()}
+        write_period(days, previous, current, target, titles, lang=request.lang)
+        result.report = target.name
+    return result

@@ -1,0 +1,297 @@
+"""Guess the keys of a system file from the endpoints of an API."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from medmost.features.connect.draft import vocabulary as names
+from medmost.features.connect.draft.api_description import Api, Endpoint, Scalar, sampled_members
+from medmost.features.connect.draft.marked_yaml import UNKNOWN, Guess
+from medmost.features.connect.draft.vocabulary import collection_of, kind_named, named
+from medmost.features.mappings.members import ANY_KEY, members_of, plain_name, rows_in
+from medmost.systems.adapter.definition.language import ROOT_PATH
+from medmost.translation import gettext as _
+
+_VARIABLE: Final = re.compile(r"\{[^{}]*\}")
+_TIME_FORMATS: Final = {
+    r"\d{12,}": "milliseconds since 1970",
+    r"\d+": "seconds since 1970",
+    r"[\d-]{10} [\d:]+": "time YYYY-MM-DD HH:MM:SS",
+    r"[\d-]{10}T[\d:.]+": "time without zone",
+    r"[\d.]{10} [\d:]{8}": "time DD.MM.YYYY",
+    r"[\d.]{10} [\d:]{5}": "time DD.MM.YYYY HH:MM",
+}
+
+
+class Resource:
+    """A list endpoint, its records and the other endpoints of its collection."""
+
+    def __init__(self, listing: Endpoint, api: Api, *, personal: bool) -> None:
+        self.listing, self.name = listing, collection_of(listing.path) or ""
+        self._related = [endpoint for endpoint in api.endpoints if collection_of(endpoint.path) == self.name]
+        self._items, rows = _records_in(listing.response, self.name)
+        saved = [
+            each for each in api.endpoints if each.is_saved and kind_named(each.path) == kind_named(self.name)
+        ]
+        self.rows = rows + [
+            row for each in saved if each is not listing for row in _records_in(each.response, self.name)[1]
+        ]
+        self.members = sampled_members(self.rows)
+        body = listing.body if listing.method == "POST" and isinstance(listing.body, dict) else {}
+        self._parameters = listing.parameters | dict.fromkeys(body, False)
+        self._patient_filter = self._find_patient_filter() if personal else {}
+        self.per_patient = "{" in listing.path or bool(self._patient_filter)
+        self._path = _VARIABLE.sub("{patient_id}", listing.path)
+        self._records = self._path[: self._path.rindex(self.name) + len(self.name)]
+        self._read = self._endpoint(["GET"], by_id=True)
+        self.nested = self.per_patient and (self._read is None or self._read.path.count("{") > 1)
+        own_names = "|".join(
+            [re.escape(plain_name(self.name)) + "?", *names.KINDS[kind_named(self.name) or ""].split()]
+        )
+        variables = _VARIABLE.findall(self._read.path)[-1:] if self._read else []
+        patterns = f"id {' '.join(map(plain_name, variables))} "
+        patterns += f"({own_names})(id|uu?id|guid|no|ref|key) uu?id guid code"
+        self.id = named(patterns, self.members) or UNKNOWN
+        own = [
+            path
+            for path in self.members
+            if "." not in path or named("meta(data)? audit sys(tem)? attributes", path.split(".")[:1])
+        ]
+        self.version, self.changed, self.deleted, self.origin = (
+            named(pattern, own, nested=True)
+            for pattern in (names.VERSION, names.CHANGED, names.DELETED, names.ORIGIN)
+        )
+
+    def _find_patient_filter(self) -> dict[str, str]:
+        for patterns, placeholder in (
+            (names.PATIENT_ID, "{patient_id}"),
+            (names.POLICY_NUMBER, "{policy_number}"),
+        ):
+            name = named(patterns, self._parameters)
+            if name and (self._parameters[name] or not named(names.SINCE, self._parameters)):
+                return {name: placeholder}
+        return {}
+
+    def _endpoint(self, methods: Sequence[str], *, by_id: bool) -> Endpoint | None:
+        ending = re.escape(self.name) + (r"/\{[^/]*\}/?$" if by_id else "/?$")
+        matches = [
+            endpoint
+            for endpoint in self._related
+            if endpoint.method in methods
+            and re.search(ending, endpoint.path)
+            and endpoint.path.count("{") <= by_id + self.per_patient
+            and endpoint is not self.listing
+        ]
+        return min(matches, key=lambda endpoint: len(endpoint.path), default=None)
+
+    def _address(self, endpoint: Endpoint) -> str:
+        path = re.sub(r"\{patient_id\}(/?)$", r"{id}\1", _VARIABLE.sub("{patient_id}", endpoint.path))
+        return path.replace(self._records, "{records}", 1) if path.startswith(self._records) else path
+
+    def keys(self, *, writable: bool) -> dict[str, Any]:
+        """Return the kind's section of the system file."""
+        keys: dict[str, Any] = {
+            "records": Guess(self._records, _("the URL path of this data type")),
+            "record": dict(self._record()),
+            "list": dict(self._list()),
+        }
+        read = {"from": "list"} if self.nested else {"at": "{records}/{id}"}
+        if self._read is not None and (not self.nested or self._read.path.count("{") > 1):
+            read = {"at": self._address(self._read)}
+            if wrapper := self._wrapper(self._read.response):
+                keys["answer"] = Guess({"record": wrapper}, _("the path of a single record in a response"))
+        note = _("how one record is read; add gone: [404] if a missing record was deleted or moved")
+        keys["read"] = Guess(read, note if self.per_patient else _("how one record is read"))
+        if writable and (change := self._endpoint(["PUT", "PATCH"], by_id=True)):
+            return keys | dict(self._writes(change))
+        note = _("no update request was found, so changes at Gosuslugi are overwritten")
+        return keys | {"read_only": Guess(True, note) if writable else True}
+
+    def _wrapper(self, body: Any) -> str | None:
+        """Return the path of the object that has the most members of a record, unless it is the body."""
+        paths = members_of([body])
+        sections = sorted({"", *(path[: path.rfind(".") + 1] for path in paths if ANY_KEY not in path)})
+        return (
+            max(sections, key=lambda section: sum(section + name in paths for name in self.members))[:-1]
+            or None
+        )
+
+    def _record(self) -> Iterator[tuple[str, Guess]]:
+        values = members_of(self.rows)
+
+        def is_number(path: str) -> bool:
+            return any(
+                value.is_number if isinstance(value, Scalar) else isinstance(value, int)
+                for value in values.get(path, ())
+            )
+
+        yield (
+            "id",
+            Guess({"at": self.id, "as": "number"} if is_number(self.id) else self.id, _("the record's ID")),
+        )
+        changed = self.changed or UNKNOWN
+        version = {"at": self.version} if self.version else {"at": changed, "order": "time"}
+        yield "version", Guess(version, _("must increase with every change"))
+        sample = str(next(iter(self.members.get(changed, ())), 0 if is_number(changed) else ""))
+        form = next(
+            (form for pattern, form in _TIME_FORMATS.items() if re.fullmatch(pattern, sample)), "time ISO"
+        )
+        yield "changed", Guess({"at": changed, "as": form}, _("the modification time and its format"))
+        if self.deleted:
+            yield "deleted", Guess(self.deleted, _("a value here means that the record was deleted"))
+        if self.origin:
+            yield (
+                "origin",
+                Guess(self.origin, _("medmost stores its own ID here in the records that it creates")),
+            )
+
+    def _list(self) -> Iterator[tuple[str, Any]]:
+        parameters, envelope = self._parameters, sampled_members([self.listing.response])
+        since, size, page, offset, token = (
+            named(pattern, parameters)
+            for pattern in (names.SINCE, names.SIZE, names.PAGE, names.OFFSET, names.TOKEN)
+        )
+        following, total = (named(pattern, envelope, nested=True) for pattern in (names.NEXT, names.TOTAL))
+        ask = {
+            name: text for name, text in ((since, "{since}"), (size, "{size}")) if name
+        } | self._patient_filter
+        ask |= {
+            name: UNKNOWN
+            for name in parameters
+            if parameters[name] and name not in (*ask, page, offset, token)
+        }
+        pages: dict[str, Any] = {"by": "whole"}
+        if following and (
+            named(".*(url|link).*", [following]) or "previous" in envelope or "/" in str(envelope[following])
+        ):
+            pages = {"by": "link", "at": following}
+        elif following and (token or not (page or offset)):
+            pages = {"by": "token", "at": following}
+            yield (
+                "next",
+                Guess(ask | {token or UNKNOWN: "{token}"}, _("the parameters of the following pages")),
+            )
+        elif page or offset or (total and self.listing.is_saved):
+            ask[offset or page or UNKNOWN] = "{offset}" if offset else "{page}"
+            pages = {"by": "border", "first": int(not offset)} | ({"total": total} if total else {})
+            pages |= {} if size else {"size": max(len(self.rows), 2)}
+        elif size:
+            del ask[size]  # without further pages, a size would truncate the list
+        if self.listing.method != "GET":
+            yield "method", self.listing.method
+        if self._path != self._records:
+            yield "at", Guess(self._address(self.listing), _("the URL path of this data type"))
+        unused = ", ".join([name for name in parameters if name not in (*ask, token)][:12]) or "–"
+        note = _("{{since}} must filter by modification time; other parameters: {names}")
+        yield "ask", Guess(ask, note.format(names=unused))
+        if since and parameters[since]:
+            yield "since", 1970
+        if "{policy_number}" in ask.values() and self.listing.method == "GET":
+            yield "personal_data_in_url", Guess(True, _("the policy number may appear in server logs"))
+        yield "items", Guess(self._items, _("the path of the records in a page"))
+        yield "pages", Guess(pages, _("the pagination method, the first page's number and any fixed size"))
+        if not self.per_patient:
+            yield "order", Guess("any", _("use `changed` if the list is sorted by modification time"))
+
+    def _writes(self, change: Endpoint) -> Iterator[tuple[str, Guess]]:
+        create, delete = self._endpoint(["POST"], by_id=False), self._endpoint(["DELETE"], by_id=True)
+        for key, endpoint in (("create", create), ("change", change), ("delete", delete)):
+            if endpoint is None:
+                continue
+            request: dict[str, Any] = {"method": endpoint.method, "at": self._address(endpoint)}
+            for pattern, text in (("x?idempotencykey", "{key}"), ("ifmatch", '"{version}"')):
+                if header := named(pattern, endpoint.headers):
+                    request.setdefault("headers", {})[header] = text
+            if parameter := named(f"{names.VERSION} expectedversion", endpoint.parameters):
+                request["ask"] = {parameter: "{version}"}
+            if key != "create" and "{version}" not in str(request):
+                request["guard"] = "read"
+            if endpoint.method == "PATCH":
+                request["sends"] = "changed members"
+            for name in reversed(wrapper.split(".")) if (wrapper := self._wrapper(endpoint.body)) else ():
+                request["body"] = {name: request.get("body", "{record}")}
+            yield key, Guess(request, _("the request, and its protection against concurrent changes"))
+        searches = [
+            each
+            for each in self._related
+            if each.method == "POST" and re.search("(search|find|query)/?$", each.path)
+        ]
+        if searches and not self.per_patient and "{" not in searches[0].path:
+            items = _records_in(searches[0].response, self.name)[0]
+            search = {"at": self._address(searches[0]), "body": "key"} | (
+                {} if items in (self._items, UNKNOWN) else {"items": items}
+            )
+            yield "find", Guess({"key": search}, _("the search that prevents duplicates"))
+
+
+def _records_in(response: Any, name: str) -> tuple[str, list[dict[str, Any]]]:
+    """Return the path of the records in a list response, and the records."""
+    if isinstance(response, list):
+        return ROOT_PATH, rows_in([response])
+    lists = {
+        path: rows
+        for path, values in members_of([response]).items()
+        if ANY_KEY not in path and (rows := rows_in(values))
+    }
+    path = named(f"{plain_name(name)} {names.ITEMS}", lists, nested=True) or next(iter(lists), UNKNOWN)
+    return path, lists.get(path, [])
+
+
+def find_resource(api: Api, kind: str, *, personal: bool) -> Resource | None:
+    """Return the best list of a kind. A global list is preferred to a per-patient one."""
+
+    def is_list(endpoint: Endpoint) -> bool:
+        path = endpoint.path.rstrip("/")
+        if kind_named(collection_of(path) or "") != kind or path.endswith("}"):
+            return False
+        under_patient = (
+            path.count("{") == 1 and kind_named(collection_of(path.partition("{")[0]) or "") == "policy"
+        )
+        is_search = endpoint.method == "POST" and bool(named(names.LIST_VERBS, re.split("[/:]", path)[-1:]))
+        return (endpoint.method == "GET" or is_search) and ("{" not in path or (personal and under_patient))
+
+    lists = [endpoint for endpoint in api.endpoints if is_list(endpoint)]
+    lists = [endpoint for endpoint in lists if not endpoint.is_saved] or lists
+    name = named(names.KINDS[kind], [collection_of(endpoint.path) or "" for endpoint in lists])
+    best = min(
+        (endpoint for endpoint in lists if collection_of(endpoint.path) == name),
+        key=lambda each: (
+            "{" in each.path,
+            not named(names.SINCE, each.parameters),
+            each.method != "GET",
+            len(each.path),
+        ),
+        default=None,
+    )
+    return None if best is None else Resource(best, api, personal=personal)
+
+
+def shared_keys(api: Api) -> dict[str, Any]:
+    """Return the authentication and the error format."""
+    login: dict[str, Any] = {"by": "none"}
+    key_header = next((str(each.get("name")) for each in api.security if each.get("in") == "header"), None)
+    scheme = next((each for each in api.security if each.get("type") != "apiKey"), None)
+    keys: dict[str, Any] = {}
+    if scheme is None:
+        login = {"by": "fixed token", "header": key_header} if key_header else login
+    elif "basic" in (scheme.get("type"), scheme.get("scheme")):
+        login = {"by": "basic"}
+    else:
+        login = (
+            {"by": "client credentials", "at": scheme["tokenUrl"]}
+            if scheme["tokenUrl"]
+            else {"by": "fixed token"}
+        )
+    keys["login"] = Guess(login, _("the authentication method; the secrets belong in systems.toml"))
+    if scheme is not None and key_header and key_header.lower() != "authorization":
+        keys["headers"] = Guess(
+            {key_header: "{api_key}"}, _("the authentication method; the secrets belong in systems.toml")
+        )
+    keys["environment"] = Guess("not shown", _("the API sends no X-Environment header"))
+    members = members_of(endpoint.error for endpoint in api.endpoints)
+    code = named("(error)?code error", members, nested=True)
+    reason = named("(error)?(message|description|detail|text)", members, nested=True)
+    errors = {"code": [code] if code else [], "reason": reason or [], "means": {"stale": [412]}}
+    return keys | {"errors": Guess(errors, _("add the codes for a version conflict (stale) and slot_taken"))}

@@ -1,0 +1,212 @@
+"""The `medmost migrate` and `medmost audit` commands and their output."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from medmost.features.audit.schemas import Scope
+from medmost.features.runs.schemas import (
+    AuditNow,
+    AuditResult,
+    ComparedPeriods,
+    Migrate,
+    MigrationResult,
+    PlannedMigration,
+    ShowPeriod,
+)
+from medmost.features.status.cli import print_synced
+from medmost.terminal.execute import finish, perform, run_and_print
+from medmost.terminal.formatting import at, display_name, table, translate
+from medmost.terminal.options import Config, Json, Kind
+from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.responses import typed
+from medmost.translation import gettext as _
+
+
+def migrate(
+    *,
+    config: Config = None,
+    kind: Kind = None,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="print the plan without writing anything")
+    ] = False,
+    resume: Annotated[bool, typer.Option("--resume", help="resume an interrupted migration")] = False,  # noqa: ARG001  # resuming is automatic
+    report: Annotated[
+        Path | None, typer.Option("--report", help="write the plan to an .html, .xlsx or .json file")
+    ] = None,
+    per_minute: Annotated[
+        int | None, typer.Option("--per-minute", min=1, help="maximum number of requests per minute")
+    ] = None,
+    json: Json = False,
+) -> None:
+    """Run the initial synchronization of all records.
+
+    An interrupted migration resumes automatically. Exit with 1 if differences remain or errors occur.
+    """
+    if report is not None and not dry_run:
+        raise typer.BadParameter(localized(_("--report requires --dry-run")))
+    if per_minute is not None:  # applies to this process only; a running server uses its own settings
+        for system in ("GOSUSLUGI", "EMIAS"):
+            os.environ[f"MEDMOST_SYSTEMS__{system}__PER_MINUTE"] = str(per_minute)
+    target = str(report.resolve()) if report else None
+    request = Migrate(kind=kind, dry_run=dry_run, report=target, lang=lang())
+    render = typed(PlannedMigration, print_plan) if dry_run else typed(MigrationResult, print_migration)
+    finish(perform(config, request), json, render)
+
+
+def audit(
+    *,
+    config: Config = None,
+    kind: Kind = None,
+    repair: Annotated[bool, typer.Option("--repair", help="fix the differences")] = False,
+    report: Annotated[
+        Path | None, typer.Option("--report", help="write the report to an .html, .xlsx or .json file")
+    ] = None,
+    period: Annotated[
+        int | None,
+        typer.Option("--period", help="compare the audit results of this many days with the previous period"),
+    ] = None,
+    scope: Annotated[
+        Scope,
+        typer.Option(
+            "--scope",
+            help="full: all records; sliced: all records, in slices shared among the workers; "
+            "nightly: recent changes and the next share of the other records",
+        ),
+    ] = "full",
+    json: Json = False,
+) -> None:
+    """Compare both systems by key and field.
+
+    Exit with 1 if there are new differences, or if --repair leaves some.
+    """
+    target = str(report.resolve()) if report else None
+    if period is not None:
+        run_and_print(config, ShowPeriod(days=period, report=target, lang=lang()), json, print_period)
+    request = AuditNow(kind=kind, repair=repair, report=target, lang=lang(), scope=scope)
+    run_and_print(config, request, json, print_audit)
+
+
+def print_migration(result: MigrationResult) -> None:
+    """Print the status after a migration, the backup path, the audit result and how to sign it off."""
+    print_synced(result)
+    if result.backup:
+        print_localized(_("Backup before the migration: {backup}").format(backup=result.backup))
+    compared = result.compared
+    if not compared:
+        print_localized(_("Audit skipped: no data type is in stage full yet"))
+    elif compared.healthy:
+        print_localized(_("Audit: no new differences"))
+    else:
+        print_localized(_("Audit: differences found, see medmost audit"))
+    run = result.run
+    print_localized(_("To sign off the result: medmost runs sign migration {run}").format(run=run))
+
+
+def print_plan(result: PlannedMigration) -> None:
+    """Print a migration plan, with one row for each kind, outcome and target system."""
+    from medmost.features.migration.report import LABELS
+
+    rows = table(*(localized(LABELS[name]) for name in ("kind", "what", "side", "count")))
+    for group in result.groups:
+        side = localized(LABELS[group.side]) if group.side else ""
+        rows.add_row(display_name(group.kind), localized(LABELS[group.what]), side, str(group.count))
+    out.print(rows)
+    for source, code in result.errors.items():
+        out.print(f"{', '.join(map(display_name, source.split()))}: {code}", style="red")
+    for warning in result.warnings:
+        out.print(f"! {warning[lang()]}", style="yellow")
+    write_count = result.planned
+    print_localized(_("Records to send: {write_count}. Nothing was written").format(write_count=write_count))
+
+
+def print_period(result: ComparedPeriods) -> None:
+    """Print the audit statistics of the current and the previous period side by side."""
+    current, previous = result.present, result.former
+    rows = table("", localized(_("current period")), localized(_("previous")))
+    labels = {
+        "audits": localized(_("audits")),
+        "objects": translate("Records", context="count"),
+        "found": translate("Findings"),
+        "repaired": translate("repaired"),
+    }
+    for name, label in labels.items():
+        rows.add_row(label, str(getattr(current, name)), str(getattr(previous, name)))
+    out.print(rows)
+    for name, count in current.by_kind.items():
+        out.print(f"  {display_name(name)}: {count}")
+
+
+def print_audit(result: AuditResult) -> None:
+    """Print the counts for each kind and the newly found differences."""
+    known_label = localized(_("known differences"))
+    totals = table(
+        translate("Data type"),
+        translate("Records", context="count"),
+        translate("In sync"),
+        known_label,
+        localized(_("new")),
+    )
+    for row in result.totals:
+        totals.add_row(
+            *(str(row.get(name, 0)) for name in ("title", "objects", "level", "known", "findings"))
+        )
+    out.print(totals)
+    if result.lines:
+        findings = table(
+            translate("Data type"),
+            localized(_("difference")),
+            translate("Record"),
+            translate("fields"),
+            localized(_("repair")),
+        )
+        for kind, what, key, fields, __, __, repair in result.lines:
+            findings.add_row(kind, what, key, fields, repair)
+        out.print(findings)
+    if (omitted := len(result.findings) - len(result.lines)) > 0:
+        print_localized(_("{omitted} more: medmost audit --report FILE.html").format(omitted=omitted))
+    if released := result.repaired and result.repaired.released:
+        print_localized(_("Released from quarantine: {released}").format(released=released))
+    print_coverage(result)
+    print_repair_advice(result)
+    if result.healthy:
+        print_localized(_("No new differences"))
+
+
+def print_coverage(result: AuditResult) -> None:
+    """Print when the oldest slice was verified, for each kind that was audited only in part."""
+    for kind in result.partial:
+        times = [part.verified_at for part in result.slices if part.kind == kind]
+        if None in times:
+            message = _("some slices have not been verified yet")
+        else:
+            oldest = at(min(filter(None, times)))
+            message = _("the oldest slice was verified on {oldest}").format(oldest=oldest)
+        name = display_name(kind)
+        print_localized(_("{name}: audited in part; {reason}").format(name=name, reason=message))
+
+
+def print_repair_advice(result: AuditResult) -> None:
+    """Explain how the findings get fixed: by manual entry, by medmost at a later stage, or by a repair."""
+    findings, unsent = result.findings, {row.kind: row for row in result.unsent}
+    manual = sum(finding.plan.startswith(("person enter_", "person correct")) for finding in findings)
+    if manual:
+        print_localized(
+            _("Double entry: staff must enter {manual} of them, see medmost entries list").format(
+                manual=manual
+            )
+        )
+    for row in unsent.values():
+        print_localized(
+            _(
+                "{title}: writes are disabled in stage {stage}. The differences will be fixed in stage "
+                "roll-out, see medmost stage show"
+            ).format(title=row.title, stage=row.stage)
+        )
+    repairable = len(findings) - manual - sum(finding.kind in unsent for finding in findings)
+    if repairable and not result.repaired:
+        print_localized(_("To fix them: medmost audit --repair"))

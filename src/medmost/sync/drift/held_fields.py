@@ -1,0 +1,193 @@
+"""Hold and release fields that are affected by schema drift.
+
+A held field retains its last known value and is not propagated. The other fields of the record are
+synchronized as usual. A hold ends when the field returns, when its mapping changes, or when an operator
+releases it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from medmost.domain.record import Fields, Side
+from medmost.domain.states import PairState
+from medmost.mapping.drift.classify import SchemaChange
+from medmost.mapping.language import FieldRule, RowField
+from medmost.store.controls import drift
+from medmost.store.controls.drift import DriftRow
+from medmost.store.records import pairs
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import commit
+from medmost.sync.drift import held_releases, missing_fields
+from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.schema_profiles import SideKind
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+
+def record_finding(work: UnitOfWork, side_kind: SideKind, found: SchemaChange) -> None:
+    """Store a drift finding unless it is already stored.
+
+    For a breaking finding, hold the field starting with the current page and notify operators.
+    """
+    side, kind = side_kind
+    breaking = found.risk == "breaking"
+    held = found.field in work.context.schema_watch.held.get(side_kind, frozenset())
+    if breaking and held and drift.is_field_held(work.tx, side.value, kind, found.field):
+        # The database is checked too, because the transaction that held the field may have been rolled
+        # back. In that case, the finding must be recorded again.
+        return
+    drifted = DriftRow(
+        id=0,
+        system=side.value,
+        kind=kind,
+        field=found.field,
+        at=found.at,
+        what=found.what,
+        risk=found.risk,
+        moved_to=found.to,
+        formats=",".join(found.formats),
+        place=mapping_signature(work.context, kind, side, found.field),
+        found_at=work.now,
+    )
+    if not drift.find(work.tx, drifted):
+        if breaking:  # another process stored the finding first
+            work.context.schema_watch.hold(side_kind, found.field)
+        return
+    work.add_journal_note("drift", f"{found.code} {side.value} {kind} {found.field or found.at}")
+    if breaking:
+        work.context.schema_watch.hold(side_kind, found.field)
+        work.emit_event("drift", side.value, kind, found.code)
+        _remap_invalid_records(work, side_kind)
+
+
+def mapping_signature(context: Context, kind: str, side: Side, field: str) -> str:
+    """Serialize the mapping of a field on a side. A finding ends when this value changes."""
+    name, _, row_field = field.partition("[].")
+    rule: RowField | None = next(
+        (candidate for candidate in context.mappings[kind].rule.fields if candidate.name == name), None
+    )
+    if row_field and isinstance(rule, FieldRule):
+        rule = next((candidate for candidate in rule.rows if candidate.name == row_field), None)
+    if rule is None:
+        return ""
+    return msgspec.json.encode(
+        [rule.location(side), rule.codes, *([rule.words] if rule.words else [])]
+    ).decode()
+
+
+def _remap_invalid_records(work: UnitOfWork, side_kind: SideKind) -> None:
+    """Remap the records that were invalid because of the field before it was held."""
+    side, kind = side_kind
+    ids = pairs.ids_in_states(work.tx, [kind], [PairState.INVALID], limit=1000)
+    work.load(ids)
+    for id_ in ids:
+        state = work.rows[id_].pair.side(side)
+        if state.problems and (doc := state.doc) is not None:
+            reading = work.context.mappings[kind].read(side, doc)
+            adjusted = work.context.schema_watch.with_held_values(side_kind, reading, work.rows[id_])
+            state.problems = adjusted.problems
+            state.current = None if adjusted.problems else adjusted.fields
+            replan(work, work.rows[id_])
+
+
+def apply_field_holds(context: Context, mapped: MappedObservation, row: PairRow) -> None:
+    """Restore the held values in an observation of a known pair, and update its blind indexes."""
+    observation = mapped.observation
+    if mapped.reading is None:
+        return
+    adjusted = context.schema_watch.with_held_values(
+        (observation.side, observation.kind), mapped.reading, row
+    )
+    if adjusted is mapped.reading:
+        return
+    kind = context.mappings[observation.kind].kind
+    mapped.reading = adjusted
+    mapped.key_index = context.key_index(kind, adjusted.fields)
+    mapped.patient_index = context.patient_index(kind, adjusted.fields) or row.patient_index
+
+
+def omitted_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:
+    """Return the last known values of fields that a side no longer returns, even under a new name.
+
+    A write that replaces the record must include these values, because the system may clear fields that the
+    document omits.
+    """
+    side_kind, state, watch = (side, row.pair.kind), row.pair.side(side), work.context.schema_watch
+    held = watch.held.get(side_kind, frozenset())
+    names = set(watch.retained_fields(side_kind, state.ref)) - held
+    if held:
+        names |= {
+            finding.field
+            for finding in drift.active(work.tx)
+            if (finding.system, finding.kind, finding.what) == (*side_kind, "lost")
+        }
+    last_known = state.current or {}
+    return {name: last_known[name] for name in names if last_known.get(name) is not None}
+
+
+def must_wait(context: Context, kind: str, side: Side, op: str) -> bool:
+    """Return whether a write must wait because of a held field.
+
+    A create would be incomplete. If the patient field is held, the patient cannot be verified for any write.
+    """
+    held = context.schema_watch.held.get((side, kind))
+    return held is not None and (op == "create" or context.mappings[kind].kind.patient in held)
+
+
+def release_fields(work: UnitOfWork, findings: Sequence[DriftRow], by: str) -> None:
+    """End these findings, resume propagating their fields and reprocess the affected records."""
+    drift.end(work.tx, [finding.id for finding in findings], by, work.now)
+    for finding in findings:
+        side_kind = Side(finding.system), finding.kind
+        if finding.risk == "breaking":
+            work.context.schema_watch.release(side_kind, finding.field)
+            work.context.schema_watch.returned_refs.pop((*side_kind, finding.field), None)
+            code = f"MM-DRIFT-{finding.what.upper()}"
+            if finding.found_at == work.now:  # one outlier in an otherwise valid page does not need an alert
+                work.drop_event("drift", finding.system, finding.kind, code)
+            else:
+                work.emit_event("drift-ok", finding.system, finding.kind, code)
+        work.add_journal_note(
+            "drift-ended", f"{finding.system} {finding.kind} {finding.field or finding.at} {by}"
+        )
+    for finding in findings:  # use a second loop so that all holds are released first
+        if finding.risk == "breaking":
+            since = work.now if finding.found_at == work.now else drift.missing_since(work.tx, finding)
+            held_releases.start_release(work, Side(finding.system), finding.kind, finding.field, since)
+
+
+def reload_holds(tx: Transaction, context: Context) -> None:
+    """Reload the held fields from the database to pick up changes made by other processes."""
+    held: dict[SideKind, frozenset[str]] = {}
+    for finding in drift.active(tx):
+        if finding.risk == "breaking" and finding.kind in context.mappings:
+            side_kind = Side(finding.system), finding.kind
+            held[side_kind] = held.get(side_kind, frozenset()) | {finding.field}
+    context.schema_watch.held = held
+
+
+def restore_holds(work: UnitOfWork) -> None:
+    """Restore the field holds at startup, and end the findings whose mapping has changed."""
+    resolved = []
+    for finding in drift.active(work.tx):
+        side = Side(finding.system)
+        if (
+            finding.kind in work.context.mappings
+            and mapping_signature(work.context, finding.kind, side, finding.field) == finding.place
+        ):
+            if finding.risk == "breaking":
+                work.context.schema_watch.hold((side, finding.kind), finding.field)
+        else:
+            resolved.append(finding)
+    drift.end(work.tx, [finding.id for finding in resolved], "mapping", work.now)
+    for finding in resolved:
+        if finding.risk == "breaking":
+            work.context.schema_watch.release((Side(finding.system), finding.kind), finding.field)
+            work.emit_event("drift-ok", finding.system, finding.kind, f"MM-DRIFT-{finding.what.upper()}")
+            missing_fields.accept_missing(work, (Side(finding.system), finding.kind), finding.field)
+    if resolved:
+        commit(work, ended=[f"{finding.system} {finding.kind} {finding.field}" for finding in resolved])

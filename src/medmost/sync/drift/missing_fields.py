@@ -1,0 +1,63 @@
+"""Distinguish a field that a user cleared from a field that the system no longer returns.
+
+If a field that was always present is missing from one record, the cause is unknown, and webhooks deliver
+records individually. That record therefore retains its last known value until more records arrive.
+
+If a later record contains the field, the field is optional. The affected records are then fetched again, and
+the empty value is propagated. If enough consecutive records omit the field, it is considered lost and is held
+(`sync.drift.schema_drift`).
+"""
+
+from __future__ import annotations
+
+from medmost.domain.record import BOTH, Side
+from medmost.mapping.drift.profile import NULL, LearnedSchema
+from medmost.store.controls import drift
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.schema_profiles import SchemaWatch, SideKind
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+
+def always_had_value(schema: LearnedSchema, paths: tuple[str, ...]) -> bool:
+    """Return whether every record in the learned schema had a value at one of these paths."""
+    leaves = [schema.leaves[path] for path in paths if path in schema.leaves]
+    return any(leaf.seen >= schema.records and NULL not in leaf.types for leaf in leaves)
+
+
+def missing_refs(watch: SchemaWatch, side_kind: SideKind) -> dict[str, list[str]]:
+    """Return the refs that retain each field's value, in the format that is stored with the schema."""
+    return {key[2]: sorted(refs) for key, refs in watch.suspect_refs.items() if key[:2] == side_kind and refs}
+
+
+def accept_missing(work: UnitOfWork, side_kind: SideKind, field: str) -> None:
+    """Accept that a field is optional, and schedule a read of the records that retained its value."""
+    (side, kind), watch = side_kind, work.context.schema_watch
+    for ref in sorted(watch.suspect_refs.pop((side, kind, field), ())):
+        id_, _ = work.alias(kind, side, ref)
+        row = work.rows.get(id_) if id_ is not None else None
+        if row is None:
+            continue
+        state = row.pair.side(side)
+        doc = state.doc
+        if state.ref != ref or doc is None or state.current is None or state.sent is not None:
+            # The record is deleted or has no consent, or a pending response will return it anyway.
+            continue
+        if work.context.mappings[kind].read(side, doc).fields.get(field) is not None:
+            # The value was always present, under a name that has since been added to the mapping.
+            continue
+        if field in state.dropped_fields:  # medmost's write lost the value; no user cleared it
+            state.omitted_fields = (*state.omitted_fields, field)
+        # A document without the field is also unsafe as the basis of an update.
+        state.doc, state.current, state.problems = None, None, ()
+        watch.to_read.add(side)
+        replan(work, row)
+
+
+def restore(work: UnitOfWork) -> None:
+    """Restore the unconfirmed missing fields at startup, so that counting resumes."""
+    watch = work.context.schema_watch
+    for kind in work.context.mappings:
+        for side in BOTH:
+            for field, refs in drift.unconfirmed_missing(work.tx, side.value, kind).items():
+                key: tuple[Side, str, str] = (side, kind, field)
+                watch.suspect_refs[key], watch.missing_refs[key] = set(refs), set(refs)

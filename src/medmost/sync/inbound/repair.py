@@ -1,0 +1,139 @@
+"""Reconcile pairs after an audit by resetting their baselines (rule: change-per-field).
+
+If two records differ but neither has changed from its baseline, the merge writes nothing, and polling never
+resets a baseline. A repair that an operator requests discards the baselines of the differing fields, so the
+field's owner wins or an operator decides. A record that disappeared from its system without a tombstone is
+treated as if it had never existed, and is created again if creation is allowed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from medmost.domain.merge import merge
+from medmost.domain.pairing import reset_side
+from medmost.domain.record import BOTH, Pair, Side, SideState
+from medmost.domain.states import DeliveryState, Presence
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import commit
+from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.planning import plan_pair
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+
+class RepairTask(msgspec.Struct, frozen=True):
+    """A pair that an audit found to be out of sync.
+
+    `lost` lists the sides on which the record disappeared without a tombstone.
+    """
+
+    pair: int
+    fields: Sequence[str] = ()
+    lost: Sequence[Side] = ()
+
+
+class RepairResult(msgspec.Struct, frozen=True):
+    """The state of a pair after a repair, with the pending operation and fields for each side."""
+
+    state: str
+    writes: dict[Side, tuple[str, list[str]]]
+    conflicts: list[str]
+
+
+def reset_if_content_changed(pair: Pair, mapped: MappedObservation) -> None:
+    """Prepare to ingest a known version again if its content now differs (rule: held-field).
+
+    A value that changed without a new version is not a user's edit, so the field's baseline is discarded.
+    """
+    side = mapped.observation.side
+    state, reading = pair.side(side), mapped.reading
+    if (
+        state.version != mapped.observation.version
+        or state.presence != Presence.HERE
+        or state.sent is not None
+    ):
+        return
+    # An earlier release may have delivered a record that is now read as withdrawn or restricted.
+    if reading is None or reading.restricted != state.restricted:
+        state.doc = None
+    if state.current is None or reading is None:
+        return
+    changed_fields = [name for name, value in reading.fields.items() if value != state.current.get(name)]
+    if not changed_fields and not reading.problems:
+        return
+    discard_baseline(pair, [name for name in changed_fields if state.current.get(name) is not None])
+    state.doc = None
+
+
+def discard_baseline(pair: Pair, fields: Sequence[str]) -> None:
+    """Discard the baselines of these fields, so that they are merged as in an initial match."""
+    for side in BOTH:
+        baseline = pair.side(side).baseline
+        if baseline is not None:
+            pair.side(side).baseline = {name: value for name, value in baseline.items() if name not in fields}
+
+
+def repair_pairs(
+    tx: Transaction, context: Context, action: str, tasks: Sequence[RepairTask], correlation: str
+) -> dict[int, RepairResult]:
+    """Repair the differences that the merge did not resolve, and return the results by pair ID.
+
+    Call this after the current versions of these records have been ingested.
+    """
+    work = UnitOfWork(tx, context, action, correlation)
+    work.load(task.pair for task in tasks)
+    for task in tasks:
+        row = work.rows.get(task.pair)
+        if row is not None and not row.pair.closed and not row.pair.hold and not row.pair.disputed:
+            _repair_pair(work, row, task)
+        elif row is not None:
+            replan(work, row)  # an earlier release may have left a copy that must be retracted
+    commit(work)
+    return {task.pair: _build_result(work, work.rows[task.pair]) for task in tasks if task.pair in work.rows}
+
+
+def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
+    pair, kind = row.pair, work.context.kind(row.pair.kind)
+    lost = [side for side in task.lost if _can_reset(pair.side(side), work.now)]
+    for side in lost:
+        if pair.side(side.other).presence == Presence.HERE:
+            if (ref := pair.side(side).ref) is not None:  # a restored system can give this ID to a new record
+                work.bind(pair.kind, side, ref, None)
+            reset_side(pair, side)
+            delivery = work.delivery(pair.id, side)
+            if delivery is not None and delivery.state != DeliveryState.IN_FLIGHT:
+                work.drop_delivery(pair.id, side)  # the create must not inherit a backoff or a dead letter
+    merged = merge(pair, kind, work.now)
+    unresolved = [] if merged.writes or merged.conflicts else _differing_fields(pair, task.fields)
+    if unresolved:
+        discard_baseline(pair, unresolved)
+    if unresolved or lost:
+        replan(work, row)
+
+
+def _can_reset(state: SideState, now: float) -> bool:
+    """Return whether a side has a record and no write that could still be applied."""
+    sent = state.sent
+    return state.presence == Presence.HERE and (sent is None or (sent.op != "create" and now >= sent.until))
+
+
+def _differing_fields(pair: Pair, fields: Sequence[str]) -> list[str]:
+    gosuslugi_fields, emias_fields = pair.gosuslugi.current, pair.emias.current
+    return (
+        []
+        if gosuslugi_fields is None or emias_fields is None
+        else [name for name in fields if gosuslugi_fields.get(name) != emias_fields.get(name)]
+    )
+
+
+def _build_result(work: UnitOfWork, row: PairRow) -> RepairResult:
+    merged = plan_pair(work, row).merged
+    due = [side for side in BOTH if work.delivery(row.pair.id, side) is not None]
+    writes = {
+        side: (str(plan.op), sorted(plan.fields)) for side, plan in merged.writes.items() if side in due
+    }
+    return RepairResult(row.state, writes, sorted(merged.conflicts))

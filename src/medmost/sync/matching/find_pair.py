@@ -1,0 +1,361 @@
+"""Find a record's pair by its ID, origin ID or natural key, or create one (rule: one-pair-per-record)."""
+
+from __future__ import annotations
+
+from medmost.domain import pairing
+from medmost.domain.kinds import Kind
+from medmost.domain.merge import is_rejected_record
+from medmost.domain.record import Observation, Pair, Reading, Side
+from medmost.domain.states import Hold, Presence
+from medmost.store.records.pairs import PairRow
+from medmost.sync.matching import patient
+from medmost.sync.matching.erased_patients import is_blocked_by_erasure
+from medmost.sync.matching.lost_deletes import review_pending_deletes
+from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.replan import merge_halves, release_key_duplicates, replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.stops import brakes
+from medmost.sync.waits import swaps
+
+
+def find_or_create_pair(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
+    """Find or create the pair of an observed record.
+
+    Return None if the record changes nothing (a tombstone of an unknown record, or an outdated version of a
+    deleted record), if it is a duplicate on this side that needs manual review, or if it belongs to an erased
+    patient.
+    """
+    observation = record.observation
+    pair_id, gone_version = work.holder(observation.kind, observation.side, observation.ref)
+    if pair_id is not None:
+        return work.rows.get(pair_id)
+    # No pair is bound to this ID, but the record's origin ID may identify one.
+    origin_row = _by_origin(work, observation)
+    if observation.gone:
+        return _tombstone_of_unknown(work, observation, origin_row, gone_version)
+    if gone_version is not None and gone_version >= observation.version:
+        return None  # an outdated page must not restore a deleted record
+    # The record exists and is unbound. If its pair already has another record on this side, one of the two is
+    # a duplicate.
+    if origin_row is not None and origin_row.pair.side(observation.side).presence == Presence.HERE:
+        work.bind(observation.kind, observation.side, observation.ref, origin_row.pair.id)
+        if replace_adopted(work, origin_row, observation):
+            return origin_row
+        origin_row.pair.holds.add(Hold.SURPLUS)
+        replan(work, origin_row)
+        return None
+    # The pair has no record on this side, or there is no pair yet.
+    row = _by_moved_visit(work, record) or match(work, record, origin_row)
+    if row is None:
+        return None
+    state = row.pair.side(observation.side)
+    state.ref = observation.ref
+    if origin_row is None:
+        if work.context.kind(observation.kind).is_remote(observation.side.other):
+            _hold_if_orphaned(work, row, observation)
+        patient.check_same_person(work, row, record)
+    work.bind(observation.kind, observation.side, observation.ref, row.pair.id)
+    return row
+
+
+def _hold_if_orphaned(work: UnitOfWork, row: PairRow, observation: Observation) -> None:
+    """Hold a copy that medmost created for a pair that no longer exists, until its source is found.
+
+    After a rollback or an erasure, the source may have been moved or deleted. Creating it from the copy would
+    then duplicate or revive it.
+    """
+    kind, origin = work.context.kind(row.pair.kind), work.context.cipher.parse_origin_id(observation.origin)
+    if row.pair.side(observation.side.other).ref is not None:
+        row.pair.holds.discard(Hold.ORPHANED)
+    elif origin and origin[0] not in work.rows and (kind.personal or work.context.is_person(kind)):
+        row.pair.holds.add(Hold.ORPHANED)
+
+
+def _accepts_records(pair: Pair) -> bool:
+    """Return whether a record may join the pair. An orphaned copy is held only until its source does."""
+    return pair.holds <= {Hold.ORPHANED}
+
+
+def replace_adopted(work: UnitOfWork, row: PairRow, created: Observation) -> bool:
+    """Put the record that medmost created into its pair, and move the adopted record to a new pair.
+
+    The two records get mixed up if a user cancels the new visit and books its time slot again, and medmost
+    receives the booking first. Return False if medmost created both records, because an operator must then
+    decide which to retain.
+    """
+    side, adopted = created.side, row.pair.side(created.side)
+    if work.context.cipher.parse_origin_id(adopted.origin) is not None:
+        return False
+    assert adopted.ref is not None
+    adopted_row = work.new_pair(row.pair.kind)
+    adopted_row.pair.put(side, pairing.replace_adopted(row.pair, side, created.ref))
+    if not work.context.kind(row.pair.kind).key_released(adopted.current):
+        adopted_row.pair.holds.add(Hold.DUPLICATE)  # until either record releases the shared natural key
+    adopted_row.pair.filing = row.pair.filing
+    adopted_row.observed_at[side.value] = row.observed_at.get(side.value, work.now)
+    work.bind(row.pair.kind, side, adopted.ref, adopted_row.pair.id)
+    work.index_patient(adopted_row, row.patient_index)
+    replan(work, adopted_row)
+    return True
+
+
+def _by_origin(work: UnitOfWork, observation: Observation) -> PairRow | None:
+    """Return the pair that created this record according to its origin ID, or None if there is none."""
+    origin = work.context.cipher.parse_origin_id(observation.origin)
+    if origin is None:
+        return None
+    work.load([origin[0]])
+    row = work.rows.get(origin[0])
+    if row is None and brakes.check_unknown_origin(work, origin[0]):
+        review_pending_deletes(work)
+    if row is None or row.pair.kind != observation.kind or row.pair.closed:
+        return None
+    if work.alias(observation.kind, observation.side, observation.ref)[0] not in (None, row.pair.id):
+        return None  # the record belonged to another patient when its pair was closed
+    reassigned = (
+        row.pair.hold == Hold.REASSIGNED and row.pair.side(observation.side).presence == Presence.GONE
+    )
+    return None if reassigned else row  # a reassigned record retains its origin ID
+
+
+def _tombstone_of_unknown(
+    work: UnitOfWork, observation: Observation, origin_row: PairRow | None, tombstone_version: int | None
+) -> PairRow | None:
+    """Process the tombstone of a record that is not bound to a pair (rule: tombstones-stay).
+
+    If a pair has just created the record, return that pair. Otherwise, store the tombstone and return None.
+    """
+    if origin_row is None or origin_row.pair.side(observation.side).ref is not None:
+        if tombstone_version is None or tombstone_version < observation.version:
+            work.store_tombstone(observation)
+        return None
+    if origin_row.pair.side(observation.side).sent is not None:  # deleted before the create was confirmed
+        pairing.confirm_deleted_create(origin_row.pair, observation.side)
+    origin_row.pair.side(observation.side).ref = observation.ref
+    work.bind(observation.kind, observation.side, observation.ref, origin_row.pair.id)
+    return origin_row
+
+
+def match(work: UnitOfWork, record: MappedObservation, origin_row: PairRow | None) -> PairRow | None:
+    """Find a record's pair by its natural key, or create one. The record replaces any previous record.
+
+    `origin_row` is the pair that created the record, if any. Return None if the record belongs to an erased
+    patient.
+    """
+    observation, reading = record.observation, record.reading
+    assert reading is not None  # the caller handles tombstones
+    kind = work.context.kind(observation.kind)
+    if origin_row is not None:
+        _vacate(origin_row.pair, observation.side)
+        return origin_row
+    has_duplicate = False
+    for row in work.with_key(observation.kind, record.key_index):
+        if not _accepts_records(row.pair):
+            continue
+        state = row.pair.side(observation.side)
+        if record.moved_to is None and not _is_same_occurrence(kind, row.pair, observation, reading):
+            continue  # a moved record only appears to be canceled, so it skips this check
+        if _follows_unstored_cancellation(kind, row, observation, reading):
+            continue
+        if state.presence == Presence.GONE and is_for_other_patient(work, row, record):
+            swaps.yield_key(work, row, observation.side)
+            continue
+        if state.ref is None or state.presence == Presence.GONE:
+            _vacate(row.pair, observation.side)
+            return row
+        if row.key_live:
+            has_duplicate = True
+    previous_row = _by_sent_key(work, record) or _by_previous_key(work, record)
+    if previous_row is not None:
+        return previous_row
+    if is_blocked_by_erasure(work, record):
+        return None
+    row = work.new_pair(observation.kind)
+    if _is_number_of_other_policy(work, record, reading):
+        row.pair.holds.add(Hold.IDENTITY)
+    if has_duplicate and not kind.key_released(reading.fields):
+        row.pair.holds.add(Hold.DUPLICATE)
+    return row
+
+
+def is_for_other_patient(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    if not work.context.kind(row.pair.kind).personal or None in (row.patient_index, record.patient_index):
+        return False
+    return not work.same_patient(row.patient_index, record.patient_index)
+
+
+def _by_moved_visit(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
+    """Return the pair of the visit that was moved to this record (rule: moved-visit-stays-paired).
+
+    The previous record is detached from the pair.
+    """
+    observation = record.observation
+    if record.moved_from is None:
+        return None
+    pair_id, _ = work.alias(observation.kind, observation.side, record.moved_from)
+    row = work.rows.get(pair_id) if pair_id is not None else None
+    if row is None or row.pair.closed or row.pair.side(observation.side).ref != record.moved_from:
+        return None
+    _vacate(row.pair, observation.side)
+    return row
+
+
+def follow_moved_visit(
+    work: UnitOfWork, row: PairRow, observation: Observation, successor: str, key: bytes | None
+) -> bool:
+    """Continue the pair of a moved visit with the successor that the old record references.
+
+    The old record appears canceled, but that cancellation must not be propagated. Return False if the
+    successor already has a complete pair. The old record is then processed as an ordinary cancellation.
+    """
+    if row.pair.side(observation.side).ref != observation.ref:
+        return False
+    successor_pair_id = work.alias(observation.kind, observation.side, successor)[0] or row.pair.id
+    if successor_pair_id == row.pair.id:
+        work.bind(observation.kind, observation.side, successor, row.pair.id)
+        _vacate(row.pair, observation.side, successor)
+        state = row.pair.side(observation.side)
+        state.presence, state.current, state.doc = (
+            Presence.HERE,
+            None,
+            None,
+        )  # exists, but has not been read yet
+    elif _is_empty(row.pair) or merge_halves(
+        work, row, work.rows[successor_pair_id], except_side=observation.side
+    ):  # the successor was ingested first
+        work.bind(observation.kind, observation.side, observation.ref, successor_pair_id)
+        state = row.pair.side(observation.side)
+        # An earlier record in the chain of moves may have marked this side as present.
+        state.ref, state.presence = None, Presence.NEVER
+    else:
+        return False
+    if key is not None:
+        work.add_previous_key(row.pair.kind, key, successor_pair_id)
+    replan(work, row)
+    if key is not None:  # a successor with the same key, such as a merged patient, is not a duplicate now
+        release_key_duplicates(work, row.pair.kind, key)
+    return True
+
+
+def _is_empty(pair: Pair) -> bool:
+    """Return whether both sides are empty, which means that the pair was created for the current record.
+
+    A record that is only referenced by a moved visit has no version yet, so it counts as unknown.
+    """
+    return all(pair.side(side).version < 0 and pair.side(side).sent is None for side in Side)
+
+
+def _by_sent_key(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
+    """Return the pair whose unconfirmed create request has this key (rule: one-pair-per-record).
+
+    The pair's own key may have changed since the request was sent.
+    """
+    observation = record.observation
+    row = work.with_previous_key(observation.kind, record.key_index)
+    if row is None:
+        return None
+    state = row.pair.side(observation.side)
+    if state.sent is None or state.presence == Presence.HERE:
+        return None
+    if work.context.key_index(work.context.kind(observation.kind), state.sent.fields) != record.key_index:
+        return None
+    _vacate(row.pair, observation.side)
+    return row
+
+
+def _by_previous_key(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
+    """Return the pair that previously had this key, if it has no record on this side.
+
+    One system receives a moved visit or a new policy number later than the other
+    (rule: former-numbers-count). If the pair's visit has since been deleted, this record is a different visit
+    and does not match.
+    """
+    observation = record.observation
+    row = _previous_key_owner(work, record)
+    if row is None:
+        return None
+    state = row.pair.side(observation.side)
+    free = state.presence == Presence.NEVER or (
+        state.presence == Presence.GONE and work.context.is_person(work.context.kind(observation.kind))
+    )
+    if not free or state.sent is not None:
+        return None
+    _vacate(row.pair, observation.side)
+    return row
+
+
+def _previous_key_owner(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
+    """Return the pair that previously had this key, or None if there is none or it is held for review."""
+    row = work.with_previous_key(record.observation.kind, record.key_index)
+    return row if row is not None and _accepts_records(row.pair) else None
+
+
+def _is_number_of_other_policy(work: UnitOfWork, record: MappedObservation, reading: Reading) -> bool:
+    """Return whether another record of the same patient previously had this policy number.
+
+    This happens if a merge of two policies was undone, or if the patient has two policies.
+    """
+    observation = record.observation
+    row = (
+        _previous_key_owner(work, record)
+        if work.context.is_person(work.context.kind(observation.kind))
+        else None
+    )
+    if row is None or reading.problems:
+        return False
+    stored_fields = row.pair.side(observation.side).current
+    return stored_fields is not None and not patient.is_other_person(stored_fields, reading.fields)
+
+
+def _vacate(pair: Pair, side: Side, ref: str | None = None) -> None:
+    """Detach the current record on this side, so that the pair can accept a new record.
+
+    An unconfirmed update or delete of the previous record is discarded, but the new record may have inherited
+    its values (rule: late-write-is-no-change). An unconfirmed create is retained, because it may have created
+    the new record.
+    """
+    state = pair.side(side)
+    state.ref, state.version = ref, -1
+    if state.sent is not None and state.sent.op != "create":
+        pairing.record_late_values(state, state.sent.fields)
+        state.sent = None
+
+
+def _follows_unstored_cancellation(
+    kind: Kind, row: PairRow, observation: Observation, reading: Reading
+) -> bool:
+    """Return whether this is a new booking of a slot whose canceled visit has no stored values."""
+    other = row.pair.side(observation.side.other)
+    if not kind.releases_key or row.key_live or not other.is_unread or other.version < 0:
+        return False
+    is_older = observation.stamp is not None and other.stamp is not None and observation.stamp < other.stamp
+    return kind.has_initial_status(reading.fields) and not is_older
+
+
+def _is_same_occurrence(kind: Kind, pair: Pair, observation: Observation, reading: Reading) -> bool:
+    """Return whether this record can match the pair, given that either may have released its key.
+
+    A visit and its cancellation are the same visit, but a canceled visit and a new booking of the same time
+    slot are different visits. On the first match, only the modification timestamps distinguish the two cases:
+    a booking made after the cancellation is a different visit. A visit that has left its initial state is not
+    a new booking, so the records match and disagree. A visit that this system rejected never existed in it.
+    """
+    other = pair.side(observation.side.other)
+    if other.current is None:
+        return True
+    ended_here, ended_there = kind.key_released(reading.fields), kind.key_released(other.current)
+    rejected_here, rejected_there = (
+        is_rejected_record(kind, fields) for fields in (reading.fields, other.current)
+    )
+    if rejected_here != rejected_there:
+        # Without a record on this side, only the write-back of a rejection can have set a baseline.
+        written_back = rejected_there and other.baseline is not None
+        if (ended_here and ended_there) or (written_back and pair.side(observation.side).ref is None):
+            return False
+    if ended_here == ended_there:
+        return True
+    if not kind.has_initial_status(other.current if ended_here else reading.fields):
+        return True
+    if observation.stamp is None or other.stamp is None:
+        return False
+    return (observation.stamp > other.stamp) if ended_here else (observation.stamp < other.stamp)

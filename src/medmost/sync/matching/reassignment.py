@@ -1,0 +1,227 @@
+"""Move a record to the correct patient after its system has corrected it (rule: patient-stays).
+
+The old pair loses the record as if it had been deleted, so a separate write deletes the copy in the other
+system. The record continues in a pair of the correct patient. Stages, brakes, links and conflicts apply to
+both pairs as usual.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from medmost.domain.identity import shares_snils_with_consenter
+from medmost.domain.kinds import POLICY
+from medmost.domain.reassignment import detach_record, recreate_copy, same_key_except_patient
+from medmost.domain.record import Side, SideState
+from medmost.domain.states import Hold, Presence
+from medmost.store.records import counterparts, links, pairs
+from medmost.store.records.pairs import PairRow
+from medmost.sync.double_entry import compare
+from medmost.sync.matching.find_pair import match
+from medmost.sync.matching.restored_records import is_other_document, recently_restored
+from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.policy_identity import person_on
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
+
+CORRECTED = "MM-PATIENT-CORRECTED"
+
+
+def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a record with a different patient is a correction and not a mix-up.
+
+    In a mix-up, the system returns the body of a different record: either a known record or a record with
+    different identifying fields. If the two records of a pair never belonged to the same patient, an operator
+    must decide which is correct.
+
+    If an operator has reviewed and released the record (`record.identity_confirmed`), fields other than the
+    patient may have been corrected too, and two records may have been swapped.
+    """
+    observation = record.observation
+    kind = work.context.kind(record.observation.kind)
+    state = row.pair.side(record.observation.side)
+    if not kind.personal or record.reading is None:
+        return False
+    rivals = _rivals(work, row, record)
+    if any(candidate.pair.hold != Hold.QUARANTINED or not record.identity_confirmed for candidate in rivals):
+        return False
+    if state.version < 0:
+        # medmost created the record for the previous patient, and it was corrected afterward.
+        origin = work.context.cipher.parse_origin_id(observation.origin)
+        created_by_pair = origin is not None and origin[0] == row.pair.id
+        # The system moved the record and corrected it before medmost read it. It references the pair's
+        # previous record.
+        moved = (
+            record.moved_from is not None
+            and work.alias(observation.kind, observation.side, record.moved_from)[0] == row.pair.id
+        )
+        return (
+            created_by_pair
+            or moved
+            or record.identity_confirmed
+            or row.pair.side(observation.side.other).presence == Presence.NEVER
+        )
+    if record.identity_confirmed:
+        return True
+    if observation.version <= state.version:
+        return False
+    if state.current is None:  # for an unlinked patient, only the blind index of the key is stored
+        return kind.patient in kind.key or row.key_index == record.key_index
+    return same_key_except_patient(kind, state.current, record.reading.fields)
+
+
+def _rivals(work: UnitOfWork, row: PairRow, record: MappedObservation) -> list[PairRow]:
+    """Return the other pairs whose record the system may have returned under this ID."""
+    kind = work.context.kind(row.pair.kind)
+    ended = record.reading is not None and kind.key_released(record.reading.fields)
+    return [
+        candidate
+        for candidate in work.with_key(kind.name, record.key_index)
+        if candidate is not row and _may_own_body(candidate, record.observation.side, ended=ended)
+    ]
+
+
+def _may_own_body(other: PairRow, side: Side, *, ended: bool) -> bool:
+    """Return whether the observed body may belong to the record that `other` has on this side.
+
+    `ended` means that the observed body has released its natural key, as a canceled visit releases its time
+    slot. In that case `other` counts even if it has also released the key.
+    """
+    claims = other.key_live or other.pair.hold is not None or ended
+    return claims and other.pair.side(side).presence == Presence.HERE
+
+
+def reassign_record(work: UnitOfWork, row: PairRow, record: MappedObservation) -> PairRow | None:
+    """Remove a corrected record from its pair, and return the pair of the correct patient.
+
+    The caller must still store the record in the returned pair. Return None if the correct patient was
+    erased.
+    """
+    observation, pair = record.observation, row.pair
+    kind = work.context.kind(observation.kind)
+    old_fields = pair.side(observation.side).current
+    other = pair.side(observation.side.other)
+    work.emit_event("reassigned", observation.side.value, observation.kind, CORRECTED)
+    work.add_journal_note("incident", f"{CORRECTED} {observation.side.value}")
+    if other.presence == Presence.HERE:
+        work.count_for_brakes(observation.side, observation.kind, delete=True)
+    if kind.source is observation.side.other or _is_unconfirmed_copy(work, row, record):
+        correct_row = _create_stray_pair(work, observation.kind, observation.side)
+        if kind.source is None and record.reading is not None:  # it has no edits that need a review
+            correct_row.pair.side(observation.side).baseline = dict(record.reading.fields)
+        recreate_copy(pair, observation.side)
+        replan(work, row)
+    else:
+        detach_record(
+            pair, observation.side, copied=work.context.cipher.parse_origin_id(other.origin) is not None
+        )
+        replan(work, row)
+        compare.record_entry(
+            work, row, msgspec.structs.replace(observation, doc=None), old_fields, Presence.HERE
+        )
+        matched_row = match(work, record, None)
+        if matched_row is None:
+            work.bind(observation.kind, observation.side, observation.ref, None)
+            return None
+        correct_row = matched_row
+    correct_row.pair.side(observation.side).ref = observation.ref
+    work.bind(observation.kind, observation.side, observation.ref, correct_row.pair.id)
+    return correct_row
+
+
+def _is_unconfirmed_copy(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether this is the first read of a portal copy that medmost created for the pair.
+
+    It names another patient if the source's number has changed hands meanwhile, so nobody has corrected it.
+    """
+    origin = work.context.cipher.parse_origin_id(record.observation.origin)
+    is_first_read = record.observation.side is Side.GOSUSLUGI and row.pair.gosuslugi.version < 0
+    return is_first_read and origin is not None and origin[0] == row.pair.id
+
+
+def _create_stray_pair(work: UnitOfWork, kind: str, side: Side) -> PairRow:
+    """Create a pair for a copy that was assigned to the wrong patient, so that the copy is deleted."""
+    stray = work.new_pair(kind)
+    stray.pair.put(side.other, SideState(presence=Presence.GONE))
+    stray.pair.holds.add(Hold.REASSIGNED)
+    return stray
+
+
+def separate_copy(work: UnitOfWork, row: PairRow) -> PairRow:
+    """Move the Gosuslugi record to a new pair that deletes it. The caller must replan both pairs."""
+    copy, stray = row.pair.gosuslugi, _create_stray_pair(work, row.pair.kind, Side.GOSUSLUGI)
+    stray.pair.gosuslugi, row.pair.gosuslugi = copy, SideState(incarnation=copy.incarnation)
+    row.pair.emias.baseline = None
+    work.bind(row.pair.kind, Side.GOSUSLUGI, copy.ref or "", stray.pair.id)
+    work.count_for_brakes(Side.EMIAS, row.pair.kind, delete=True)
+    work.emit_event("reassigned", Side.EMIAS.value, row.pair.kind, CORRECTED)
+    work.add_journal_note("incident", f"{CORRECTED} {Side.EMIAS.value}")
+    return stray
+
+
+# ---------------------------------------------------------------- changes that may be a mix-up
+def verify_mismatch(work: UnitOfWork, row: PairRow, record: MappedObservation, *, is_reread: bool) -> bool:
+    """Read a record that is being quarantined again, and remove its copy if the other patient is confirmed.
+
+    The record itself stays quarantined, so the other patient does not receive it. The copy is retained if the
+    ID may denote another record now, because it could be the last one. Return whether it is being removed.
+    """
+    observation, pair, kind = record.observation, row.pair, work.context.kind(row.pair.kind)
+    if (
+        not kind.personal
+        or observation.side is not Side.EMIAS
+        or observation.version <= pair.emias.version
+        or pair.gosuslugi.presence != Presence.HERE
+        or work.context.cipher.parse_origin_id(pair.gosuslugi.origin) is None
+        or is_other_document(work, row, record)
+        or recently_restored(work, Side.EMIAS)
+    ):
+        return False
+    if not is_reread or Hold.QUARANTINED not in pair.holds:
+        work.request_read(kind.name, Side.EMIAS, observation.ref)
+        return False
+    if pair.gosuslugi.sent or any(
+        Hold.QUARANTINED not in rival.pair.holds for rival in _rivals(work, row, record)
+    ):
+        return False
+    stray = separate_copy(work, row)
+    pair.gosuslugi.incarnation += 1  # a new copy needs a new idempotency key
+    work.index_patient(stray, row.patient_index)
+    replan(work, stray)
+    replan(work, row)
+    return True
+
+
+# ---------------------------------------------------------------- merged cards
+def awaits_holder_review(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether the record only moved to a card that is probably its patient's, pending a review.
+
+    The copy is still accurate, so it stays until `reread_records` applies the decision. A card with only a
+    similar name does not count, because a namesake is the most likely owner of a misfiled record.
+    """
+    kind, status = work.context.kind(row.pair.kind), work.link_status(row.patient_index)
+    stored = row.pair.emias.current
+    if not (kind.personal and status and stored and record.reading and record.patient_index):
+        return False
+    if row.pair.gosuslugi.presence != Presence.HERE:
+        return False
+    fields = record.reading.fields | {kind.patient or "": stored.get(kind.patient or "")}
+    if record.observation.side is not Side.EMIAS or record.reading.problems or fields != stored:
+        return False
+    link = links.by_id(work.tx, work.context.cipher, status.id)
+    cards = work.context.load_pairs(work.tx, pairs.ids_of_patient(work.tx, record.patient_index, [POLICY]))
+    people = [person_on(work.context, card) for card in cards.values() if card.pair.may_follow is not None]
+    holder = link.holder if link else None
+    return any(holder and person and shares_snils_with_consenter(holder, person) for person in people)
+
+
+def reread_records(work: UnitOfWork, policy_id: int) -> None:
+    """Request a read of a linked patient's EMIAS records after the review of another card has ended."""
+    work.load([policy_id])
+    number = work.rows[policy_id].patient_index if policy_id in work.rows else None
+    kinds = [name for name, mapping in work.context.mappings.items() if mapping.kind.personal]
+    for index in sorted(work.group(number)) if number else ():
+        for kind, side, ref in counterparts.of_pairs(work.tx, pairs.ids_of_patient(work.tx, index, kinds)):
+            if side == Side.EMIAS:
+                work.request_read(kind, Side.EMIAS, ref)

@@ -1,0 +1,300 @@
+"""Detect records that come from a system which was restored from a backup (rule: restored-system)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.domain.kinds import Kind
+from medmost.domain.pairing import reset_side
+from medmost.domain.record import Reading, Side, SideState
+from medmost.domain.restores import compare_times, rewind_side
+from medmost.domain.states import Hold, PairState, Presence
+from medmost.store import settings
+from medmost.store.records import cursors, refs
+from medmost.store.records.pairs import PairRow
+from medmost.sync.matching.find_pair import is_for_other_patient
+from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.replan import identifying_fields, replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+RESTORED: Final = "MM-BRAKE-VERSIONS"
+RESCAN_INTERVAL_SECONDS: Final = 24 * 3600.0
+
+
+def rescan_setting(side: Side) -> str:
+    """Return the name of the setting that stores when a restore of this system last caused a full read."""
+    return f"rescanned_at.{side.value}"
+
+
+def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing: bool = False) -> None:
+    """If the record contradicts the stored history of its ID, let it be ingested as a change.
+
+    If the ID now belongs to a different record, detach it from its pair. The pair's own record is then lost,
+    and it is created again where the kind allows that.
+    """
+    observation = record.observation
+    side, kind = observation.side, work.context.kind(observation.kind)
+    if not kind.is_remote(side):
+        return
+    pair_id, gone_version = work.alias(observation.kind, side, observation.ref)
+    row = work.rows.get(pair_id or 0)
+    if row is None:
+        if gone_version is not None and _follows_tombstone(work, record, gone_version, repairing=repairing):
+            work.bind(kind.name, side, observation.ref, None)
+        return
+    state = row.pair.side(side)
+    if state.ref != observation.ref:
+        _check_previous_id(work, row, record, repairing=repairing)
+        return
+    if observation.version > state.version or (observation.gone and state.presence == Presence.GONE):
+        if _would_replace_copy(work, row, record):
+            _detach(work, row, side)
+        return
+    if state.presence == Presence.GONE and work.may_be_outdated and not _is_current(work, row, record):
+        return  # one faulty response must not revive a deleted record, so the list has to confirm it
+    order = compare_times(state.modified_ms, observation.modified_ms)
+    different = order > 0 and _is_different_record(work, row, record)
+    if not different and not _diverges(work, row, record, order):
+        _refresh_time(work, row, record)
+        return
+    if not repairing:
+        _report(work, record)
+    # A tombstone does not show whether it belongs to the pair's record or to a new record with its ID.
+    endangers_copy = order > 0 and (
+        _has_last_copy(kind, row, side) if observation.gone else _would_replace_copy(work, row, record)
+    )
+    if different or row.pair.closed or endangers_copy:
+        _detach(work, row, side)
+    else:
+        _rewind(work, row, record, edited=order > 0)
+
+
+def _detach(work: UnitOfWork, row: PairRow, side: Side) -> None:
+    """Free the ID for another record. Hold the copy if the lost record cannot be created again from it."""
+    kind, state = work.context.kind(row.pair.kind), row.pair.side(side)
+    work.bind(kind.name, side, state.ref or "", None)
+    if state.presence == Presence.HERE and not row.pair.closed:
+        if _has_last_copy(kind, row, side):
+            row.pair.holds.add(Hold.ORPHANED)
+        reset_side(row.pair, side)
+        replan(work, row)
+
+
+def _has_last_copy(kind: Kind, row: PairRow, side: Side) -> bool:
+    """Return whether only the pair's copy would remain of a patient's record that `side` has lost."""
+    return kind.personal and kind.source is side and row.pair.side(side.other).presence == Presence.HERE
+
+
+def is_other_document(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a known ID has another document number and other content, so it may have been reused."""
+    kind, state = work.context.kind(row.pair.kind), row.pair.side(record.observation.side)
+    if kind.patient in kind.key or record.reading is None or row.key_index is None:
+        return False
+    if record.key_index in (None, row.key_index):
+        return False
+    held = work.context.schema_watch.held.get((record.observation.side, kind.name), ())
+    return state.current is None or any(
+        value != record.reading.fields.get(name)
+        for name, value in state.current.items()
+        if name not in (*kind.key, kind.patient, *held)
+    )
+
+
+def _would_replace_copy(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a new document of the same patient would overwrite the copy of the pair's document.
+
+    A number that another pair has or had is being exchanged between the two (rule: swaps-make-way).
+    """
+    kind = work.context.kind(row.pair.kind)
+    return (
+        _has_last_copy(kind, row, record.observation.side)
+        and is_other_document(work, row, record)
+        and not is_for_other_patient(work, row, record)
+        and all(Hold.ORPHANED in other.pair.holds for other in work.with_key(kind.name, record.key_index))
+        and work.with_previous_key(kind.name, record.key_index) is None
+    )
+
+
+def _rewind(work: UnitOfWork, row: PairRow, record: MappedObservation, *, edited: bool) -> None:
+    """Prepare the pair to accept a version that is not newer than the stored one."""
+    observation, reading = record.observation, record.reading
+    side, kind = observation.side, work.context.kind(observation.kind)
+    fields = None if reading is None or reading.problems else reading.fields
+    rewind_side(row.pair, kind, side, observation.version, fields, edited=edited)
+    if observation.gone and kind.source is None:
+        # The tombstone may belong to a new record with this ID. Without a baseline, it is a conflict.
+        row.pair.side(side.other).baseline = None
+    for field in list(work.open_conflicts.get(row.pair.id, {})):  # version numbers no longer identify them
+        work.end_conflict(row.pair.id, field)
+    work.dirty.add(row.pair.id)
+
+
+def _follows_tombstone(
+    work: UnitOfWork, record: MappedObservation, gone_version: int, *, repairing: bool
+) -> bool:
+    """Return whether a record exists although its ID has a tombstone that belongs to no pair.
+
+    A repair has just read the record. Any other response may be outdated, so it needs a later time.
+    """
+    observation = record.observation
+    if observation.gone or observation.version > gone_version or work.may_be_outdated:
+        return False
+    deleted_ms = work.tombstone_time(observation.kind, observation.side, observation.ref)
+    return repairing or compare_times(deleted_ms, observation.modified_ms) > 0
+
+
+def _diverges(work: UnitOfWork, row: PairRow, record: MappedObservation, order: int) -> bool:
+    """Return whether a version that is not newer is the record's current state and not a delayed response."""
+    observation = record.observation
+    state, stored_at = row.pair.side(observation.side), row.observed_at.get(observation.side.value, work.now)
+    current = record.read_at >= stored_at
+    if observation.version == state.version:
+        is_trusted = order > 0 or (order < 0 and (current or not work.may_be_outdated))
+        return is_trusted and not _has_same_content(work, row, record)
+    listed = not work.may_be_outdated and stored_at < work.cycle_started_at(
+        observation.side, observation.kind
+    )
+    return current or (order > 0 and listed)
+
+
+def _has_same_content(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    observation, reading = record.observation, record.reading
+    state = row.pair.side(observation.side)
+    if reading is None or state.presence != Presence.HERE:
+        return False
+    if state.current is None:  # only the blind indexes are stored
+        return (
+            not state.problems
+            and record.key_index == row.key_index
+            and not is_for_other_patient(work, row, record)
+        )
+    held = work.context.schema_watch.held.get((observation.side, observation.kind), ())
+    return not reading.problems and all(
+        value == reading.fields.get(name) for name, value in state.current.items() if name not in held
+    )
+
+
+def _is_different_record(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether the ID was given to a new record. A result with the same number is a correction."""
+    observation, kind = record.observation, work.context.kind(row.pair.kind)
+    if observation.gone:
+        return False
+    if is_for_other_patient(work, row, record):
+        return kind.source is None or record.key_index != row.key_index
+    # A record in its first version has never been edited, so it cannot be the pair's record after a move.
+    is_new = observation.version == 1 or observation.origin != row.pair.side(observation.side).origin
+    return is_new and record.key_index not in (None, row.key_index)
+
+
+def _check_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation, *, repairing: bool) -> None:
+    """Check a record whose ID the pair has stopped using, and detach the ID if it has been reused."""
+    observation = record.observation
+    if _was_created_for_other_pair(work, row, record) or _reuses_previous_id(work, row, record):
+        work.bind(observation.kind, observation.side, observation.ref, None)
+    elif observation.gone:
+        work.store_previous_tombstone(observation)
+    elif _is_current(work, row, record) and (repairing or recently_restored(work, observation.side)):
+        _reconcile_previous_id(work, row, record)
+
+
+def _reuses_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a new record has an ID that this pair has stopped using.
+
+    The pair's previous record cannot be in its first version and also be newer than its tombstone or its
+    successor, unless it is a duplicate that medmost created.
+    """
+    observation = record.observation
+    if observation.gone or work.may_be_outdated or record.moved_to is not None:
+        return False
+    deleted_ms = work.tombstone_time(observation.kind, observation.side, observation.ref)
+    if compare_times(deleted_ms or row.pair.side(observation.side).modified_ms, observation.modified_ms) <= 0:
+        return False
+    is_new = observation.version == 1 and work.context.cipher.parse_origin_id(observation.origin) is None
+    return is_for_other_patient(work, row, record) or is_new
+
+
+def _was_created_for_other_pair(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether the record is the result of another pair's unconfirmed create."""
+    observation = record.observation
+    origin = work.context.cipher.parse_origin_id(observation.origin)
+    creator = None if origin is None else work.rows.get(origin[0])
+    sent = None if creator is None or creator is row else creator.pair.side(observation.side).sent
+    return sent is not None and sent.origin == observation.origin
+
+
+def _is_current(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether the record was read after the pair's record on that side was last stored."""
+    observation = record.observation
+    stored_at = row.observed_at.get(observation.side.value, work.now)
+    listed = not work.may_be_outdated and stored_at < work.cycle_started_at(
+        observation.side, observation.kind
+    )
+    return listed or record.read_at >= stored_at
+
+
+def _reconcile_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation) -> None:
+    """Handle a record that exists after a restore under an ID that the pair has stopped using.
+
+    Another patient's record is a new one that was given the ID. The same patient's record is probably the
+    pair's previous record, which the restore brought back, so an operator must review it. A portal booking
+    gets a pair of its own, so that it can be rejected if the clinic does not have it (rule: booking-is-true).
+    """
+    observation, kind = record.observation, work.context.kind(row.pair.kind)
+    side, reading = observation.side, record.reading
+    if reading is None or record.moved_to is not None:
+        return
+    if is_for_other_patient(work, row, record):
+        work.bind(kind.name, side, observation.ref, None)
+    elif side is Side.GOSUSLUGI and kind.is_appointment and kind.has_initial_status(reading.fields):
+        orphan = work.new_pair(kind.name).pair
+        orphan.gosuslugi.ref, orphan.holds = observation.ref, {Hold.ORPHANED}
+        work.bind(kind.name, side, observation.ref, orphan.id)
+    elif not (
+        row.pair.closed or Hold.SURPLUS in row.pair.holds or _is_harmless_leftover(kind, row, reading, side)
+    ):
+        row.pair.holds.add(Hold.SURPLUS)
+        replan(work, row)
+
+
+def _is_harmless_leftover(kind: Kind, row: PairRow, previous: Reading, side: Side) -> bool:
+    """Return whether a pair's previous record is canceled because the visit was moved or canceled.
+
+    Any other cancellation may have been made by a user who saw the revived record, and must not be ignored.
+    """
+    if not kind.key_released(previous.fields):
+        return False
+    was_moved = kind.moved_from is not None and bool((row.pair.side(side).doc or {}).get(kind.moved_from))
+    fields = identifying_fields(row.pair)
+    return was_moved or fields is None or kind.key_released(fields)
+
+
+def _refresh_time(work: UnitOfWork, row: PairRow, record: MappedObservation) -> None:
+    """Store the modification time of an unchanged record, so that polling can skip it from now on."""
+    observation = record.observation
+    state: SideState = row.pair.side(observation.side)
+    if observation.version != state.version or observation.stamp is None or observation.gone:
+        return
+    if state.modified_ms == observation.modified_ms:
+        if row.state == PairState.IN_SYNC:
+            refs.backfill_modified(work.tx, row.pair.id, observation.side.value, state.modified_ms)
+    elif not work.may_be_outdated:
+        state.stamp, state.skew_ms = observation.stamp, observation.skew_ms
+        work.dirty.add(row.pair.id)
+
+
+def _report(work: UnitOfWork, record: MappedObservation) -> None:
+    """Count the record toward the safety stop, and read the system in full at most once a day.
+
+    Records that the restore only reverted have old modification times, so an ordinary poll never lists them.
+    """
+    side, kind = record.observation.side, record.observation.kind
+    work.count_for_brakes(side, kind, older=True)
+    work.add_journal_note("incident", f"{RESTORED} {side.value}")
+    if not recently_restored(work, side):
+        settings.set_setting(work.tx, rescan_setting(side), str(work.now))
+        cursors.rewind_system(work.tx, side.value)
+
+
+def recently_restored(work: UnitOfWork, side: Side) -> bool:
+    rescanned_at = float(settings.setting(work.tx, rescan_setting(side)) or 0)
+    return 0 <= work.now - rescanned_at < RESCAN_INTERVAL_SECONDS

@@ -1,0 +1,107 @@
+"""Prevent a kind from switching its Gosuslugi channel until an operator resets the existing pairs.
+
+Each channel identifies records by its own IDs and versions. If existing records were read through a different
+channel, each of them would appear to be deleted or new.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+from medmost.domain.errors import Fatal
+from medmost.domain.pairing import reset_side
+from medmost.domain.record import Side
+from medmost.domain.rollout.stages import Stage
+from medmost.domain.states import Hold
+from medmost.store import settings
+from medmost.store.controls import stages
+from medmost.store.database import Database
+from medmost.store.history import journal
+from medmost.store.records import cursors, deliveries, pairs, refs
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import commit
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.systems.channels import EXCHANGE, EXCHANGE_CHANNELS
+from medmost.translation import gettext as _
+
+G = Side.GOSUSLUGI
+BATCH = 500
+
+
+def verify_channels(tx: Transaction, context: Context, channels: Mapping[str, str]) -> None:
+    """Verify and store the configured channel of each kind.
+
+    A kind that has no records in Gosuslugi can change its channel freely. Raise `Fatal` (MM-CHANNEL-CHANGED)
+    if records were exchanged through a channel other than the configured channel.
+    """
+    for kind in context.mappings:
+        configured, stored = channels.get(kind, EXCHANGE), settings.setting(tx, f"channel.{kind}") or EXCHANGE
+        if configured == stored or {configured, stored} <= EXCHANGE_CHANNELS:
+            continue
+        if pairs.ids_at_side(tx, kind, G.value, 0, 1):
+            raise _channel_changed_error(kind, stored, configured)
+        settings.set_setting(tx, f"channel.{kind}", configured)
+        cursors.delete_cursor(tx, G.value, kind)
+        entry = {"act": "channel", "kind": kind, "from": stored, "to": configured}
+        journal.append(tx, context.writer, context.clock.now(), entry, [])
+
+
+def _channel_changed_error(kind: str, stored: str, configured: str) -> Fatal:
+    commands = f"medmost stage set {kind} stopped; medmost channel forget {kind}"
+    return Fatal(
+        "MM-CHANNEL-CHANGED",
+        _(
+            "records of {kind} are paired with Gosuslugi through the channel {stored}, but systems.toml "
+            "specifies {configured}: restore the previous channel, or reset that side: {commands}"
+        ).format(kind=kind, stored=stored, configured=configured, commands=commands),
+    )
+
+
+async def reset_channel(context: Context, database: Database, kind: str, actor: str) -> int:
+    """Clear the Gosuslugi side of every pair of a kind, and return the number of pairs affected.
+
+    The records themselves remain in both systems. An interrupted call can be resumed by calling this function
+    again. Raise `Fatal` (MM-CHANNEL-BUSY) if the kind is not stopped or still has a request in flight.
+    """
+    total = after = 0
+    while True:
+        last_id, count = await database.write(partial(_reset_batch, context=context, kind=kind, after=after))
+        total, after = total + count, last_id
+        if not count:
+            break
+
+    def finish(tx: Transaction) -> None:
+        refs.delete_side(tx, kind, G.value)
+        cursors.delete_cursor(tx, G.value, kind)
+        entry = {"act": "channel.forget", "kind": kind, "forgotten": total, "actor": actor}
+        journal.append(tx, context.writer, context.clock.now(), entry, [])
+
+    await database.write(finish)
+    return total
+
+
+def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tuple[int, int]:
+    """Clear the Gosuslugi side of one batch of pairs. Return the last pair ID and the batch size."""
+    if stages.stages(tx)[kind].stage != Stage.STOPPED or deliveries.any_in_flight(tx, kind, G.value):
+        raise Fatal(
+            "MM-CHANNEL-BUSY",
+            _(
+                "stop the data type (medmost stage set {kind} stopped) and wait for its requests to finish"
+            ).format(kind=kind),
+        )
+    ids = pairs.ids_at_side(tx, kind, G.value, after, BATCH)
+    work = UnitOfWork(tx, context, "channel.forget")
+    work.load(ids)
+    for row in (work.rows[id_] for id_ in ids):
+        reset_side(row.pair, G)
+        row.observed_at.pop(G.value, None)
+        # The duplicate may have existed only in Gosuslugi. Otherwise, the hold is set again.
+        row.pair.holds -= {Hold.DUPLICATE, Hold.SURPLUS}
+        work.drop_delivery(row.pair.id, G)
+        replan(work, row)
+    if ids:
+        commit(work, forgotten=len(ids))
+    return (ids[-1] if ids else after), len(ids)

@@ -1,0 +1,127 @@
+"""Detect changed mappings at startup, apply them to stored records and hold writes until approval.
+
+Until an operator approves the change, no writes are sent for the kind (`MM-BRAKE-MAPPING`). Records are still
+read, compared and planned with the new version, so `medmost mapping diff` and `medmost status` show the
+effect that the change would have.
+"""
+
+from __future__ import annotations
+
+from medmost.mapping.version import encoded, kind_hash
+from medmost.store.controls import brakes, mapping_versions
+from medmost.store.controls.mapping_versions import MappingVersion
+from medmost.store.database import Database
+from medmost.store.history import events, journal
+from medmost.store.transaction import Transaction
+from medmost.sync.drift import missing_fields
+from medmost.sync.drift.held_fields import restore_holds
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.remapping import remap
+
+CODE = "MM-BRAKE-MAPPING"
+
+
+def _restore_drift_state(work: UnitOfWork) -> None:
+    missing_fields.restore(work)
+    restore_holds(work)
+
+
+async def check_mapping_versions(context: Context, database: Database, *, reads: bool = True) -> list[str]:
+    """Record the mapping version of every kind, and return the kinds that are held.
+
+    If `reads` is true, the stored records of changed kinds are remapped before this function returns.
+    Otherwise, the caller must remap them (`remap.finish`). No writes are sent for those kinds until then.
+    """
+    await database.write(lambda tx: _restore_drift_state(UnitOfWork(tx, context, "drift.start")))
+    held = await database.write(lambda tx: _record_versions(tx, context))
+    await database.write(lambda tx: _release_reverted(tx, context))
+    if reads:
+        await remap.finish(context, database)
+    return held
+
+
+def _record_versions(tx: Transaction, context: Context) -> list[str]:
+    approved = mapping_versions.in_state(tx, "approved")
+    waiting = mapping_versions.in_state(tx, "waiting")
+    now = context.clock.now()
+    initial_hashes: dict[str, str] = {}
+    held = []
+    for kind in context.mappings:
+        current = _current_version(context, kind, "approved", now)
+        approved_version = approved.get(kind)
+        if approved_version is None:
+            mapping_versions.save(tx, current)
+            mapping_versions.set_remap_progress(tx, kind, current.hash, None)
+            initial_hashes[kind] = current.hash[:12]
+        elif approved_version.hash == current.hash:
+            mapping_versions.retire(tx, kind, "waiting")
+        elif remap.only_widens(approved_version.rule, current.rule):
+            mapping_versions.retire(tx, kind, "waiting")
+            mapping_versions.retire(tx, kind, "approved")
+            mapping_versions.save(tx, current)
+            transition = f"{approved_version.hash[:12]} → {current.hash[:12]}"
+            journal.append(
+                tx, context.writer, now, {"act": "mapping.widened", "kind": kind, "step": transition}, []
+            )
+        else:
+            held.append(kind)
+            if kind not in waiting or waiting[kind].hash != current.hash:
+                _hold_for_approval(tx, context, approved_version, current, now)
+        remap.schedule_remap(tx, context, kind)
+    if initial_hashes:
+        journal.append(tx, context.writer, now, {"act": "mapping.first", "versions": initial_hashes}, [])
+    return held
+
+
+def _current_version(
+    context: Context, kind: str, state: mapping_versions.State, now: float, by: str = ""
+) -> MappingVersion:
+    rule = context.mappings[kind].rule
+    return MappingVersion(kind, kind_hash(rule), encoded(rule), state, now, by)
+
+
+def _hold_for_approval(
+    tx: Transaction, context: Context, approved_version: MappingVersion, current: MappingVersion, now: float
+) -> None:
+    mapping_versions.save(tx, MappingVersion(current.kind, current.hash, current.rule, "waiting", now, ""))
+    transition = f"{approved_version.hash[:12]} → {current.hash[:12]}"
+    if brakes.hold(tx, CODE, kind=current.kind, detail=f"mapping {transition}", at=now):
+        events.add_event(tx, now, "brake", system="", kind=current.kind, code=CODE)
+    journal.append(
+        tx, context.writer, now, {"act": "mapping.changed", "kind": current.kind, "step": transition}, []
+    )
+
+
+def _release_reverted(tx: Transaction, context: Context) -> None:
+    """Release the safety stop of each mapping that was reverted to its approved version."""
+    approved, now = mapping_versions.in_state(tx, "approved"), context.clock.now()
+    for brake in brakes.active(tx):
+        approved_version = approved.get(brake.kind)
+        if brake.code != CODE or brake.kind not in context.mappings or approved_version is None:
+            continue
+        if approved_version.hash == kind_hash(context.mappings[brake.kind].rule):
+            brakes.release(tx, [brake], "", now)
+            events.add_event(tx, now, "brake-ok", system="", kind=brake.kind, code=CODE)
+            journal.append(tx, context.writer, now, {"act": "mapping.returned", "kind": brake.kind}, [])
+
+
+def approve(tx: Transaction, context: Context, kinds: list[str], actor: str) -> list[str]:
+    """Approve the current mappings so that their planned writes are sent.
+
+    Return the kinds that were awaiting approval.
+    """
+    now, waiting = context.clock.now(), mapping_versions.in_state(tx, "waiting")
+    approved_kinds = [kind for kind in kinds if kind in waiting]
+    for kind in approved_kinds:
+        mapping_versions.retire(tx, kind, "approved")
+        mapping_versions.save(tx, _current_version(context, kind, "approved", now, actor))
+    active_brakes = [
+        brake for brake in brakes.active(tx) if brake.code == CODE and brake.kind in approved_kinds
+    ]
+    brakes.release(tx, active_brakes, actor, now)
+    for kind in approved_kinds:
+        events.add_event(tx, now, "brake-ok", system="", kind=kind, code=CODE)
+        entry = {"act": "mapping.apply", "kind": kind, "to": waiting[kind].hash[:12], "actor": actor}
+        journal.append(tx, context.writer, now, entry, [])
+    return approved_kinds

@@ -1,0 +1,69 @@
+"""Read sample records to check whether a system still returns a field."""
+
+from __future__ import annotations
+
+from medmost.domain.record import Side
+from medmost.domain.states import PairState
+from medmost.store.database import Database
+from medmost.store.records import pairs
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import commit
+from medmost.sync.drift import missing_fields
+from medmost.sync.inbound.poll import Poller
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+PROBE_COUNT = 3
+"""The number of records read per probe. Some of them may have been updated or deleted since the last read."""
+PROBE_SCAN_BATCH_SIZE, MAX_PROBE_SCAN_PAIRS = 200, 10_000
+"""The batch size and the maximum number of pairs to scan for records that have a field."""
+
+FieldProbe = tuple[Side, str, str]
+
+
+async def read_probe_records(context: Context, database: Database, poller: Poller) -> int:
+    """Read probe records to check whether a system still returns a field, and return their number.
+
+    If a field disappears from a record, either a user cleared it or the system no longer returns it. Reading
+    other records that had the field distinguishes the two cases. The responses are checked like any other
+    page (`sync.drift.schema_drift`).
+    """
+    side, watch = poller.side, context.schema_watch
+    questions = {probe: refs for probe, refs in watch.sample_requests.items() if probe[0] is side}
+    if not questions:
+        return 0
+    probe_refs = {
+        probe: refs or await database.read(lambda tx, probe=probe: find_refs_with_field(tx, context, probe))  # type: ignore[misc]  # lambda defaults are untyped
+        for probe, refs in questions.items()
+    }
+    to_read = sorted({(probe[1], ref) for probe, refs in probe_refs.items() for ref in refs})
+    await poller.read_records(to_read)
+    for probe, refs in probe_refs.items():
+        watch.sample_requests.pop(probe, None)
+        if not refs:  # no other record has the field, so assume that a user cleared it
+            await database.write(lambda tx, probe=probe: _accept_cleared_field(tx, context, probe))  # type: ignore[misc]  # as above
+    return len(to_read)
+
+
+def find_refs_with_field(tx: Transaction, context: Context, probe: FieldProbe) -> frozenset[str]:
+    """Return the IDs of a few records that had the field when last read and are not suspect themselves."""
+    side, kind, field = probe
+    suspect_refs, refs, after = context.schema_watch.suspect_refs.get(probe, set()), set[str](), 0
+    for _ in range(MAX_PROBE_SCAN_PAIRS // PROBE_SCAN_BATCH_SIZE):
+        ids = pairs.ids_in_states(tx, [kind], [PairState.IN_SYNC], PROBE_SCAN_BATCH_SIZE, after=after)
+        for row in pairs.by_ids(tx, context.cipher, ids).values():
+            state = row.pair.side(side)
+            if state.ref and state.ref not in suspect_refs and (state.current or {}).get(field) is not None:
+                refs.add(state.ref)
+        if len(refs) >= PROBE_COUNT or len(ids) < PROBE_SCAN_BATCH_SIZE:
+            break
+        after = ids[-1]
+    return frozenset(sorted(refs)[:PROBE_COUNT])
+
+
+def _accept_cleared_field(tx: Transaction, context: Context, probe: FieldProbe) -> None:
+    side, kind, field = probe
+    work = UnitOfWork(tx, context, "drift.believed")
+    context.schema_watch.missing_refs.pop(probe, None)
+    missing_fields.accept_missing(work, (side, kind), field)
+    commit(work)

@@ -1,0 +1,72 @@
+"""Read held records again if their system assembles them from several reads.
+
+A record that is held because one of those reads was denied can become valid without appearing in any list.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+
+from medmost.domain.pairing import has_become_valid
+from medmost.domain.record import Observation
+from medmost.domain.states import PairState
+from medmost.store.records import pairs
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import commit
+from medmost.sync.inbound.ingest import READ, IngestResult, delivery_topics, ingest_mapped
+from medmost.sync.inbound.poll import Poller
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.systems.contract import ComposesRecords
+
+BATCH_SIZE = 50
+Held = Mapping[str, tuple[int, int]]
+"""The pair ID and the stored version of each held record, by the record's ID."""
+
+
+class HeldRereads:
+    """A round-robin reader of one system's held records."""
+
+    def __init__(self, poller: Poller, system: ComposesRecords) -> None:
+        self._poller, self._system, self._context = poller, system, poller.context
+        self._last_ids: dict[str, int] = {}
+
+    async def read_batch(self, kind: str) -> None:
+        """Read the next batch of a kind, and ingest the records that have become valid."""
+        database = self._poller.database
+        self._last_ids[kind], held = await database.read(partial(self._next_batch, kind=kind))
+        if held:
+            observations = await self._system.read_many(kind, list(held))
+            result = await database.write(partial(self._ingest_valid, held=held, observations=observations))
+            self._poller.wakeup.notify(*delivery_topics(result.due_sides))
+
+    def _next_batch(self, tx: Transaction, kind: str) -> tuple[int, Held]:
+        ids = pairs.ids_in_states(
+            tx, [kind], [PairState.INVALID], BATCH_SIZE, after=self._last_ids.get(kind, 0)
+        )
+        rows = pairs.by_ids(tx, self._context.cipher, ids)
+        states = {id_: row.pair.side(self._poller.side) for id_, row in rows.items()}
+        held = {
+            state.ref: (id_, state.version) for id_, state in states.items() if state.ref and state.problems
+        }
+        return ids[-1] if len(ids) == BATCH_SIZE else 0, held
+
+    def _ingest_valid(self, tx: Transaction, held: Held, observations: Sequence[Observation]) -> IngestResult:
+        work, valid = UnitOfWork(tx, self._context, READ), []
+        work.load([pair for pair, __ in held.values()])
+        for observation in observations:
+            pair, version = held[observation.ref]
+            state = work.rows[pair].pair.side(observation.side) if pair in work.rows else None
+            if state is None or (state.ref, state.version) != (observation.ref, version):
+                continue  # changed during the read
+            record = self._context.map_observation(observation)
+            if has_become_valid(state, record.reading):
+                valid.append(record)
+                # The version of an incomplete record is the time of its read, so it is too high.
+                if observation.version < version and observation.modified_ms == state.modified_ms:
+                    state.version = observation.version
+                    work.dirty.add(pair)
+        if not valid:
+            return IngestResult(0)
+        commit(work)
+        return ingest_mapped(tx, self._context, valid, action=READ)

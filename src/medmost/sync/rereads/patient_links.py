@@ -1,0 +1,161 @@
+"""Read a patient's records when a policy is linked, and purge them when unlinked (rule: linked-only).
+
+The module also runs the other background reads of single records: missing bodies, quarantined records, and
+`field_probes`.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.domain.record import Side
+from medmost.domain.states import Presence
+from medmost.store.controls import comparisons
+from medmost.store.database import Database
+from medmost.store.records import links, pairs, pending_reads, wakeups
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import commit
+from medmost.sync.drift import held_releases
+from medmost.sync.identity.link_review import review_next_batch
+from medmost.sync.inbound.ingest import READ
+from medmost.sync.inbound.poll import Poller
+from medmost.sync.matching import previous_pairs
+from medmost.sync.matching.link_extension import compare_linked, compare_policies, search_next_batch
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.rereads import quarantine
+from medmost.sync.rereads.field_probes import read_probe_records
+from medmost.sync.waits.optional_parents import restore_references
+
+MAX_SEARCH_BATCHES: Final = 50
+"""The maximum number of policy batches that the post-upgrade search processes before other work runs."""
+
+
+def personal_kinds(context: Context) -> list[str]:
+    return [name for name, mapping in context.mappings.items() if mapping.kind.personal]
+
+
+def close_link(tx: Transaction, context: Context, link_id: int, actor: str) -> bool:
+    """Revoke a link, and delete the patient's deliveries and record bodies in the same transaction."""
+    patient = links.revoke(tx, link_id, context.clock.now())
+    if patient is None:
+        return False
+    work = UnitOfWork(tx, context, "link.revoke")
+    for patient_index in work.group(patient):
+        work.load(pairs.ids_of_patient(tx, patient_index, personal_kinds(context)))
+    for row in list(work.rows.values()):
+        replan(work, row)
+    comparisons.delete_values(tx, work.group(patient))
+    commit(work, link=link_id, actor=actor)
+    compare_linked(tx, context, patient)
+    return True
+
+
+def waiting_refs(
+    tx: Transaction, context: Context, patients: list[bytes]
+) -> dict[Side, list[tuple[str, str]]]:
+    """Return the kind and ID of each record of newly linked patients that has no body yet, by side."""
+    return _refs_without_body(tx, context, pairs.ids_of_patients(tx, patients, personal_kinds(context)))
+
+
+def _refs_without_body(
+    tx: Transaction, context: Context, ids: list[int]
+) -> dict[Side, list[tuple[str, str]]]:
+    refs: dict[Side, list[tuple[str, str]]] = {side: [] for side in Side}
+    for row in pairs.by_ids(tx, context.cipher, ids).values():
+        for side in Side:
+            state = row.pair.side(side)
+            if state.presence == Presence.HERE and not state.has_doc and state.ref:
+                refs[side].append((row.pair.kind, state.ref))
+    return refs
+
+
+async def read_backlog(
+    context: Context, database: Database, pollers: dict[Side, Poller], patients: list[bytes]
+) -> int:
+    """Read the records that accumulated before the link. They are then delivered like other changes."""
+    refs = await database.read(lambda tx: waiting_refs(tx, context, patients))
+    count = sum([await pollers[side].read_records(refs[side]) for side in Side])
+    if context.cipher.has_erasures:
+        count += sum([await _read_queued(context, database, pollers[side], set()) for side in Side])
+    return count
+
+
+async def _read_queued(
+    context: Context, database: Database, poller: Poller, requested: set[tuple[str, str]]
+) -> int:
+    """Read a batch of the records in `pending_reads`, and return their number.
+
+    The records in `requested` are skipped, and the others are added to it.
+    """
+    side = poller.side.value
+    pending = await database.read(lambda tx: pending_reads.next_batch(tx, side, context.mappings))
+    refs = [ref for ref in pending if ref not in requested]
+    if refs:
+        requested.update(refs)
+        await poller.read_records(refs)
+        await database.write(lambda tx: _finish_reads(tx, context, poller.side, refs))
+        requested.difference_update(refs)  # they are read again only if they are requested again
+    return len(refs)
+
+
+def _finish_reads(tx: Transaction, context: Context, side: Side, refs: list[tuple[str, str]]) -> None:
+    pending_reads.finish(tx, side.value, refs)
+    work = UnitOfWork(tx, context, READ)
+    previous_pairs.drop_missing(work, side, refs)
+    commit(work)
+
+
+async def read_pending_records(
+    context: Context,
+    database: Database,
+    pollers: dict[Side, Poller],
+    requested: set[tuple[str, str]] | None = None,
+) -> int:
+    """Read a batch of record bodies that may be stored but are missing.
+
+    Probes for missing fields run first (`read_probe_records`). A body is missing if the read that follows a
+    new link was interrupted, or if the record must be checked again (`sync.drift.missing_fields`,
+    `sync.drift.held_fields`). `requested` contains the kinds and IDs that were already read, and is updated
+    in place.
+
+    Return the number of items processed, or 0 if no work remains.
+    """
+    while await database.write(
+        lambda tx: held_releases.process_next_batch(tx, context) or wakeups.release_next_batch(tx)
+    ):
+        continue
+    searching = True
+    for _ in range(MAX_SEARCH_BATCHES):
+        searching = searching and await database.write(
+            lambda tx: (
+                _review_next_links(tx, context)
+                or search_next_batch(tx, context)
+                or links.mark_read(tx)
+                or restore_references(tx, context)
+            )
+        )
+    probe_count = sum([await read_probe_records(context, database, poller) for poller in pollers.values()])
+    requested = set() if requested is None else requested
+    backlog_count = sum(
+        [await _read_queued(context, database, poller, requested) for poller in pollers.values()]
+    )
+    refs = await database.read(lambda tx: _refs_without_body(tx, context, pairs.ids_unread(tx)))
+    pending = {side: [ref for ref in refs[side] if ref not in requested] for side in pollers}
+    requested.update(*pending.values())
+    backlog_count += sum([await poller.read_records(pending[side]) for side, poller in pollers.items()])
+    quarantine_count = sum(
+        [await quarantine.read_legacy_quarantined(context, database, poller) for poller in pollers.values()]
+    )
+    for poller in pollers.values():
+        await quarantine.reread_quarantined(context, database, poller, requested)
+    return probe_count + backlog_count + quarantine_count + int(searching)
+
+
+def _review_next_links(tx: Transaction, context: Context) -> bool:
+    """Review a batch of links, and return whether more may remain."""
+    more, dropped = review_next_batch(tx, context)
+    if dropped:
+        compare_policies(tx, context, dropped)  # asks an operator about the doubtful ones
+    return more

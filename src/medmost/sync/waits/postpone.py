@@ -1,0 +1,117 @@
+"""Postpone deliveries after a failure or until their parent records exist (rule: parents-first).
+
+Deliveries are sent in rank order, so a rejection for an unknown parent is rare and means that the parent is
+also waiting. The child then waits for that specific pair, without a time limit, and is resumed when the
+parent arrives.
+"""
+
+from __future__ import annotations
+
+from medmost.domain.record import BOTH, Pair, Side
+from medmost.domain.states import DeliveryState, Hold, Presence
+from medmost.domain.wait_reasons import WaitReason
+from medmost.store.records import deliveries
+from medmost.store.records.deliveries import Delivery
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.waits import slot_waits
+
+PARENT_REASON_PREFIX = f"{WaitReason.PARENT}:"
+PRECHECK_THRESHOLD = 50
+"""Number of changed pairs above which it is cheaper to check first whether any delivery is waiting."""
+PARENT_RETRY_SECONDS = 3600.0
+"""Seconds after which a waiting child is retried even if its parent has not resumed it."""
+
+
+def pending_parent(work: UnitOfWork, row: PairRow, side: Side) -> int | None:
+    """Return the ID of a parent pair that `side` does not have under the referenced key yet, or None.
+
+    The parent may be in transit or may need a manual fix. In both cases, its children need no separate
+    attention.
+    """
+    kind = work.context.kind(row.pair.kind)
+    fields = row.pair.side(side.other).current or {}
+    for name, parent_kind in kind.parents.items():
+        if parent_kind not in work.context.mappings or row.pair.side(side.other).gap_in(name):
+            continue
+        parent = work.context.kind(parent_kind)
+        key = work.context.key_index(parent, {parent.key[0]: fields.get(name)})
+        for candidate in work.with_key(parent_kind, key):
+            state = candidate.pair.side(side)
+            has_old_key = state.current is not None and work.context.key_index(parent, state.current) != key
+            if candidate is not row and (state.presence != Presence.HERE or has_old_key):
+                return candidate.pair.id
+    return None
+
+
+def _unblocks_others(pair: Pair, side: Side, parent_kinds: set[str]) -> bool:
+    """Return whether the record is a parent that now exists, or was removed from the wrong patient."""
+    exists = pair.side(side).presence == Presence.HERE
+    return not exists if pair.hold == Hold.REASSIGNED else exists and pair.kind in parent_kinds
+
+
+def release_children(work: UnitOfWork) -> None:
+    """Mark deliveries as due if the record that they wait for now exists, regardless of how it arrived."""
+    parent_kinds = {
+        parent for mapping in work.context.mappings.values() for parent in mapping.kind.parents.values()
+    }
+    changed = [work.rows[id_].pair for id_ in sorted(work.dirty)]
+    if len(changed) > PRECHECK_THRESHOLD and not deliveries.any_waiting_for(work.tx, PARENT_REASON_PREFIX):
+        return
+    for side in BOTH:
+        ready_ids = [pair.id for pair in changed if _unblocks_others(pair, side, parent_kinds)]
+        results = deliveries.release_waiting(
+            work.tx, side.value, [f"{PARENT_REASON_PREFIX}{id_}" for id_ in ready_ids]
+        )
+        if any(result.rowcount for result in results):
+            work.due_sides.add(side)
+
+
+# ---------------------------------------------------------------- retry delays
+DEAD_LETTER_AFTER_SECONDS = 72 * 3600.0
+TEMPORARY_REJECTIONS = {
+    "unknown_parent": WaitReason.PARENT,
+    # The slot was booked for a different patient in each system. EMIAS is authoritative, so the portal's own
+    # visit is about to be rejected.
+    slot_waits.SLOT_TAKEN: WaitReason.SLOT_TAKEN,
+}
+"""Wait reason for each rejection meaning that may be temporary.
+
+An operator is notified after about a minute of retries.
+"""
+MAX_TEMPORARY_ATTEMPTS = 8
+
+
+def wait(work: UnitOfWork, row: PairRow, delivery: Delivery, until: float, reason: str) -> None:
+    """Postpone a delivery until the Unix timestamp `until`.
+
+    A delivery that is more than three days old becomes a dead letter and requires manual review.
+    """
+    delivery.state, delivery.not_before, delivery.reason = DeliveryState.WAITING, until, reason
+    if work.now - delivery.first_at > DEAD_LETTER_AFTER_SECONDS:
+        delivery.state = DeliveryState.DEAD
+        work.emit_event("dead", delivery.side, delivery.kind, "MM-DELIVERY-DEAD")
+    work.save_delivery(delivery)
+    work.dirty.add(row.pair.id)
+
+
+def wait_with_backoff(
+    work: UnitOfWork,
+    row: PairRow,
+    delivery: Delivery,
+    reason: str,
+    max_attempts: int,
+    *,
+    min_delay_seconds: float = 0.0,
+) -> bool:
+    """Postpone a delivery with exponential backoff. Return False after `max_attempts` attempts.
+
+    `min_delay_seconds` is the delay in seconds that the remote system requested. Attempts that failed for a
+    different reason, such as a lost response, do not count.
+    """
+    if delivery.reason != reason:
+        delivery.attempts = 1
+    if delivery.attempts >= max_attempts:
+        return False
+    wait(work, row, delivery, work.now + max(0.25 * 2**delivery.attempts, min_delay_seconds), reason)
+    return True

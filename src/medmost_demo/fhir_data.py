@@ -14,16 +14,17 @@ from rich.table import Table
 from medmost.app import App
 from medmost.dispatch import run
 from medmost.domain.errors import Fatal
+from medmost.domain.reasons import rejection_of, review_reason
 from medmost.domain.record import Doc
 from medmost.domain.states import PairState
 from medmost.features.links.schemas import ImportLinks
 from medmost.features.pairs import suspended
 from medmost.features.runs.schemas import Migrate, MigrationResult
+from medmost.i18n.choices import HOLD_LABELS
 from medmost.i18n.field_errors import invalid_reason
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.review_reasons import HOLD_LABELS
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.fhir.normalize.standalone import REF_PREFIX
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -163,13 +164,13 @@ def _reason(row: PairRow) -> str:
             for problem in pair.emias.problems
         )
         return "; ".join(dict.fromkeys(reasons))
-    if pair.rejection:
-        return localized(_("rejected by Gosuslugi: ")) + pair.rejection.partition(": ")[2]
+    if rejection := rejection_of(pair):
+        return localized(_("rejected by Gosuslugi: ")) + rejection.detail
     if row.state == PairState.NO_CONSENT:
         return localized(_("no patient with a linked policy"))
     if row.state == PairState.BEHIND:
         return localized(_("waiting for its patient, clinic or schedule"))
-    return str(pair.hold or row.state)
+    return str(review_reason(pair) or row.state)
 
 
 def _print(app: App, tallies: dict[str, Tally]) -> None:

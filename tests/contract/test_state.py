@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
-from medmost.domain.record import Pair, PendingDecision, Sent, Side, SideState, packed
+from medmost.domain.record import Pair, PendingDecision, Rejection, Sent, Side, SideState, packed
 from medmost.domain.states import DeliveryState, PairState, Presence
 from medmost.features.assignments import store as assignments
 from medmost.store import retention, settings
@@ -152,7 +152,7 @@ async def test_pair_round_trips(state: Database) -> None:
         id=7,
         kind="policy",
         holds={"duplicate"},
-        rejection="no",
+        rejection=Rejection.parse("no"),
         review_fields=["f"],
         pending_decisions={"g": PendingDecision("z", [Side.EMIAS])},
         gosuslugi=SideState(

@@ -75,7 +75,7 @@ async def race(
     workers: Workers, monkeypatch: pytest.MonkeyPatch, *works: Callable[[Transaction], bool]
 ) -> list[bool]:
     """Run two units of work so that both have finished their lookups before either writes."""
-    barrier, arrived, commit = threading.Barrier(2, timeout=30), set(), UnitOfWork.commit
+    barrier, arrived, commit = threading.Barrier(2, timeout=30), set(), UnitOfWork.save
 
     def commit_together(work: UnitOfWork, **entry: object) -> None:
         if work.context.writer not in arrived:
@@ -83,7 +83,7 @@ async def race(
             barrier.wait()
         commit(work, **entry)
 
-    monkeypatch.setattr(UnitOfWork, "commit", commit_together)
+    monkeypatch.setattr(UnitOfWork, "save", commit_together)
     return await asyncio.gather(
         *(worker.database.write(work) for worker, work in zip(workers, works, strict=True))
     )

@@ -17,13 +17,15 @@ import msgspec
 from medmost.domain import history
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import POLICY, Field, Kind, Owner, Style
+from medmost.domain.reasons import HOLDS, Reason, reasons_of
 from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import BOTH, UNKNOWN_PARENT, Fields, Pair, Side, SideState
-from medmost.domain.states import Hold, Presence
+from medmost.domain.states import Presence
 from medmost.domain.values.normalize import same_ignoring_case_and_spaces
 
 LATEST_TIE_SECONDS = 2.0
 WHOLE_RECORD = "*"  # field name used for a conflict about the entire record
+_STOPS_MERGE = HOLDS - {Reason.REASSIGNED} | {Reason.REJECTED, Reason.INVALID}
 
 
 class PlannedWrite(msgspec.Struct):
@@ -79,10 +81,12 @@ def merge(pair: Pair, kind: Kind, now: float = inf) -> MergeResult:
     if (target := side_to_delete(pair, kind)) is not None:
         result.writes[target] = PlannedWrite("delete", {})
         return result
-    if pair.hold not in (None, Hold.REASSIGNED) or pair.rejection or gosuslugi.problems or emias.problems:
+    reasons = reasons_of(pair)
+    if not reasons.isdisjoint(_STOPS_MERGE):
         return result  # the pair needs manual review, or a record failed validation
+    is_reported = Reason.DISPUTED in reasons or Reason.DISOWNED in reasons
     if (
-        pair.disputed
+        is_reported
         and emias.presence != Presence.GONE
         and Presence.HERE in (gosuslugi.presence, emias.presence)
     ):

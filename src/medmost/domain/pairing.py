@@ -446,7 +446,7 @@ def reset_side(pair: Pair, side: Side) -> None:
     """
     pair.review_fields, pair.pending_decisions, pair.recent_flips = [], {}, {}
     recreate_side(pair, side)
-    if (pair.rejection or "").startswith(side.value):
+    if pair.is_rejected_by(side):
         pair.rejection = None
 
 

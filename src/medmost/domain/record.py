@@ -260,6 +260,24 @@ class PendingDecision(msgspec.Struct, rename={"pending_sides": "todo"}):
     pending_sides: list[Side]
 
 
+class Rejection(msgspec.Struct, frozen=True):
+    """A write that a system has finally rejected. It is stored and reported as "system code: detail"."""
+
+    system: str
+    code: str
+    detail: str = ""  # the system's own text, which may quote the record
+
+    @classmethod
+    def parse(cls, text: str) -> Rejection:
+        head, __, detail = text.partition(": ")
+        system, __, code = head.partition(" ")
+        return cls(system, code, detail)
+
+    def __str__(self) -> str:
+        head = f"{self.system} {self.code}" if self.code else self.system
+        return f"{head}: {self.detail}" if self.detail else head
+
+
 class Filing(msgspec.Struct, frozen=True, array_like=True):
     """The period in which a record received its policy number in one system (`domain.attribution`)."""
 
@@ -292,7 +310,7 @@ class Pair(msgspec.Struct, kw_only=True):
     superseded: bool = False  # the copy is or was outdated, and its correction cannot be delivered yet
     # `failed` if a system rejected a retraction, and `confirmed` after an operator has had it made by hand.
     retraction: Literal["failed", "confirmed"] | None = None
-    rejection: str | None = None
+    rejection: Rejection | None = None
     may_follow: int | None = None  # a linked policy that may be the same patient's, pending review
     requested: bool = False  # the citizen requested this record, so it is synchronized without a link
     # The channel through which each history row was sent to Gosuslugi, keyed by `history.row_identifier`.
@@ -306,6 +324,9 @@ class Pair(msgspec.Struct, kw_only=True):
         """The most urgent hold, or None."""
         holds = self.holds | {Hold.IDENTITY} if self.owner_unclear else self.holds
         return next(hold for hold in Hold if hold in holds) if holds else None
+
+    def is_rejected_by(self, side: Side) -> bool:
+        return self.rejection is not None and self.rejection.system == side
 
     def side(self, side: Side) -> SideState:
         return self.gosuslugi if side is Side.GOSUSLUGI else self.emias

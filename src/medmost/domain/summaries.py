@@ -12,7 +12,7 @@ import msgspec
 
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Field, Kind
-from medmost.domain.record import Fields, Reading, SideState, Summary
+from medmost.domain.record import Fields, Observation, Reading, SideState, Summary
 from medmost.domain.states import Presence
 
 STATUS, CANCELLED = "status", "cancelled"
@@ -76,3 +76,15 @@ def _matters(kind: Kind, field: Field) -> bool:
     if kind.source is None:
         return field.name in kind.key and field.name != kind.patient
     return field.is_clinical and field.only is None and field.name not in kind.parents
+
+
+def apply_summary(kind: Kind, state: SideState, observation: Observation, reading: Reading | None) -> None:
+    """Replace the stored version of a side with the summary of a new read."""
+    state.version = observation.version
+    state.origin = observation.origin or state.origin
+    state.current = None
+    state.presence = Presence.GONE if reading is None else Presence.HERE
+    if reading is not None:
+        state.summary = summarize(kind, state, observation.version, reading)
+        state.problems = reading.problems
+        state.restricted = reading.restricted

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from medmost.i18n.labels import Choices, Label
+from medmost.domain.reasons import RULES
+from medmost.i18n.labels import Choices, Label, MessageLabel
 from medmost.i18n.names import Lang
 
 PAIR_STATE_LABELS: Final = Choices(
@@ -205,3 +206,9 @@ def stage_name(stage: str, lang: Lang) -> str:
     """Return the display name of a stage, including its share of patients."""
     name, _, share = stage.partition(":")
     return STAGE_LABELS[lang].get(name, stage).format(share=share)
+
+
+REASON_LABELS: Final[dict[str, Label]] = {
+    reason: MessageLabel(rule.label.en) for reason, rule in RULES.items() if rule.label
+}
+HOLD_LABELS: Final = Choices(REASON_LABELS)

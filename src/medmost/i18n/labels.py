@@ -56,6 +56,12 @@ class NotificationText(Label):
     domain = Domain("notices")
 
 
+class MessageLabel(Label):
+    """A label with the text of a message, for a table that the domain defines."""
+
+    domain = Domain("messages")
+
+
 class Choices:
     """The labels for a set of codes. Index it with a language to get a mapping from code to text."""
 

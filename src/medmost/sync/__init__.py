@@ -11,9 +11,10 @@ Each subpackage is one concept, and imports only those below it. `lint-imports` 
     rereads | outbound                 reads of single records; claims, requests and their results
     inbound                            polling, webhooks and ingestion
     matching | remapping               the pair and patient of a record; changed mappings
-    drift | waits                      changed schemas; deliveries that cannot be sent yet
+    drift                              changed schemas
     commit                             the end of every transaction
-    identity | stops | double_entry    who held a policy number; safety stops; the trial with two entries
+    identity | waits | stops           who held a policy number; deliveries that must wait; safety stops
+    double_entry                       the trial in which staff enter every record in both systems
     pairs                              loading, planning and saving pairs
 
 Start with the merge rules in `medmost.domain.merge`, and then read `pairs`, `inbound` and `outbound`.

@@ -1,47 +1,126 @@
-"""Saves a unit of work and applies the identity rules to its changes, in the same transaction."""
+"""The end of every transaction that changes pairs: the rules that follow from its changes, and the save."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from medmost.domain.attribution import is_contested
 from medmost.domain.kinds import POLICY
-from medmost.domain.states import Hold
+from medmost.domain.states import Hold, PairState
+from medmost.store.channels import documents
 from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
 from medmost.sync.identity import erased, history
 from medmost.sync.identity.history import Changes
 from medmost.sync.identity.link_review import LinkReview, load_active
+from medmost.sync.identity.policy_matching import match_policies
+from medmost.sync.pairs import lost_reports
+from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.owners import related_numbers
 from medmost.sync.pairs.policy_identity import snapshot
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.stops import brakes
+from medmost.sync.waits import postpone, slot_waits, swaps
 
 
-def commit(work: UnitOfWork, **entry: object) -> None:
-    """Save the changes, record who holds each number, and review the affected links and records."""
-    rows = [row for id_ in sorted(work.dirty) if (row := work.rows[id_]).patient_index]
-    new_numbers = {
+def finish(work: UnitOfWork, **entry: object) -> None:
+    """Apply the rules that depend on the changes of a unit of work, and save it with one journal entry.
+
+    Each step checks what has changed, so it costs no query otherwise.
+    """
+    # Responses to medmost's own writes and operators' actions never count toward a safety stop.
+    if work.received is not None:
+        brakes.check_brakes(work)
+    slot_waits.release_waiting_visits(work, work.received or ())
+    swaps.release_handed_over_keys(work)
+    slot_waits.refresh_stale_slots(work, work.received or ())
+    rows = [work.rows[id_] for id_ in sorted(work.dirty)]
+    new_numbers = _new_numbers(rows)
+    has_new_versions = bool(work.received) or any(map(work.has_new_version, rows))
+    _save(work, **entry)
+    changes = _changed_policies(work, [row for row in rows if row.patient_index])
+    _review_identities(work, rows, changes, new_numbers)
+    if has_new_versions:
+        postpone.release_children(work)
+    policies = [row for row in rows if row.pair.kind == POLICY]
+    if policies and (has_new_versions or changes) and links.any_active(work.tx):
+        work.due_sides |= compare_policies(work.tx, work.context, policies).due_sides
+
+
+def compare_policies(tx: Transaction, context: Context, policies: Iterable[PairRow]) -> UnitOfWork:
+    """Extend links to those of these policies that certainly have the same holder, and flag doubtful ones."""
+    work = UnitOfWork(tx, context, "link.follow")
+    link_ids = match_policies(work, policies)
+    if work.dirty:
+        finish(work, **({"links": link_ids} if link_ids else {}))
+    if link_ids:
+        review_links(tx, context, link_ids)
+    return work
+
+
+def review_links(tx: Transaction, context: Context, ids: Iterable[int]) -> list[PairRow]:
+    """Review these links, and return the policies that they no longer cover."""
+    review = LinkReview(UnitOfWork(tx, context, "link.review"))
+    review.apply(load_active(tx, context, ids), set())
+    finish(review.work)
+    return review.dropped
+
+
+def _save(work: UnitOfWork, **entry: object) -> None:
+    """Reopen the reports that a rollback removed, delete the documents that may not be sent, and save."""
+    rows = [work.rows[id_] for id_ in sorted(work.dirty)]
+    for row in rows:
+        if row.pair.disputed:
+            lost_reports.attach(work.tx, work.context.cipher, row, work.waiting_reports)
+    if withdrawn := [row.pair.id for row in rows if _loses_documents(work, row)]:
+        documents.delete_unsent(work.tx, withdrawn)
+    work.save(**entry)
+
+
+def _loses_documents(work: UnitOfWork, row: PairRow) -> bool:
+    if not work.context.mappings[row.pair.kind].kind.ours:
+        return False
+    if row.pair.emias.restricted:
+        return True
+    return (
+        row.state is PairState.NO_CONSENT
+        and authorize(work, row.patient_index, row.pair) is Access.NO_CONSENT
+    )
+
+
+def _new_numbers(rows: list[PairRow]) -> set[bytes]:
+    return {
         row.patient_index
         for row in rows
         if row.patient_index and (row.stored is None or row.stored.patient != row.patient_index)
     }
-    work.commit(**entry)
-    changes = _changed_policies(work, rows)
+
+
+def _review_identities(
+    work: UnitOfWork, rows: list[PairRow], changes: Changes, new_numbers: set[bytes]
+) -> None:
+    """Record who holds each number, and review the affected links and records."""
     erased.restore_history(work, new_numbers)
     history.record_changes(work, changes, new_numbers)
     numbers = related_numbers(work, {row.patient_index for row in rows if row.patient_index})
     work.numbers.expect(numbers)
     contested = {number for number in numbers if is_contested(work.numbers.history(number))}
     link_ids, affected = _dependents(work, changes)
-    if link_ids or affected or contested or work.numbers.changed:
-        review = UnitOfWork(work.tx, work.context, "link.review", work.correlation)
-        review.numbers.changed, work.numbers.changed = work.numbers.changed, set()
-        LinkReview(review, changes, affected=affected).apply(
-            load_active(work.tx, work.context, link_ids), contested
-        )
-        if any(review.rows[id_].pair.kind == POLICY for id_ in review.dirty):
-            commit(review)  # a policy that was held or released affects its link in turn
-        else:
-            review.commit()
-        work.due_sides |= review.due_sides
+    if not (link_ids or affected or contested or work.numbers.changed):
+        return
+    review = UnitOfWork(work.tx, work.context, "link.review", work.correlation)
+    review.numbers.changed = work.numbers.changed
+    work.numbers.changed = set()
+    LinkReview(review, changes, affected=affected).apply(
+        load_active(work.tx, work.context, link_ids), contested
+    )
+    if any(review.rows[id_].pair.kind == POLICY for id_ in review.dirty):
+        finish(review)  # a policy that was held or released affects its link in turn
+    else:
+        _save(review)
+    work.due_sides |= review.due_sides
 
 
 def _changed_policies(work: UnitOfWork, rows: list[PairRow]) -> Changes:

@@ -17,6 +17,7 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.kinds import Kind
 from medmost.domain.values.pair_ids import format_pair_id
 from medmost.i18n import choices
+from medmost.i18n.choices import HOLD_LABELS
 from medmost.i18n.field_errors import describe_valid_values, invalid_reason, invalid_value
 from medmost.i18n.formatting import (
     advice_for_console,
@@ -34,7 +35,6 @@ from medmost.i18n.journal_entries import action_name, actor_name, format_entry
 from medmost.i18n.labels import Choices, Label, translate_label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, system_name
 from medmost.operations.conditions import Conditions
-from medmost.sync.pairs.review_reasons import HOLD_LABELS
 from medmost.translation import Domain, Message
 from medmost.web.banners import banners
 from medmost.web.confirmations import CONFIRMATION_LABELS

@@ -395,7 +395,7 @@ async def test_rolled_back_finding_is_recorded_again(tmp_path: Path) -> None:
         def find(tx: Any, error: Exception | None = None) -> None:
             work = UnitOfWork(tx, env.context, "test")
             record_finding(work, (Side.EMIAS, "policy"), finding)
-            work.commit()
+            work.save()
             if error is not None:
                 raise error
 
@@ -436,7 +436,7 @@ async def test_operator_can_end_hold(tmp_path: Path) -> None:
             release_fields(
                 work, [finding for finding in drift.active(tx) if finding.risk == "breaking"], "ivanov"
             )
-            work.commit()
+            work.save()
 
         await env.database.write(close)
         assert await env.states("policy") == {"level": COUNT - 1, "behind": 1}

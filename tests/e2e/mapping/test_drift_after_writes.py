@@ -69,7 +69,7 @@ async def end_holds(env: MemoryEnv) -> None:
         release_fields(
             work, [finding for finding in drift.active(tx) if finding.risk == "breaking"], "ivanov"
         )
-        work.commit()
+        work.save()
 
     await env.database.write(close)
 
@@ -169,7 +169,7 @@ async def test_change_pending_before_hold_is_delivered_after_it(tmp_path: Path) 
                 (Side.EMIAS, "policy"),
                 SchemaChange(what="lost", risk="breaking", field="phone", at="phone"),
             )
-            work.commit()
+            work.save()
 
         await env.database.write(lose)
         await env.synchronize()

@@ -154,11 +154,7 @@ async def test_plan_counts_what_would_change(tmp_path: Path, overlay: Path) -> N
         new = load_mappings(overlay)
         (difference,) = rule_differences(env.context.mappings, new)
         before = await env.database.read(lambda tx: tx.execute("SELECT total_changes()").fetchone())
-        await env.database.read(
-            lambda tx: count_effects(
-                tx, env.context.cipher, env.context.mappings["policy"], new["policy"], difference
-            )
-        )
+        await env.database.read(lambda tx: count_effects(tx, env.context, new["policy"], difference))
         assert await env.database.read(lambda tx: tx.execute("SELECT total_changes()").fetchone()) == before
         assert {change.field for change in difference.rules} == {"blood_group"}
         assert (difference.pairs, difference.changed) == (3, 2)  # the third policy has no blood group
@@ -178,11 +174,7 @@ async def test_plan_reports_fields_that_become_invalid(tmp_path: Path, overlay: 
         )
         new = load_mappings(overlay)
         (difference,) = rule_differences(env.context.mappings, new)
-        await env.database.read(
-            lambda tx: count_effects(
-                tx, env.context.cipher, env.context.mappings["policy"], new["policy"], difference
-            )
-        )
+        await env.database.read(lambda tx: count_effects(tx, env.context, new["policy"], difference))
         assert difference.outcomes == {"unreadable emias policy_type": 3}
 
 

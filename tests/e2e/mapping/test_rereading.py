@@ -88,7 +88,7 @@ async def test_remapped_value_is_not_treated_as_edit(tmp_path: Path) -> None:
         env.emias.edit("policy", refs[4], phone="+79161112233")
         await env.synchronize()
         assert write_count(env) == before  # the kind is not sent until all records are remapped
-        await remap.finish(env.context, env.database)
+        await remap.remap_all(env.context, env.database)
         await env.synchronize()
         # The records were in sync but now map to different values, so they become conflicts.
         assert await env.states("policy") == {"conflict": 5}
@@ -105,11 +105,11 @@ async def test_pair_saved_before_its_batch_is_still_replanned(tmp_path: Path) ->
             work = UnitOfWork(tx, env.context, "test")
             work.load([row[0] for row in tx.execute("SELECT id FROM pair")])
             work.dirty |= work.rows.keys()
-            work.commit()
+            work.save()
 
         await env.database.write(save)
         assert await env.states("policy") == {"level": 5}
-        await remap.finish(env.context, env.database)
+        await remap.remap_all(env.context, env.database)
         assert await env.states("policy") == {"conflict": 5}
 
 
@@ -121,11 +121,11 @@ async def test_another_task_can_finish_remapping_before_a_batch_starts(
 
         async def finish_first(work):
             monkeypatch.setattr(env.database, "write", write_batch)
-            await remap.finish(env.context, env.database)
+            await remap.remap_all(env.context, env.database)
             return await write_batch(work)
 
         monkeypatch.setattr(env.database, "write", finish_first)
-        await remap.finish(env.context, env.database)
+        await remap.remap_all(env.context, env.database)
         assert await env.states("policy") == {"conflict": 5}
 
 
@@ -146,7 +146,7 @@ async def test_remapping_does_not_duplicate_previously_invalid_record(tmp_path: 
         env.gosuslugi.put("policy", write(Side.GOSUSLUGI, other))
         await env.synchronize()
         assert write_count(env) == 3
-        await remap.finish(env.context, env.database)
+        await remap.remap_all(env.context, env.database)
         await env.synchronize()
         assert await env.states("policy") == {"level": 4}
         assert len(env.gosuslugi.refs("policy")) == len(env.emias.refs("policy")) == 4
@@ -161,7 +161,7 @@ async def test_remapping_resumes_after_restart(tmp_path: Path) -> None:
         await check_mapping_versions(env.context, env.database, reads=False)
         assert await remap.remap_next_batch(env.context, env.database)
         assert await env.states("policy") == {"conflict": 4, "level": 1}
-        await remap.finish(env.context, env.database)
+        await remap.remap_all(env.context, env.database)
         assert await env.states("policy") == {"conflict": 5}
         assert not (await env.database.read(stages.stages)).read_again
 

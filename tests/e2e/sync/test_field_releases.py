@@ -41,7 +41,7 @@ async def held_while_all_change(env: MemoryEnv, before_changes=None) -> list[str
     def hold(tx: Any) -> None:
         work = UnitOfWork(tx, env.context, "test")
         record_finding(work, (Side.EMIAS, "policy"), PHONE)
-        work.commit()
+        work.save()
 
     await env.database.write(hold)
     if before_changes is not None:
@@ -61,14 +61,14 @@ async def pending_tasks(env: MemoryEnv) -> int:
 
 async def test_each_batch_is_a_separate_transaction(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     sizes: list[int] = []
-    put_back = UnitOfWork.commit
+    put_back = UnitOfWork.save
 
     def counting_commit(work: UnitOfWork, **entry: object) -> None:
         if work.action == "drift.end":
             sizes.append(len(work.rows))
         put_back(work, **entry)
 
-    monkeypatch.setattr(UnitOfWork, "commit", counting_commit)
+    monkeypatch.setattr(UnitOfWork, "save", counting_commit)
     async with policy_env(tmp_path) as env:
         refs = await held_while_all_change(env)
         await end_holds(env)

@@ -116,12 +116,12 @@ async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) 
     def lose(tx: Any) -> None:
         work = UnitOfWork(tx, first.context, "test")
         record_finding(work, field_key, SchemaChange(what="lost", risk="breaking", field="phone", at="phone"))
-        work.commit()
+        work.save()
 
     def regain(tx: Any) -> None:
         work = UnitOfWork(tx, first.context, "test")
         release_fields(work, drift.active(tx), "returned")
-        work.commit()
+        work.save()
 
     for action, expected_holds in ((lose, {field_key: frozenset(["phone"])}), (regain, {})):
         await first_db.write(action)

@@ -15,7 +15,7 @@ import pytest
 from medmost.domain.record import BOTH, Side
 from medmost.store import settings
 from medmost.store.history import journal
-from medmost.sync.inbound import ingest
+from medmost.sync import commit
 from medmost.sync.matching.link_extension import SEARCH
 from support.console.server import ConsoleEnv, console_env
 from support.memory.app import mappings
@@ -215,7 +215,7 @@ async def test_upgrade_compares_existing_policies(
     """Simulate release 0.1.0, which ingested the new policy without comparing it with others."""
     async with clinic(tmp_path) as anna:
         with monkeypatch.context() as release:
-            release.setattr(ingest, "match_changed_policies", lambda _: None)
+            release.setattr(commit, "match_policies", lambda *_: [])
             anna.policy(NEW, sides=BOTH, snils=snils)
             anna.analysis("new", NEW)
             assert await anna.delivered_results() == {"old"}

@@ -230,7 +230,7 @@ def _release(tx: Transaction, env: MemoryEnv) -> None:
         if row.pair.retraction == "failed" and not work.linked(row.patient_index):
             row.pair.retraction = "confirmed"  # corrected after the consent ended, and withdrawn by hand
         replan(work, row)
-    work.commit()
+    work.save()
 
 
 def main(first: int, days: int, report: Callable[[str], None]) -> int:

@@ -21,6 +21,7 @@ from medmost.domain.record import (
     PendingDecision,
     Problem,
     Reading,
+    Rejection,
     Sent,
     Side,
     SideState,
@@ -116,9 +117,9 @@ def test_missing_body_is_stored_at_same_version() -> None:
 
 
 def test_new_version_clears_rejection() -> None:
-    pair = Pair(id=1, kind="thing", emias=side("a"), rejection="no")
+    pair = Pair(id=1, kind="thing", emias=side("a"), rejection=Rejection.parse("no"))
     pairing.apply_version(pair, kind(), *make_observation(1))
-    assert pair.rejection == "no"
+    assert str(pair.rejection) == "no"
     pairing.apply_version(pair, kind(), *make_observation(2))
     assert pair.rejection is None
 
@@ -552,9 +553,13 @@ def test_only_writes_with_values_drop_fields(sent: Sent | None) -> None:
 )
 def test_resetting_side_clears_its_rejection(rejected: str | None, remaining: str | None) -> None:
     pair = pending_pair()
-    pair.rejection, pair.review_fields = rejected, ["f"]
+    pair.rejection, pair.review_fields = rejected and Rejection.parse(rejected), ["f"]
     pairing.reset_side(pair, E)
-    assert (pair.emias.presence, pair.rejection, pair.review_fields) == ("never", remaining, [])
+    assert (pair.emias.presence, pair.rejection, pair.review_fields) == (
+        "never",
+        remaining and Rejection.parse(remaining),
+        [],
+    )
 
 
 def test_empty_baseline_opposite_a_value_means_never_stored() -> None:

@@ -15,6 +15,7 @@ from medmost.domain.record import (
     PendingDecision,
     Problem,
     Reading,
+    Rejection,
     Sent,
     Side,
     SideState,
@@ -380,7 +381,7 @@ def test_created_record_replaces_adopted_record(op: str | None) -> None:
     pair = make_pair(
         side("a", **own_record, incarnation=2, late_values={"f": ["z"]}), write(op) if op else None
     )
-    pair.review_fields, pair.rejection = ["f"], "no"
+    pair.review_fields, pair.rejection = ["f"], Rejection.parse("no")
     pair.pending_decisions = {"f": PendingDecision("x", [G])}
     sent = pair.emias.sent
     assert pairing.replace_adopted(pair, E, "ours") == SideState(
@@ -510,7 +511,9 @@ def test_written_back_rejection_is_not_a_change() -> None:
 
 # ---------------------------------------------------------------- versions
 def test_new_version_updates_all_attributes() -> None:
-    pair = Pair(id=1, kind="thing", emias=side("a", origin="mark", problems=()), rejection="no")
+    pair = Pair(
+        id=1, kind="thing", emias=side("a", origin="mark", problems=()), rejection=Rejection.parse("no")
+    )
     observation, reading = response(version=3, value="n", stamp=7.0)
     assert pairing.apply_version(pair, kind(), observation, reading)
     state = pair.emias
@@ -538,10 +541,10 @@ def test_decision_ends_when_its_value_is_observed() -> None:
 
 def test_equal_version_only_resolves_pending_write() -> None:
     pair = make_pair(side("b"), write("put"))
-    pair.rejection = "no"
+    pair.rejection = Rejection.parse("no")
     observation, reading = response(version=2, value="other")
     assert pairing.apply_version(pair, kind(), observation, reading) is False
-    assert (pair.emias.current, pair.emias.sent, pair.rejection) == ({"f": "b"}, None, "no")
+    assert (pair.emias.current, pair.emias.sent, str(pair.rejection)) == ({"f": "b"}, None, "no")
     pair = make_pair(SideState(ref="r", version=2, presence="gone"), None)
     assert not pairing.apply_version(pair, kind(), observation, reading)
     assert pair.emias.presence == "gone"

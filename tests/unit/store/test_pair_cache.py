@@ -17,12 +17,12 @@ def next_work(work: UnitOfWork) -> UnitOfWork:
 
 def left_behind(work: UnitOfWork) -> PairRow:
     row = synced_pair(work)
-    work.commit()  # a new policy is loaded again to review its links, which takes it from the cache
+    work.save()  # a new policy is loaded again to review its links, which takes it from the cache
     work = next_work(work)
     row = load_row(work, row)
     row.pair.emias.current = example("policy", phone="+79990000001")
     replan(work, row)
-    work.commit()
+    work.save()
     return row
 
 
@@ -39,7 +39,7 @@ def test_outdated_pair_is_not_decrypted_again(work: UnitOfWork) -> None:
 
 def test_pair_in_sync_is_read_from_database(work: UnitOfWork) -> None:
     row = synced_pair(work)
-    work.commit()
+    work.save()
     assert load_row(next_work(work), row) is not row
 
 
@@ -49,7 +49,7 @@ def test_rolled_back_change_is_not_served_from_cache(work: UnitOfWork) -> None:
     second = next_work(work)
     load_row(second, row).pair.emias.current = example("policy", phone="+79990000002")
     replan(second, row)
-    second.commit()
+    second.save()
     work.tx.execute("ROLLBACK TO attempt")
     current = load_row(next_work(work), row).pair.emias.current
     assert current is not None

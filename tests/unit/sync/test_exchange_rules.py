@@ -984,7 +984,7 @@ def test_rejection_is_reported_after_transaction_retry(bench: Bench, monkeypatch
     bench.step(task, Refused("MM-SYS-REFUSED", "не принят", "refused", said="PHONE", reason="taken"))
     results = list(bench.results)
     with monkeypatch.context() as patch:
-        patch.setattr(UnitOfWork, "commit", cut_off)
+        patch.setattr(UnitOfWork, "save", cut_off)
         with pytest.raises(CutOffError):
             bench.commit_results()
     bench.results = results

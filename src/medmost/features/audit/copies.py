@@ -12,11 +12,10 @@ from copy import deepcopy
 from functools import partial
 
 from medmost.domain.kinds import Kind
-from medmost.domain.reasons import WRONG_COPY
-from medmost.domain.record import BOTH, Observation, Pair, Side, SideState
+from medmost.domain.reasons import HOLDS, WRONG_COPY, Reason, reasons_of
+from medmost.domain.record import BOTH, Observation, Pair, Side
 from medmost.domain.retractions import plan_retractions, was_synchronized
-from medmost.domain.states import Hold, Presence
-from medmost.domain.summaries import summarize, summary_of
+from medmost.domain.summaries import apply_summary, summary_of
 from medmost.domain.visibility import Consent, visibility
 from medmost.features.audit.recheck import MAX_CONCURRENT_READS, with_retries
 from medmost.features.audit.schemas import AuditFinding, What
@@ -24,6 +23,7 @@ from medmost.store.database import Database
 from medmost.store.records import counterparts, pair_queries, refs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.identity import releases
 from medmost.sync.matching.old_records import was_changed_after_pruning
 from medmost.sync.matching.reassignment import awaits_holder_review
 from medmost.sync.pairs.authorization import consent_of, visibility_of
@@ -115,13 +115,15 @@ def _suspect_copies(work: WorkingSet, page: Sequence[Observation]) -> set[Refs]:
 
 def _may_be_wrong(work: WorkingSet, row: PairRow) -> bool:
     pair, kind = row.pair, work.context.mappings[row.pair.kind].kind
-    if Hold.QUARANTINED in pair.holds:
+    reasons = reasons_of(pair)
+    if Reason.QUARANTINED in reasons:
         return True
     if not was_synchronized(pair) or not visibility_of(work, row).is_blocked:
         return False
     # Earlier releases stored no summaries of invalid and unlinked records.
     is_unknown = pair.emias.version > 1 and any(summary_of(kind, pair.side(side)) is None for side in BOTH)
-    return is_unknown or pair.disputed or pair.hold is not None or plan_pair(work, row).retracts
+    is_doubtful = not reasons.isdisjoint({*HOLDS, Reason.DISPUTED, Reason.DISOWNED})
+    return is_unknown or is_doubtful or plan_pair(work, row).retracts
 
 
 def _suspect_sources(work: WorkingSet, page: Sequence[Observation], restricted: Collection[str]) -> set[Refs]:
@@ -144,12 +146,13 @@ def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservati
     kind = work.context.mappings[copy.observation.kind].kind
     row = work.rows.get(work.holder(kind.name, G, copy.observation.ref)[0] or 0)
     if row is not None:
-        if row.pair.retraction == "confirmed" or (source and awaits_holder_review(work, row, source)):
+        is_withdrawn = Reason.WITHDRAWN_BY_HAND in reasons_of(row.pair)
+        if is_withdrawn or (source and awaits_holder_review(work, row, source)):
             return None
         update_owner(work, row)
     pair = Pair(id=0, kind=kind.name) if row is None else deepcopy(row.pair)
     for record in filter(None, (copy, source)):
-        _apply(kind, pair.side(record.observation.side), record)
+        apply_summary(kind, pair.side(record.observation.side), record.observation, record.reading)
     owner = None if source is None else source.patient_index
     if (
         was_synchronized(pair)
@@ -162,17 +165,7 @@ def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservati
     visible = visibility(
         pair, kind, Consent.MISSING if row is None else consent_of(work, row.patient_index, pair)
     )
-    pair.holds.discard(Hold.QUARANTINED)  # both records have been read again, and they name the same patient
+    releases.end_quarantine(pair)  # both records have been read again, and they name the same patient
     if not visible.is_blocked or G not in plan_retractions(pair, kind, visible):
         return None
     return "misplaced_copy" if visible.reasons & WRONG_COPY else "outdated_copy"
-
-
-def _apply(kind: Kind, state: SideState, record: MappedObservation) -> None:
-    """Replace the stored version of a side with the summary of a new read."""
-    observation, reading = record.observation, record.reading
-    state.version, state.origin, state.current = observation.version, observation.origin or state.origin, None
-    state.presence = Presence.GONE if reading is None else Presence.HERE
-    if reading is not None:
-        state.summary = summarize(kind, state, observation.version, reading)
-        state.problems, state.restricted = reading.problems, reading.restricted

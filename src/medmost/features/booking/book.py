@@ -18,6 +18,7 @@ import msgspec
 import structlog
 
 from medmost.domain.errors import Refused
+from medmost.domain.reasons import is_held
 from medmost.domain.record import Fields, Side
 from medmost.domain.states import Presence
 from medmost.features.booking.citizen_visits import VISIT, CitizenVisits
@@ -363,7 +364,7 @@ class BookingHandler:
 def _has_confirmed_status(row: PairRow, status: str) -> bool:
     """Return whether the visit has this status in EMIAS and no pending write can still change it."""
     state = row.pair.emias
-    if row.pair.hold is not None or row.pair.closed or state.sent is not None:
+    if is_held(row.pair) or row.pair.closed or state.sent is not None:
         return False
     return state.presence == Presence.HERE and (state.current or {}).get("status") == status
 

@@ -14,6 +14,7 @@ from typing import Final
 import msgspec
 
 from medmost.domain.identity import name_key
+from medmost.domain.reasons import is_held
 from medmost.domain.record import Fields, Side
 from medmost.domain.states import PairState, Presence
 from medmost.domain.values import parse
@@ -121,7 +122,7 @@ class Directory:
         """Return whether the hub may be told about a policy or a visit, or may act on it."""
         visit = row.pair if self._context.mappings[row.pair.kind].kind.personal else None
         access = authorize(WorkingSet(tx, self._context), row.patient_index, visit, requested=True)
-        return access is Access.ALLOWED and not row.pair.hold
+        return access is Access.ALLOWED and not is_held(row.pair)
 
     # ------------------------------------------------------------ availability
     def organizations(

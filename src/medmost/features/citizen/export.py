@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import msgspec
 
+from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Side
 from medmost.features.citizen import history
 from medmost.features.citizen.history import SentRecord
@@ -133,7 +134,7 @@ def _record(record: SentRecord, row: PairRow) -> dict[str, Any]:
         "status": record.state,
         "sent_at": _iso(record.sent_at),
     }
-    is_invalid = any(row.pair.side(side).problems for side in Side)
+    is_invalid = Reason.INVALID in reasons_of(row.pair)
     return summary | sides | ({"readable_fields": record.fields} if is_invalid else {})
 
 

@@ -35,7 +35,8 @@ from medmost.store.database import Database
 from medmost.store.records.pairs import PairRow
 from medmost.store.recovery_files import DisputeEntry
 from medmost.store.transaction import Transaction, is_shared, lock_exclusive
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
+from medmost.sync.identity import releases
 from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
@@ -135,7 +136,7 @@ def submit(
     if topic is Topic.NOT_MINE:
         work.emit_event("disputed", "", row.pair.kind, NOT_MINE)
     _update_block(work, pair)
-    commit(work, actor="citizen", report=id_)
+    finish(work, actor="citizen", report=id_)
     return id_
 
 
@@ -157,8 +158,7 @@ def _update_block(work: UnitOfWork, pair: int) -> None:
     """Block or release a record according to its reports. This also names it in the journal entry."""
     work.load([pair])
     if (row := work.rows.get(pair)) is not None:
-        reports = citizen_reports.of_pair(work.tx, work.context.cipher, pair)
-        row.pair.disputed = any(report.blocks_record for report in reports)
+        releases.apply_reports(work, row.pair)
         replan(work, row)
 
 
@@ -245,7 +245,7 @@ async def decide_report(app: App, request: DecideReport) -> CitizenReport:
         )
         work = UnitOfWork(tx, context, f"report.{state}")
         _update_block(work, report.pair)
-        commit(work, actor=request.actor, report=report.id)
+        finish(work, actor=request.actor, report=report.id)
         return _line(citizen_reports.by_id(tx, context.cipher, report.id) or report)
 
     decided = await app.database.write(decide)

@@ -16,7 +16,7 @@ from medmost.features.conflicts.schemas import Resolved, RestoreValue
 from medmost.store.records import conflicts
 from medmost.store.records.conflicts import StoredConflict
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
@@ -110,4 +110,4 @@ def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
     verdict = {"how": request.take, "reason": request.reason[:MAX_REASON_LENGTH]}
     conflicts.resolve(tx, app.context.cipher, conflict, by=request.actor, at=work.now, verdict=verdict)
     replan(work, row)
-    commit(work, conflict=request.id, actor=request.actor, field=conflict.field, how=request.take)
+    finish(work, conflict=request.id, actor=request.actor, field=conflict.field, how=request.take)

@@ -48,7 +48,7 @@ from medmost.store.records import conflicts, pairs
 from medmost.store.records.conflicts import StoredConflict
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.matching.lost_deletes import may_be_own_delete
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -253,7 +253,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     if not work.open_conflicts.get(conflict.pair):
         assignments.end(tx, [conflict.pair])
     entry = {"conflict": request.id, "actor": request.actor, "field": conflict.field, "how": how}
-    commit(work, **entry, **({"bulk": bulk} if bulk else {}))
+    finish(work, **entry, **({"bulk": bulk} if bulk else {}))
 
 
 def undo_until(app: App, conflict: StoredConflict) -> float | None:
@@ -304,7 +304,7 @@ def undo(tx: Transaction, app: App, id_: int, actor: str) -> None:
     open_conflicts = work.open_conflicts.setdefault(conflict.pair, {})
     open_conflicts[conflict.field] = (conflict.g_version, conflict.e_version)
     replan(work, row)
-    commit(work, conflict=id_, actor=actor, field=conflict.field)
+    finish(work, conflict=id_, actor=actor, field=conflict.field)
 
 
 def _is_in_flight(row: PairRow, field: str) -> bool:

@@ -15,8 +15,8 @@ from medmost.features.common.service import (
 from medmost.features.dead_letters.schemas import CountDead, DeadLetter, DropDead, ListDead, RetryDead
 from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
-from medmost.sync.pairs.replan import replan
+from medmost.sync.commit import finish
+from medmost.sync.identity import releases
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
 
@@ -84,12 +84,8 @@ def retry_or_drop(tx: Transaction, app: App, ids: list[str], actor: str, *, drop
             row.state, row.first_at, row.attempts, row.reason = DeliveryState.DUE, work.now, 0, ""
             work.save_delivery(row)
             continue
-        pair = work.rows[row.pair].pair
-        for side in (pair.gosuslugi, pair.emias):
-            side.sent = None
-        pair.rejection = f"{row.side} dropped: {row.reason}"
-        replan(work, work.rows[row.pair])
-    commit(work, ids=ids, actor=actor)
+        releases.abandon_delivery(work, row)
+    finish(work, ids=ids, actor=actor)
 
 
 def _load_dead_letters(work: UnitOfWork, ids: list[str]) -> list[deliveries.Delivery]:

@@ -63,7 +63,7 @@ class RejectedRecords:
         """Return pair ID -> file digest for the records whose document is now valid and different."""
         digests = {}
         for id_, row in self._context.load_pairs(tx, ids).items():
-            if (row.pair.rejection or "").startswith(f"{Side.GOSUSLUGI} "):
+            if row.pair.is_rejected_by(Side.GOSUSLUGI):
                 digest = self._changed_file_digest(tx, row)
                 if digest is not None and digest != self._retried_digests.get(id_):
                     digests[id_] = digest

@@ -29,7 +29,8 @@ from medmost.store.history import journal
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
+from medmost.sync.identity import releases
 from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
@@ -201,14 +202,14 @@ def _store_signature(
     if needs_new_date:
         documents.delete(tx, [current.id])
         replan(work, row)
-        commit(work, again=1)
+        finish(work, again=1)
         return None
     contents = msgspec.structs.replace(current.contents, by_doctor=signature.der)
     state, now = DocumentState.SIGNED, context.clock.now()
     signed = msgspec.structs.replace(current, contents=contents, state=state, changed_at=now)
     documents.save(tx, context.cipher, signed)
     replan(work, row)
-    commit(work, document=document.id, actor=actor)
+    finish(work, document=document.id, actor=actor)
     return signed
 
 
@@ -250,12 +251,7 @@ def release(tx: Transaction, context: Context, ids: Sequence[int], code: str = "
     """
     work = UnitOfWork(tx, context, "document.again")
     work.load(ids)
-    rejected = [
-        row for row in work.rows.values() if (row.pair.rejection or "").startswith(f"{Side.GOSUSLUGI} {code}")
-    ]
-    for row in rejected:
-        row.pair.rejection = None
-        replan(work, row)
+    rejected = releases.retry_rejected(work, Side.GOSUSLUGI, code)
     if rejected:
-        commit(work, again=len(rejected))
-    return len(rejected)
+        finish(work, again=rejected)
+    return rejected

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from medmost.domain.identity import person_of, same_holder
 from medmost.domain.kinds import POLICY
+from medmost.domain.reasons import is_held
 from medmost.store import erasure
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
@@ -30,6 +31,6 @@ def numbers_of_patient(tx: Transaction, context: Context, number: str) -> frozen
                 patients.relation(tx, other.pair.id, id_),
             )
             # The records under a held policy's number may be another patient's.
-            if same and not (separated or other.pair.hold) and other.patient_index is not None:
+            if same and not (separated or is_held(other.pair)) and other.patient_index is not None:
                 numbers |= patients.group(tx, other.patient_index)
     return numbers

@@ -19,12 +19,11 @@ from medmost.features.dead_letters.schemas import ListDead
 from medmost.features.double_entry.schemas import ListCorrections
 from medmost.features.exports.schemas import NotePrint
 from medmost.features.pairs.schemas import ListClinics, ListPairs, PairSummary
-from medmost.i18n.choices import CONFLICT_STATE_LABELS, PAIR_STATE_LABELS
+from medmost.i18n.choices import CONFLICT_STATE_LABELS, HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.i18n.field_errors import invalid_reason
 from medmost.i18n.formatting import at, format_value
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, kind_name, system_name
-from medmost.sync.pairs.review_reasons import HOLD_LABELS
 from medmost.web.filters import parse_filters, to_operation_fields
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports, current_user

@@ -11,13 +11,12 @@ from medmost.domain.rollout.double_entry import organization
 from medmost.features.common.service import available_fields
 from medmost.features.pairs.clinics import list_clinics
 from medmost.features.pairs.schemas import ListClinics
-from medmost.i18n.choices import PAIR_STATE_LABELS
+from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.i18n.field_errors import invalid_reason
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, system_name
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.review_reasons import HOLD_LABELS
 
 REVIEW_COLUMNS: Final = Choices(
     {

@@ -12,6 +12,7 @@ from medmost.domain.insurance import (
     compare_policy,
 )
 from medmost.domain.kinds import POLICY
+from medmost.domain.reasons import is_held
 from medmost.features.insurance.schedule import FETCH_INTERVAL_SECONDS, digest_of, snapshot_policy
 from medmost.store.channels import policy_checks
 from medmost.store.channels.policy_checks import PolicyCheck
@@ -20,7 +21,7 @@ from medmost.store.records import pairs
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.identity.link_review import report_death
+from medmost.sync.matching.link_checks import report_death
 from medmost.sync.matching.link_extension import extend_confirmed_link
 from medmost.sync.pairs.context import Context
 
@@ -123,7 +124,7 @@ def _pending_check(tx: Transaction, context: Context, request_id: str) -> tuple[
     if check is None or check.pair is None:
         return None
     row = context.load_pairs(tx, [check.pair]).get(check.pair)
-    return None if row is None or row.pair.emias.current is None or row.pair.hold else (check, row)
+    return None if row is None or row.pair.emias.current is None or is_held(row.pair) else (check, row)
 
 
 def _policies_with_number(tx: Transaction, context: Context, number: str) -> list[PairRow]:

@@ -14,6 +14,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.consent import Suspension
 from medmost.domain.identity import ATTRIBUTES
 from medmost.domain.kinds import POLICY
+from medmost.domain.reasons import is_held
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import Presence
 from medmost.store.channels import policy_checks
@@ -152,7 +153,7 @@ def current_policy(tx: Transaction, context: Context, link: int) -> PairRow | No
         for row in context.load_pairs(tx, ids).values()
         if row.pair.emias.presence == Presence.HERE
         and row.pair.emias.current is not None
-        and not row.pair.hold
+        and not is_held(row.pair)
     ]
     return max(
         candidates,

@@ -14,7 +14,7 @@ from medmost.domain.values.normalize import policy_number
 from medmost.features.links.consent_wording import is_consent
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
-from medmost.sync.identity.link_review import review_links
+from medmost.sync.commit import review_links
 from medmost.sync.matching.link_extension import compare_linked, extend_account_link
 from medmost.sync.pairs.authorization import expiry_of
 from medmost.sync.pairs.clinics import index_clinics

@@ -29,9 +29,11 @@ from medmost.features.pairs.search import patients_with_snils
 from medmost.logging import mask_user_text
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
+from medmost.sync.commit import compare_policies
 from medmost.sync.engine.recovery import withdraw_durably
 from medmost.sync.identity import link_review
-from medmost.sync.matching.link_extension import compare_linked, compare_policies, record_holder_decision
+from medmost.sync.matching import link_checks
+from medmost.sync.matching.link_extension import compare_linked, record_holder_decision
 from medmost.translation import gettext as _
 
 LIST_PART = 500
@@ -160,7 +162,7 @@ async def confirm_link(app: App, request: ConfirmLink) -> Link:
         before = links.by_id(tx, context.cipher, request.id)
         if before is None or before.state != "active" or before.suspension is None:
             raise Fatal("MM-LINK-NONE", _("there is no suspended link {id}").format(id=request.id))
-        dropped = link_review.confirm_link(tx, context, request.id, request.actor)
+        dropped = link_checks.confirm_link(tx, context, request.id, request.actor)
         after = links.by_id(tx, context.cipher, request.id) or before
         if (cause := after.suspension) is not None and before.suspension != Suspension.DECEASED:
             raise Fatal(link_review.SUSPENDED, _("the link cannot be resumed: {cause}").format(cause=cause))

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping as Mapped
+from dataclasses import replace
 
-from medmost.crypto.cipher import Cipher
-from medmost.domain.kinds import Kind
-from medmost.domain.merge import MergeResult, merge
-from medmost.domain.record import BOTH, Pair
+from medmost.domain.merge import MergeResult
+from medmost.domain.record import BOTH
 from medmost.features.mappings.schemas import ChangedRecord, KindDifference
 from medmost.logging import mask
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.version import changes, kind_hash, meaning
 from medmost.store.records import pairs
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import identifying_fields
+from medmost.sync.pairs.working_set import WorkingSet
 
 BATCH, EXAMPLES = 500, 5
 
@@ -36,15 +39,20 @@ def rule_differences(old: Mapped[str, KindMapping], new: Mapped[str, KindMapping
 
 
 def count_effects(
-    tx: Transaction, cipher: Cipher, old: KindMapping, new: KindMapping, found: KindDifference
+    tx: Transaction, context: Context, new: KindMapping, found: KindDifference
 ) -> KindDifference:
     """Add the effects of the new mapping on all open pairs of the kind to `found`, and return it."""
-    after, outcomes = 0, Counter[str]()
+    remapped = replace(context, mappings=context.mappings | {found.kind: new}, active_remaps={})
+    outcomes = Counter[str]()
+    after = 0
     while ids := pairs.open_ids(tx, found.kind, after, BATCH):
         after = ids[-1]
-        for row in pairs.by_ids(tx, cipher, ids).values():
+        old_work = WorkingSet(tx, context)
+        new_work = WorkingSet(tx, remapped)
+        new_work.load(ids)
+        for row in old_work.open_pairs(ids):
             found.pairs += 1
-            effects = outcomes_of(row.pair, old.kind, new)
+            effects = _outcomes_of(row, old_work, new_work)
             if not effects:
                 continue
             found.changed += 1
@@ -56,14 +64,15 @@ def count_effects(
     return found
 
 
-def outcomes_of(pair: Pair, old: Kind, new: KindMapping) -> list[str]:
+def _outcomes_of(row: PairRow, old_work: WorkingSet, new_work: WorkingSet) -> list[str]:
     """Return the effects of the new mapping on a pair, as stable identifiers.
 
-    This modifies `pair`, so the caller must discard it.
+    This modifies `row`, so the caller must discard it.
     """
+    pair = row.pair
     before = {side: (pair.side(side).current, bool(pair.side(side).problems)) for side in BOTH}
-    planned = merge(pair, old)
-    if not remap_pair(pair, new):
+    planned = plan_pair(old_work, row).merged
+    if not remap_pair(pair, new_work.context.mappings[pair.kind]):
         return []
     effects: list[str] = []
     for side in BOTH:
@@ -75,7 +84,7 @@ def outcomes_of(pair: Pair, old: Kind, new: KindMapping) -> list[str]:
         elif now is not None and state.current is not None:
             names = [name for name, value in state.current.items() if value != now.get(name)]
             effects += [f"value {side.value} {name}" for name in names]
-    return effects + _plans(planned, merge(pair, new.kind))
+    return effects + _plans(planned, plan_pair(new_work, row).merged)
 
 
 def _plans(old: MergeResult, new: MergeResult) -> list[str]:

@@ -23,7 +23,7 @@ from medmost.mapping.drift.classify import SchemaChange
 from medmost.mapping.language import KindRule, RowField
 from medmost.store.controls import drift
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.drift import missing_fields
 from medmost.sync.drift.held_fields import release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -133,7 +133,7 @@ async def end_drift(app: App, request: EndDrift) -> dict[str, list[int]]:
         release_fields(work, found, actor)
         for finding in found:
             missing_fields.accept_missing(work, (Side(finding.system), finding.kind), finding.field)
-        commit(work, actor=actor)
+        finish(work, actor=actor)
 
     await app.database.write(close)
     await deliver(app)

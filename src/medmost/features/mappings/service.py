@@ -10,7 +10,6 @@ import msgspec
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
-from medmost.domain.merge import merge
 from medmost.domain.record import Side
 from medmost.features.common.service import resolve_kinds
 from medmost.features.mappings.amendments import accept_changes, proposed_mappings
@@ -35,8 +34,10 @@ from medmost.mapping.version import changes
 from medmost.operations.progress import Progress
 from medmost.operations.results import Tried
 from medmost.store.controls import mapping_versions
-from medmost.store.records import deliveries, pair_queries, pairs
+from medmost.store.records import deliveries, pair_queries
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.planning import plan_pair
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.remapping import remap
 from medmost.sync.remapping.mapping_versions import approve
 from medmost.translation import gettext as _
@@ -51,7 +52,7 @@ async def diff_mappings(app: App, request: DiffMappings, progress: Progress) -> 
         Fatal: An MM-MAP code if a file cannot be loaded, or MM-CLI-FILE if the directory does not exist.
     """
     if not request.other:
-        await remap.finish(app.context, app.database)  # so that all resulting writes are planned
+        await remap.remap_all(app.context, app.database)  # so that all resulting writes are planned
         waiting = await app.database.read(lambda tx: _awaiting_approval(tx, app))
         for difference in waiting:
             _add_descriptions(difference, app.context.kind(difference.kind))
@@ -74,10 +75,7 @@ async def _compare_with_active(
         kind = difference.kind
         progress(kind, done, None)
         if difference.was and difference.now:
-            old = app.context.mappings[kind]
-            count = partial(
-                count_effects, cipher=app.context.cipher, old=old, new=new[kind], found=difference
-            )
+            count = partial(count_effects, context=app.context, new=new[kind], found=difference)
             await app.database.read(count)
         _add_descriptions(difference, {**app.context.mappings, **new}[kind].kind)
         differences.append(difference)
@@ -122,13 +120,14 @@ def _awaiting_approval(tx: Transaction, app: App) -> list[KindDifference]:
 
 def _add_planned_writes(tx: Transaction, app: App, found: KindDifference) -> KindDifference:
     """Add the pending writes to `found`. Stored records were remapped with the new version at startup."""
-    kind, totals = app.context.kind(found.kind), dict[str, int]()
+    work = WorkingSet(tx, app.context)
+    totals: dict[str, int] = {}
     ids = {id_ for side in Side for id_ in deliveries.pair_ids(tx, side.value, [found.kind])}
     found.pairs = sum(pair_queries.count_open(tx, found.kind).values())
-    for row in pairs.by_ids(tx, app.context.cipher, sorted(ids)).values():
+    for row in work.open_pairs(ids):
         outcomes = [
             f"carry {side.value} {name}" if plan.op == "put" else f"{plan.op} {side.value}"
-            for side, plan in merge(row.pair, kind, app.context.clock.now()).writes.items()
+            for side, plan in plan_pair(work, row).merged.writes.items()
             for name in (plan.fields if plan.op == "put" else ("",))
         ]
         found.changed += bool(outcomes)

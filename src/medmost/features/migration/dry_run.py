@@ -1,7 +1,7 @@
 """The dry run of a migration, which ingests both systems into a temporary copy of the database.
 
-The plan reports the result of applying the real pairing and merge rules to every current record. Nothing is
-written to either system or to the real database.
+The plan reports the result of applying the real pairing and planning rules to every current record. Nothing
+is written to either system or to the real database.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from typing import Any, get_args
 import msgspec
 
 from medmost.domain.kinds import Kind
-from medmost.domain.merge import MergeResult, merge
+from medmost.domain.merge import MergeResult
 from medmost.domain.record import BOTH, SYSTEM_NAMES, Side
-from medmost.domain.states import PairState, Presence
+from medmost.domain.states import Presence
 from medmost.features.mappings.coverage import Sample, absence_warning, coverage_of
 from medmost.features.runs.schemas import Fate, OutcomeGroup, SampleObject
 from medmost.files.tempdir import PrivateDirectory
@@ -32,7 +32,8 @@ from medmost.store.transaction import Transaction
 from medmost.sync.inbound.linked_patients import LinkedPatients
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.planning import drop_past_creates
+from medmost.sync.pairs.planning import plan_pair
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.adapter.patients import DIRECTORY
 from medmost.systems.contract import System
 from medmost.systems.http.context_vars import set_temporarily
@@ -116,7 +117,8 @@ async def _build_plan(
     kinds: Sequence[str],
     progress: Progress,
 ) -> Plan:
-    plan, first_new_id = Plan(read=dict.fromkeys(BOTH, 0)), await scratch.read(pairs.next_id)
+    plan = Plan(read=dict.fromkeys(BOTH, 0))
+    first_new_id = await scratch.read(pairs.next_id)
     for kind in kinds:
         for side in BOTH:
             poller = Poller(context, scratch, systems[side], Wakeup())
@@ -141,16 +143,9 @@ async def _build_plan(
         classifier = _OutcomeClassifier(context, context.kind(kind), first_new_id)
         after: int | None = 0
         while after is not None:
-            rows, after = await scratch.read(partial(_read_page, context=context, kind=kind, after=after))
-            for row in rows:
-                classifier.classify(row)
+            after = await scratch.read(partial(classifier.classify_page, after=after))
         plan.groups += classifier.groups.values()
     return plan
-
-
-def _read_page(tx: Transaction, context: Context, kind: str, after: int) -> tuple[list[PairRow], int | None]:
-    ids = pairs.open_ids(tx, kind, after, PAGE)
-    return list(context.load_pairs(tx, ids).values()), ids[-1] if ids else None
 
 
 class _OutcomeClassifier:
@@ -160,13 +155,21 @@ class _OutcomeClassifier:
     """
 
     def __init__(self, context: Context, kind: Kind, first_new_id: int) -> None:
-        self._context, self._kind, self._first_new_id = context, kind, first_new_id
+        self._context = context
+        self._kind = kind
+        self._first_new_id = first_new_id
         self.groups: dict[tuple[Fate, Side | None], OutcomeGroup] = {}
 
-    def classify(self, row: PairRow) -> None:
-        merged = merge(row.pair, self._kind, self._context.clock.now())
-        drop_past_creates(self._context, row.pair, merged, self._context.clock.now())
-        if row.state in OUTCOME_BY_STATE and not (row.state == PairState.CONFLICT and merged.writes):
+    def classify_page(self, tx: Transaction, after: int) -> int | None:
+        """Classify the next pairs. Return the ID of the last one, or None if there are no more."""
+        ids = pairs.open_ids(tx, self._kind.name, after, PAGE)
+        work = WorkingSet(tx, self._context)
+        for row in work.open_pairs(ids):
+            self._classify(row, plan_pair(work, row).merged)
+        return ids[-1] if ids else None
+
+    def _classify(self, row: PairRow, merged: MergeResult) -> None:
+        if row.state in OUTCOME_BY_STATE and not merged.writes:
             what: Fate = OUTCOME_BY_STATE[row.state]  # type: ignore[assignment]  # every value is a valid Fate
             self._add_to_group(row, merged, what, None, merged.conflicts)
         elif merged.writes:

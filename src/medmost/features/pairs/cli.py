@@ -13,8 +13,7 @@ from medmost.domain.record import SYSTEM_NAMES
 from medmost.domain.values.pair_ids import format_pair_id
 from medmost.features.pairs.choices import SENT_BY_LABELS
 from medmost.features.pairs.schemas import Card, ListPairs, PairSummary, ReleasePair, ShowPairs
-from medmost.i18n.choices import PAIR_STATE_LABELS
-from medmost.sync.pairs.review_reasons import HOLD_LABELS
+from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, pair_id

@@ -7,21 +7,22 @@ from collections.abc import Iterator, Sequence
 from medmost.domain.attribution import INHERITED, UNKNOWN_START
 from medmost.domain.identity import ATTRIBUTES, Person, name_key, person_of
 from medmost.domain.kinds import POLICY
+from medmost.domain.reasons import Reason, reasons_of, review_reason, similar_linked_policy
 from medmost.domain.record import BOTH
-from medmost.domain.states import Hold
 from medmost.features.pairs.schemas import IdentityReview, ShownPerson
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
+from medmost.sync.identity import releases
 from medmost.sync.identity.decisions import recipient_of, similar_holders
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.policy_identity import person_at, person_on
-from medmost.sync.pairs.review_reasons import review_reason
 from medmost.sync.pairs.working_set import WorkingSet
 
 
 def describe_identity(work: WorkingSet, row: PairRow, records: Sequence[MappedObservation]) -> IdentityReview:
     """Compare the people whom a pair involves. `records` are its records as they have just been read."""
-    pair, quarantined = row.pair, row.pair.hold == Hold.QUARANTINED
+    pair = row.pair
+    quarantined = Reason.QUARANTINED in reasons_of(pair)
     people = [
         *_stored(work, row),
         *_incoming(work, row, records),
@@ -33,14 +34,15 @@ def describe_identity(work: WorkingSet, row: PairRow, records: Sequence[MappedOb
         for name in ATTRIBUTES
         if len({name_key(person.attributes[name]) for person in people if name in person.attributes}) > 1
     ]
+    reason = review_reason(pair)
     return IdentityReview(
         pair=pair.id,
         people=people,
         differing=differing,
         entered_at=pair.filing.latest / 1000 if pair.filing else None,
-        can_accept=pair.kind != POLICY or bool(pair.holds & {Hold.QUARANTINED, Hold.IDENTITY}),
+        can_accept=releases.can_accept(pair),
         can_merge=not quarantined and bool(similar_holders(work, row)),
-        seen=work.context.cipher.blind("identity review", repr((review_reason(pair), people))).hex(),
+        seen=work.context.cipher.blind("identity review", repr((reason and reason.value, people))).hex(),
     )
 
 
@@ -66,8 +68,8 @@ def _stored(work: WorkingSet, row: PairRow) -> Iterator[ShownPerson]:
 
 def _linked(work: WorkingSet, row: PairRow) -> Iterator[ShownPerson]:
     """Yield the linked patient whose new policy this may be."""
-    if row.pair.may_follow is not None:
-        for linked in work.context.load_pairs(work.tx, [row.pair.may_follow]).values():
+    if (linked_id := similar_linked_policy(row.pair)) is not None:
+        for linked in work.context.load_pairs(work.tx, [linked_id]).values():
             yield ShownPerson(role="linked", attributes=_attributes(person_on(work.context, linked)))
 
 

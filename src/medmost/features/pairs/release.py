@@ -12,10 +12,9 @@ from msgspec import structs
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.domain.kinds import POLICY
-from medmost.domain.pairing import confirm_delete
-from medmost.domain.record import BOTH, Pair, Side
-from medmost.domain.states import Hold, PairState, Presence
+from medmost.domain.reasons import HOLDS, Reason, reasons_of, review_reason
+from medmost.domain.record import BOTH
+from medmost.domain.states import PairState, Presence
 from medmost.features.assignments import store as assignments
 from medmost.features.assignments.service import check_not_assigned_to_other
 from medmost.features.common.service import (
@@ -31,17 +30,14 @@ from medmost.features.pairs.schemas import (
     ShowIdentity,
 )
 from medmost.features.pairs.service import resolve_pairs
-from medmost.store.channels import citizen_reports
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
-from medmost.sync.identity import decisions
+from medmost.sync.commit import finish
+from medmost.sync.identity import releases
 from medmost.sync.inbound.ingest import ingest_record
-from medmost.sync.matching.link_extension import match_changed_policies
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.review_reasons import review_reason
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.http.limits import request_purpose
@@ -81,14 +77,18 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
         _reject_duplicates(rows)
         work.preload(kind.name, records)
         for row in held:
-            _end_reason(work, row, request, records)
+            if request.withdrawn:
+                releases.confirm_withdrawal(work, row.pair)
+            else:
+                releases.end_first_reason(
+                    work, row, records, accept=not request.check_only, same_person=request.same_person
+                )
         for record in records:
             ingest_record(work, record)
         for row in held:
             replan(work, row)
         assignments.end(tx, [row.pair.id for row in held])
-        commit(work, actor=request.actor)
-        match_changed_policies(work)
+        finish(work, actor=request.actor)
         updated = pairs.by_ids(tx, app.context.cipher, [row.pair.id for row in held])
         return [ReleasedPair(row.pair.id, row.state) for row in updated.values()]
 
@@ -110,58 +110,6 @@ async def show_identity(app: App, request: ShowIdentity) -> IdentityReview:
     return await app.database.read(read)
 
 
-def _end_reason(
-    work: UnitOfWork, row: PairRow, request: ReleasePair, records: list[MappedObservation]
-) -> None:
-    pair, reason = row.pair, review_reason(row.pair)
-    if request.withdrawn:
-        _confirm_withdrawal(work, pair)
-        return
-    pair.rejection = pair.retraction = None
-    if pair.disputed:  # only a decision on the citizen's report ends this block
-        reports = citizen_reports.of_pair(work.tx, work.context.cipher, pair.id)
-        pair.disputed = any(report.blocks_record for report in reports)
-    if reason in (Hold.SURPLUS, Hold.DUPLICATE) or (reason == Hold.ORPHANED and not request.check_only):
-        pair.holds.discard(Hold(reason))
-    elif reason == Hold.QUARANTINED and (not request.check_only or _was_read_again(pair, records)):
-        pair.holds.discard(Hold.QUARANTINED)  # ingesting the records restores it if they are not accepted
-        pair.gosuslugi.unstored_version = pair.emias.unstored_version = -1
-    elif reason in (Hold.IDENTITY, "misplaced") and not request.check_only:
-        pair.holds.discard(Hold.IDENTITY)
-        if request.same_person:
-            decisions.merge_card_holders(work, row)
-        elif pair.kind != POLICY:
-            decisions.assign_to_recipient(work, row)
-        work.add_journal_note("reason", "same_person" if request.same_person else "identity")
-
-
-def _confirm_withdrawal(work: UnitOfWork, pair: Pair) -> None:
-    """Record that a copy which medmost could not retract has been withdrawn by other means."""
-    if pair.retraction != "failed":
-        raise Fatal("MM-CLI-NOTHELD", _("this record has no copy that awaits withdrawal"))
-    pair.retraction = "confirmed"
-    if pair.emias.presence == Presence.GONE:
-        confirm_delete(pair, Side.GOSUSLUGI, pair.gosuslugi.version)
-    work.add_journal_note("reason", "withdrawn")
-
-
-def _was_read_again(pair: Pair, records: list[MappedObservation]) -> bool:
-    """Return whether every record was returned, in the version that caused the quarantine or a later one."""
-    versions = {(item.observation.side, item.observation.ref): item.observation.version for item in records}
-    return all(
-        versions.get((side, ref), -1) >= max(pair.side(side).version, pair.side(side).unstored_version, 0)
-        for side, ref in _refs(pair)
-    )
-
-
-def _refs(pair: Pair) -> list[tuple[Side, str]]:
-    return [
-        (side, state.ref)
-        for side in BOTH
-        if (state := pair.side(side)).ref and state.presence != Presence.GONE
-    ]
-
-
 async def _fetch_held_records(
     app: App, kind: str, ids: list[int], *, accept: bool
 ) -> list[MappedObservation]:
@@ -172,8 +120,11 @@ async def _fetch_held_records(
     rows = await app.database.read(lambda tx: pairs.by_ids(tx, app.context.cipher, ids))
     records = []
     for row in filter(_needs_review, rows.values()):
-        confirmed = accept and review_reason(row.pair) == Hold.QUARANTINED
-        for side, ref in _refs(row.pair) if row.pair.hold in (None, Hold.QUARANTINED, Hold.IDENTITY) else ():
+        confirmed = accept and review_reason(row.pair) is Reason.QUARANTINED
+        holds = reasons_of(row.pair) & HOLDS
+        if holds and holds.isdisjoint({Reason.QUARANTINED, Reason.IDENTITY}):
+            continue  # a new read cannot end the other holds
+        for side, ref in releases.existing_refs(row.pair):
             with request_purpose("interactive"):  # a user is waiting for the result
                 record = await app.systems[side].read(kind, ref)
             if record is not None and record.ref == ref:
@@ -185,8 +136,8 @@ async def _fetch_held_records(
 
 def _needs_review(row: PairRow) -> bool:
     return bool(
-        review_reason(row.pair) not in (None, Hold.REASSIGNED)
-        or row.pair.rejection
+        review_reason(row.pair) not in (None, Reason.REASSIGNED)
+        or Reason.REJECTED in reasons_of(row.pair)
         or row.state == PairState.INVALID
     )
 

@@ -13,6 +13,7 @@ from medmost.domain import history
 from medmost.domain.errors import Fatal
 from medmost.domain.insurance import DIFFERENCES
 from medmost.domain.kinds import POLICY, Kind, Style
+from medmost.domain.reasons import rejection_of, review_reason, review_reasons
 from medmost.domain.record import BOTH, Pair, Problem, Side, SideState
 from medmost.domain.wait_reasons import explain
 from medmost.features.common.service import (
@@ -54,7 +55,6 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import visibility_of
 from medmost.sync.pairs.planning import plan_pair
-from medmost.sync.pairs.review_reasons import review_reason, review_reasons
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.waits.postpone import PARENT_REASON_PREFIX
 from medmost.systems.channels import EXCHANGE
@@ -103,7 +103,7 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
         key=masked_key(app, row),
         state=row.state,
         hold=review_reason(pair),
-        refused=pair.rejection,
+        refused=_rejection_text(pair),
         problems=[
             _invalid_field(app, pair, side, item, values)
             for side in BOTH
@@ -114,6 +114,11 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
         emias=emias,
         kind_title=kind_title(app, kind),
     )
+
+
+def _rejection_text(pair: Pair) -> str | None:
+    rejection = rejection_of(pair)
+    return None if rejection is None else str(rejection)
 
 
 def _gaps(app: App, pair: Pair, values: bool) -> list[InvalidField]:
@@ -196,7 +201,7 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         display=visibility_of(WorkingSet(tx, app.context), row).display
         if app.context.kind(kind_name).personal
         else "",
-        reasons=review_reasons(row.pair),
+        reasons=list(review_reasons(row.pair)),
         has_patient=row.patient_index is not None,
         incoming={
             side.value: json.dumps(state.doc, ensure_ascii=False, indent=2, default=str)
@@ -224,7 +229,7 @@ def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) 
         "kind": row.pair.kind,
         "state": row.state,
         "hold": review_reason(row.pair),
-        "refused": row.pair.rejection,
+        "refused": _rejection_text(row.pair),
         "sides": {side.value: _card_side(row.pair.side(side), include_values) for side in BOTH},
         "would_do": {side.value: (plan.op, sorted(plan.fields)) for side, plan in merged.writes.items()},
         "gaps": _gaps(app, row.pair, include_values),

@@ -9,6 +9,7 @@ from litestar.response import Redirect
 from msgspec import UNSET
 
 from medmost.auth.roles import RECORDS, VALUES, WORK, Right
+from medmost.domain.reasons import RULES, Reason
 from medmost.features.citizen.schemas import ListRecordReports
 from medmost.features.common.views import assignments_of, fingerprint_of, kinds_of, record_names
 from medmost.features.conflicts.views import field_comparisons
@@ -37,7 +38,6 @@ from medmost.i18n.formatting import as_text, format_value
 from medmost.i18n.journal_entries import record_history
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, system_name
-from medmost.sync.pairs.review_reasons import REVIEW_REASONS
 from medmost.web.filters import parse_filters, to_operation_fields
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user
@@ -132,7 +132,7 @@ async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
         request,
         "record.html",
         card=details,
-        actions=REVIEW_REASONS[details.hold].actions if details.hold else ("check",),
+        actions=RULES[Reason(details.hold)].actions if details.hold else ("check",),
         field_rows=field_comparisons(details, lang) if show_values else [],
         show_values=show_values,
         statuses=statuses,

@@ -11,7 +11,6 @@ import asyncio
 import structlog
 
 from medmost.config.settings import GateSettings
-from medmost.domain.merge import merge
 from medmost.domain.record import Side
 from medmost.domain.rollout import double_entry
 from medmost.domain.rollout.stages import Stage, trial_of
@@ -27,6 +26,8 @@ from medmost.sync.double_entry.deadlines import close_due
 from medmost.sync.double_entry.expected_write import round_trip
 from medmost.sync.engine.engine import Engine
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.planning import plan_pair
+from medmost.sync.pairs.working_set import WorkingSet
 
 log = structlog.get_logger()
 CHECK_INTERVAL_SECONDS = 2.0
@@ -129,7 +130,7 @@ def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRo
     Return False if the write is no longer planned.
     """
     kind, state = context.kind(trial.kind), row.pair.side(side)
-    planned = merge(row.pair, kind, context.clock.now()).writes.get(side)
+    planned = plan_pair(WorkingSet(tx, context), row).merged.writes.get(side)
     if planned is None:
         return False
     now = context.clock.now()

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from medmost.domain.reasons import RULES, Reason
+from medmost.i18n.choices import REASON_LABELS
 from medmost.i18n.labels import Choices, Label
-from medmost.sync.pairs.review_reasons import REVIEW_REASONS
 
 CRITICAL, SERIOUS, MINOR = SEVERITIES = ("critical", "serious", "minor")
 
@@ -21,12 +22,9 @@ class Cause(NamedTuple):
 
 
 def _review(name: str, code: str, advice: Label, page: str = "") -> dict[str, Cause]:
-    reason = REVIEW_REASONS[name]
-    return {
-        name: Cause(
-            reason.label, CRITICAL if reason.urgent else SERIOUS, code, page or f"/tasks?cause={name}", advice
-        )
-    }
+    """Return the cause for a reason, with the label and urgency from the table of reasons."""
+    severity = CRITICAL if RULES[Reason(name)].urgent else SERIOUS
+    return {name: Cause(REASON_LABELS[name], severity, code, page or f"/tasks?cause={name}", advice)}
 
 
 _COMPARE: Final = Label("An operator compares the patient's details, and the clinic corrects the card.")
@@ -56,12 +54,11 @@ CAUSES: Final = {
         "MM-CORRECTION-HELD",
         Label("The citizen may have read the old values. Fix the cause so that the correction is sent."),
     ),
-    "quarantined": Cause(
-        Label("quarantined"),
-        CRITICAL,
+    **_review(
+        "quarantined",
         "MM-OTHER-PERSON",
-        "/waiting?state=quarantined",
         Label("The system returned another patient's data. Nothing is sent until you review it."),
+        "/waiting?state=quarantined",
     ),
     "brake": Cause(
         Label("safety stop"),
@@ -91,9 +88,7 @@ CAUSES: Final = {
     **_review("new_policy", "", Label("An operator decides on the record's page.")),
     **_review("orphaned", "", Label("An operator decides on the record's page.")),
     **_review("surplus", "MM-DUPLICATE", _REMOVE),
-    "duplicate": Cause(
-        Label("possible duplicate"), SERIOUS, "MM-DUPLICATE", "/tasks?cause=duplicate", _REMOVE
-    ),
+    **_review("duplicate", "MM-DUPLICATE", _REMOVE),
     "ambiguous": Cause(
         Label("held for review"),
         SERIOUS,

@@ -6,7 +6,6 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from medmost.domain.merge import merge
 from medmost.domain.record import Side
 from medmost.domain.rollout import double_entry
 from medmost.domain.rollout.double_entry import MIN_SIMILARITY, RECORD
@@ -19,6 +18,8 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.expected_write import ComparedEntry, close, compare_entry, compare_values
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.planning import plan_pair
+from medmost.sync.pairs.working_set import WorkingSet
 
 
 def close_due(tx: Transaction, context: Context) -> set[tuple[Side, str]]:
@@ -59,7 +60,7 @@ def _close_overdue(
     result: ComparedEntry | None,
 ) -> EntryComparison:
     if result is not None and RECORD in result.differing:
-        if not _would_write(context, rows[comparison.pair], comparison):
+        if not _would_write(tx, context, rows[comparison.pair], comparison):
             result = None
         elif (
             comparison.operation == "create"
@@ -77,11 +78,11 @@ def _polled_since_deadline(tx: Transaction, comparison: EntryComparison) -> bool
     return started_at >= comparison.due_at and finished_at is not None and finished_at >= started_at
 
 
-def _would_write(context: Context, row: PairRow, comparison: EntryComparison) -> bool:
+def _would_write(tx: Transaction, context: Context, row: PairRow, comparison: EntryComparison) -> bool:
     """Return whether medmost would have written to the target. Some records exist on one side only."""
     return (
         row.pair.hold is not None
-        or comparison.target in merge(row.pair, context.kind(comparison.kind), context.clock.now()).writes
+        or comparison.target in plan_pair(WorkingSet(tx, context), row).merged.writes
     )
 
 

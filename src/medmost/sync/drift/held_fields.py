@@ -20,7 +20,7 @@ from medmost.store.controls.drift import DriftRow
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.drift import held_releases, missing_fields
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
@@ -190,4 +190,4 @@ def restore_holds(work: UnitOfWork) -> None:
             work.emit_event("drift-ok", finding.system, finding.kind, f"MM-DRIFT-{finding.what.upper()}")
             missing_fields.accept_missing(work, (Side(finding.system), finding.kind), finding.field)
     if resolved:
-        commit(work, ended=[f"{finding.system} {finding.kind} {finding.field}" for finding in resolved])
+        finish(work, ended=[f"{finding.system} {finding.kind} {finding.field}" for finding in resolved])

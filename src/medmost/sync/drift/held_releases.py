@@ -18,7 +18,7 @@ from medmost.store.history import journal
 from medmost.store.history.journal import JournalPosition
 from medmost.store.records import conflicts, pair_queries, wakeups
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -70,7 +70,7 @@ def process_next_batch(tx: Transaction, context: Context) -> bool:
     remaining = _process_batch(work, task)
     _save_tasks(tx, [remaining, *others] if remaining else others)
     _finish(work, task.side, task.kind)
-    commit(work)
+    finish(work)
     return True
 
 

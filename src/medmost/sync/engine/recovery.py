@@ -26,7 +26,7 @@ from medmost.store.recovery_files import (
     find_evidence,
 )
 from medmost.store.transaction import Transaction, is_shared, lock_exclusive
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
@@ -143,7 +143,7 @@ def _dispute_again(tx: Transaction, context: Context, entries: Sequence[DisputeE
                 work.block_if_reported(work.rows[pair], key)
     for pair in sorted(work.dirty):
         replan(work, work.rows[pair])
-    commit(work)
+    finish(work)
 
 
 def _erase_again(tx: Transaction, context: Context, entry: ErasureEntry) -> None:

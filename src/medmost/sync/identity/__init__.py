@@ -8,4 +8,6 @@ recorded facts which records may be written (rule: record-has-owner).
 - `review`: plan the affected records again after the history has changed.
 - `link_review`: suspend or move a link whose policy has changed (rule: link-follows-person).
 - `decisions`: operators' decisions about people and records.
+- `releases`: operators' actions that end a hold.
+- `policy_matching`: find the new policy of a linked patient.
 """

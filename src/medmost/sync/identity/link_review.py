@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field
-from datetime import datetime
 from typing import Final
 
 from msgspec.structs import replace
@@ -26,8 +25,6 @@ from medmost.domain.identity import (
 from medmost.domain.kinds import POLICY
 from medmost.domain.record import Side
 from medmost.domain.states import Hold, Presence
-from medmost.domain.values.moscow_time import MOSCOW
-from medmost.store import settings
 from medmost.store.records import links, pairs, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
@@ -51,63 +48,11 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 SUSPENDED: Final = "MM-LINK-SUSPENDED"
 NEEDS_CONSENT: Final = "MM-LINK-AGE"
 POLICY_DROPPED: Final = "MM-LINK-POLICY-DROPPED"
-BATCH_SIZE: Final = 200
-AGES_CHECKED: Final = "links.ages_checked"
-"""The setting that stores the day and the limits of the last age check, and how far the check has come."""
 _NEEDS_OPERATOR: Final = frozenset({Suspension.OTHER_PERSON, Suspension.DECEASED, Suspension.UNVERIFIED})
 """Suspensions that remain after their cause is gone, because records may have been misfiled meanwhile."""
 _IDENTITY_DOUBTS: Final = frozenset(
     {Suspension.IDENTITY_CHANGED, Suspension.OTHER_PERSON, Suspension.UNVERIFIED}
 )
-
-
-def review_links(tx: Transaction, context: Context, ids: Iterable[int]) -> list[PairRow]:
-    """Review these links, and return the policies that they no longer cover."""
-    review = LinkReview(UnitOfWork(tx, context, "link.review"))
-    review.run(load_active(tx, context, ids))
-    return review.dropped
-
-
-def review_next_batch(tx: Transaction, context: Context) -> tuple[bool, list[PairRow]]:
-    """Review links from an earlier release and, once a day, the ages of minors.
-
-    Return whether more links may remain, and the policies that the reviewed links no longer cover.
-    """
-    if ids := links.ids_unreviewed(tx, BATCH_SIZE):
-        return True, review_links(tx, context, ids)
-    now, limits = context.clock.now(), context.ages
-    check = f"{datetime.fromtimestamp(now, MOSCOW):%F} {limits.own_consent} {limits.representation_ends}"
-    last_check, _, position = (settings.setting(tx, AGES_CHECKED) or "").rpartition(" ")
-    after = position if last_check == check else "0"
-    if after == "done":
-        return False, []
-    batch = links.age_limited(tx, context.cipher, int(after), BATCH_SIZE)
-    more = len(batch) == BATCH_SIZE
-    if batch or after != "0":
-        settings.set_setting(tx, AGES_CHECKED, f"{check} {batch[-1].id if more else 'done'}")
-    due = [
-        link.id
-        for link in batch
-        if expiry_of(link, limits, now) != (link.suspension if link.suspension in AGE_SUSPENSIONS else None)
-    ]
-    return more, review_links(tx, context, due) if due else []
-
-
-def report_death(tx: Transaction, context: Context, link_id: int) -> None:
-    """Suspend a link because an external register reports that the patient has died."""
-    review = LinkReview(UnitOfWork(tx, context, "link.review"), death_reported=True)
-    review.run(load_active(tx, context, [link_id]))
-
-
-def confirm_link(tx: Transaction, context: Context, link_id: int, actor: str) -> list[PairRow]:
-    """Apply an operator's confirmation of the holder's identity or birth date, or that the holder is alive.
-
-    The link stays suspended if another cause remains. Return the policies that it no longer covers.
-    """
-    review = LinkReview(UnitOfWork(tx, context, "link.confirm"), confirmed=True)
-    review.work.journal_fields |= {"link": link_id, "actor": actor}
-    review.run(load_active(tx, context, [link_id]))
-    return review.dropped
 
 
 def load_active(tx: Transaction, context: Context, ids: Iterable[int]) -> list[StoredLink]:
@@ -127,10 +72,6 @@ class LinkReview:
     """Policy numbers whose records must be replanned."""
     dropped: list[PairRow] = field(default_factory=list)
     _ended: set[int] = field(default_factory=set)
-
-    def run(self, stored: list[StoredLink]) -> None:
-        self.apply(stored, set())
-        self.work.commit()
 
     def apply(self, stored: list[StoredLink], contested: set[bytes]) -> None:
         """Review these links, the policies with the `contested` numbers, and the affected records."""

@@ -24,7 +24,7 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import cursors, refs, unknown_keys
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.double_entry import compare
 from medmost.sync.drift import schema_drift
 from medmost.sync.drift.held_fields import apply_field_holds
@@ -34,7 +34,6 @@ from medmost.sync.inbound.repair import reset_if_content_changed
 from medmost.sync.inbound.unstored_versions import is_linked_booking, update_summary
 from medmost.sync.matching import old_records, patient, previous_pairs
 from medmost.sync.matching.find_pair import find_or_create_pair, follow_moved_visit
-from medmost.sync.matching.link_extension import match_changed_policies
 from medmost.sync.matching.lost_deletes import review_possible_own_delete
 from medmost.sync.matching.reassignment import (
     awaits_holder_review,
@@ -47,9 +46,6 @@ from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
-from medmost.sync.stops import brakes
-from medmost.sync.waits import slot_waits, swaps
-from medmost.sync.waits.postpone import release_children
 
 WEBHOOK, READ = "webhook", "read"
 """The actions for webhooks and single-record reads. A newer version may have been stored in the meantime."""
@@ -164,14 +160,8 @@ def _ingest(
     changed_count = len(changed)
     old_records.save_days(work, changed)
     set_correlation(work, [(_pair_id(work, record.observation), record.correlation) for record in changed])
-    brakes.check_brakes(work)
-    slot_waits.release_waiting_visits(work, changed)
-    swaps.release_handed_over_keys(work)
-    slot_waits.refresh_stale_slots(work, changed)
-    commit(work, **({"read": read_count, "new": changed_count} if changed_count else {}))
-    if changed_count:
-        release_children(work)
-        match_changed_policies(work)
+    work.received = changed
+    finish(work, **({"read": read_count, "new": changed_count} if changed_count else {}))
     return IngestResult(changed_count, frozenset(work.due_sides))
 
 

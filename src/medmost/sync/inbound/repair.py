@@ -18,7 +18,7 @@ from medmost.domain.record import BOTH, Pair, Side, SideState
 from medmost.domain.states import DeliveryState, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import replan
@@ -92,7 +92,7 @@ def repair_pairs(
             _repair_pair(work, row, task)
         elif row is not None:
             replan(work, row)  # an earlier release may have left a copy that must be retracted
-    commit(work)
+    finish(work)
     return {task.pair: _build_result(work, work.rows[task.pair]) for task in tasks if task.pair in work.rows}
 
 

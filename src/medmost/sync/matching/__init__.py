@@ -7,7 +7,8 @@ side of a pair, the duplicate is held for manual review (rule: one-pair-per-reco
 
 - `patient`: quarantine a record that refers to a different patient than its pair.
 - `reassignment`: move a corrected record to the correct patient.
-- `link_extension`: extend a link to a patient's new policy.
+- `link_extension`: extend a link to a patient's new policy on request.
+- `link_checks`: review a link after a birthday, a reported death or an operator's confirmation.
 - `restored_records`, `lost_deletes`: records of a system, or deletions of medmost's own, that a restore from
   a backup has made uncertain.
 - `previous_pairs`, `old_records`, `erased_patients`: records whose pair was pruned or erased, or that must

@@ -21,7 +21,7 @@ from medmost.domain.states import Hold, Presence
 from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.owners import number_at
 from medmost.sync.pairs.policy_identity import Card
@@ -239,5 +239,5 @@ def quarantine_ref(tx: Transaction, context: Context, kind: str, side: Side, ref
     if row is None or row.pair.closed:
         return False
     quarantine(work, row, side)
-    commit(work)
+    finish(work)
     return True

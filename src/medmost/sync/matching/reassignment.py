@@ -14,7 +14,7 @@ from medmost.domain.kinds import POLICY
 from medmost.domain.reassignment import detach_record, recreate_copy, same_key_except_patient
 from medmost.domain.record import Side, SideState
 from medmost.domain.states import Hold, Presence
-from medmost.store.records import counterparts, links, pairs
+from medmost.store.records import links, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry import compare
 from medmost.sync.matching.find_pair import match
@@ -197,7 +197,7 @@ def verify_mismatch(work: UnitOfWork, row: PairRow, record: MappedObservation, *
 def awaits_holder_review(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
     """Return whether the record only moved to a card that is probably its patient's, pending a review.
 
-    The copy is still accurate, so it stays until `reread_records` applies the decision. A card with only a
+    The copy is still accurate, so it stays until a new read applies the decision. A card with only a
     similar name does not count, because a namesake is the most likely owner of a misfiled record.
     """
     kind, status = work.context.kind(row.pair.kind), work.link_status(row.patient_index)
@@ -214,14 +214,3 @@ def awaits_holder_review(work: WorkingSet, row: PairRow, record: MappedObservati
     people = [person_on(work.context, card) for card in cards.values() if card.pair.may_follow is not None]
     holder = link.holder if link else None
     return any(holder and person and shares_snils_with_consenter(holder, person) for person in people)
-
-
-def reread_records(work: UnitOfWork, policy_id: int) -> None:
-    """Request a read of a linked patient's EMIAS records after the review of another card has ended."""
-    work.load([policy_id])
-    number = work.rows[policy_id].patient_index if policy_id in work.rows else None
-    kinds = [name for name, mapping in work.context.mappings.items() if mapping.kind.personal]
-    for index in sorted(work.group(number)) if number else ():
-        for kind, side, ref in counterparts.of_pairs(work.tx, pairs.ids_of_patient(work.tx, index, kinds)):
-            if side == Side.EMIAS:
-                work.request_read(kind, Side.EMIAS, ref)

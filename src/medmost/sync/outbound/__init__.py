@@ -6,8 +6,8 @@ computed from the current state of the pair when the delivery is claimed, so sev
 request with the latest values (rule: delivery-while-behind).
 
 A worker claims due deliveries in a transaction (`claim`). Each claim takes a lease and assigns a new fencing
-token. The same transaction runs the three-way merge and stores the planned write, so every request is
-recorded before it is sent (rule: recorded-before-sent). If the worker dies, the lease expires and the
+token. The same transaction runs the three-way merge and stores the planned write (`requests`), so every
+request is recorded before it is sent (rule: recorded-before-sent). If the worker dies, the lease ends and the
 delivery can be claimed again. A response that belongs to a lost lease is ingested as an observation, but it
 cannot confirm the write (rule: one-request-at-a-time).
 

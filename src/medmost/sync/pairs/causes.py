@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 
+from medmost.domain.reasons import review_reason
 from medmost.domain.record import BOTH, Pair
 from medmost.domain.states import PairState
 from medmost.domain.visibility import shows_wrong_copy
@@ -16,7 +18,6 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.clinics import index_listed
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.review_reasons import review_reason
 
 MAX_DETAIL_LENGTH = 120
 
@@ -50,8 +51,10 @@ def _detail(pair: Pair) -> str:
         for problem in pair.side(side).problems:
             field = mask(without_row_numbers(problem.field))[:MAX_DETAIL_LENGTH]
             return f"{side} {field} {error_code(problem.reason, problem.allowed)}"
-    # The text after the code may quote the record.
-    return mask(" ".join((pair.rejection or "").partition(":")[0].split()[:2]))[:MAX_DETAIL_LENGTH]
+    if pair.rejection is None:
+        return ""
+    code = re.split(r"[\s:]", pair.rejection.code)[0]  # any further text may quote the record
+    return mask(f"{pair.rejection.system} {code}".strip())[:MAX_DETAIL_LENGTH]
 
 
 def _variant(context: Context, pair: Pair) -> str:

@@ -8,8 +8,9 @@ from medmost.domain.attribution import INHERITED, all_same, candidates, is_conte
 from medmost.domain.identity import ATTRIBUTES, Person
 from medmost.domain.kinds import POLICY
 from medmost.domain.merge import merge
-from medmost.domain.record import Side
+from medmost.domain.record import Fields, Side
 from medmost.domain.states import Hold, Presence
+from medmost.store.records import patients
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -108,3 +109,31 @@ def number_at(work: WorkingSet, row: PairRow, side: Side) -> bytes | None:
         return state.summary.number
     fields = state.current or (state.sent.fields if state.sent else state.baseline) or {}
     return work.context.patient_index(work.context.kind(row.pair.kind), fields) or row.patient_index
+
+
+def current_number_field(work: WorkingSet, row: PairRow, side: Side, written: Fields) -> Fields:
+    """Return the patient field with the number that `side` now has for the record's patient.
+
+    The result is empty if the record's number after the write `written` is still valid there, or if no policy
+    certainly belongs to the same patient. Of several policies, the newest active one is used.
+
+    A system rejects any change to a record whose policy number it no longer has, so the retry includes the
+    current number. The other system's record keeps the previous one (rule: former-numbers-count).
+    """
+    context = work.context
+    kind = context.kind(row.pair.kind)
+    if kind.patient is None or row.patient_index is None:
+        return {}
+    holders = patients.policies_by_number(work.tx, work.group(row.patient_index))
+    ids = sorted(id_ for policies in holders.values() for id_ in policies)
+    work.load(ids)
+    policies = [
+        fields
+        for policy in (work.rows[id_] for id_ in ids)
+        if not policy.pair.hold and (fields := policy.pair.side(side).current) is not None
+        if context.patient_index(context.kind(policy.pair.kind), fields) == policy.patient_index
+    ]
+    policies.sort(key=lambda fields: fields.get("status") == "active")
+    numbers = [fields["policy_number"] for fields in policies]
+    used = ((row.pair.side(side).current or {}) | written).get(kind.patient)
+    return {kind.patient: numbers[-1]} if numbers and used not in numbers else {}

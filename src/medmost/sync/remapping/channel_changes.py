@@ -20,7 +20,7 @@ from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import cursors, deliveries, pairs, refs
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -103,5 +103,5 @@ def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tu
         work.drop_delivery(row.pair.id, G)
         replan(work, row)
     if ids:
-        commit(work, forgotten=len(ids))
+        finish(work, forgotten=len(ids))
     return (ids[-1] if ids else after), len(ids)

@@ -31,13 +31,13 @@ async def check_mapping_versions(context: Context, database: Database, *, reads:
     """Record the mapping version of every kind, and return the kinds that are held.
 
     If `reads` is true, the stored records of changed kinds are remapped before this function returns.
-    Otherwise, the caller must remap them (`remap.finish`). No writes are sent for those kinds until then.
+    Otherwise, the caller must remap them (`remap.remap_all`). No writes are sent for those kinds until then.
     """
     await database.write(lambda tx: _restore_drift_state(UnitOfWork(tx, context, "drift.start")))
     held = await database.write(lambda tx: _record_versions(tx, context))
     await database.write(lambda tx: _release_reverted(tx, context))
     if reads:
-        await remap.finish(context, database)
+        await remap.remap_all(context, database)
     return held
 
 

@@ -24,7 +24,7 @@ from medmost.store.controls import mapping_versions
 from medmost.store.database import Database
 from medmost.store.records import gaps, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.remap import INVALID_ONLY_SUFFIX, discard_invalid_document
 from medmost.sync.pairs.replan import replan
@@ -78,7 +78,7 @@ async def run(context: Context, database: Database, stop: asyncio.Event) -> None
             await sleep_unless_stopped(stop, POLL_SECONDS)
 
 
-async def finish(context: Context, database: Database) -> None:
+async def remap_all(context: Context, database: Database) -> None:
     """Remap all pending records."""
     while await remap_next_batch(context, database):
         continue
@@ -114,7 +114,7 @@ def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
     changed = [row for id_ in ids if (row := work.rows[id_]).read_by == version or id_ in work.remapped_ids]
     for row in changed:
         replan(work, row)
-    commit(work, **({"kind": kind, "reread": len(changed)} if changed else {}))
+    finish(work, **({"kind": kind, "reread": len(changed)} if changed else {}))
     if len(ids) < BATCH_SIZE:
         mapping_versions.set_remap_progress(tx, kind, version, None)
     else:
@@ -133,7 +133,7 @@ async def reread_invalid(context: Context, database: Database) -> None:
         for id_ in ids:
             if discard_invalid_document(work.rows[id_].pair):
                 replan(work, work.rows[id_])
-        commit(work)
+        finish(work)
         return max(ids, default=0)
 
     last_id = 0

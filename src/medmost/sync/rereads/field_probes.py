@@ -7,7 +7,7 @@ from medmost.domain.states import PairState
 from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.drift import missing_fields
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
@@ -66,4 +66,4 @@ def _accept_cleared_field(tx: Transaction, context: Context, probe: FieldProbe) 
     work = UnitOfWork(tx, context, "drift.believed")
     context.schema_watch.missing_refs.pop(probe, None)
     missing_fields.accept_missing(work, (side, kind), field)
-    commit(work)
+    finish(work)

@@ -13,7 +13,7 @@ from medmost.domain.record import Observation
 from medmost.domain.states import PairState
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.inbound.ingest import READ, IngestResult, delivery_topics, ingest_mapped
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -68,5 +68,5 @@ class HeldRereads:
                     work.dirty.add(pair)
         if not valid:
             return IngestResult(0)
-        commit(work)
+        finish(work)
         return ingest_mapped(tx, self._context, valid, action=READ)

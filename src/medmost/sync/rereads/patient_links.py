@@ -12,15 +12,15 @@ from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.store.controls import comparisons
 from medmost.store.database import Database
-from medmost.store.records import links, pairs, pending_reads, wakeups
+from medmost.store.records import gaps, links, pairs, pending_reads, wakeups
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import compare_policies, finish
 from medmost.sync.drift import held_releases
-from medmost.sync.identity.link_review import review_next_batch
 from medmost.sync.inbound.ingest import READ
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.matching import previous_pairs
-from medmost.sync.matching.link_extension import compare_linked, compare_policies, search_next_batch
+from medmost.sync.matching.link_checks import review_next_batch
+from medmost.sync.matching.link_extension import compare_linked, search_next_batch
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -47,7 +47,7 @@ def close_link(tx: Transaction, context: Context, link_id: int, actor: str) -> b
     for row in list(work.rows.values()):
         replan(work, row)
     comparisons.delete_values(tx, work.group(patient))
-    commit(work, link=link_id, actor=actor)
+    finish(work, link=link_id, actor=actor)
     compare_linked(tx, context, patient)
     return True
 
@@ -104,7 +104,7 @@ def _finish_reads(tx: Transaction, context: Context, side: Side, refs: list[tupl
     pending_reads.finish(tx, side.value, refs)
     work = UnitOfWork(tx, context, READ)
     previous_pairs.drop_missing(work, side, refs)
-    commit(work)
+    finish(work)
 
 
 async def read_pending_records(
@@ -133,7 +133,7 @@ async def read_pending_records(
                 _review_next_links(tx, context)
                 or search_next_batch(tx, context)
                 or links.mark_read(tx)
-                or restore_references(tx, context)
+                or _restore_references(tx, context)
             )
         )
     probe_count = sum([await read_probe_records(context, database, poller) for poller in pollers.values()])
@@ -159,3 +159,12 @@ def _review_next_links(tx: Transaction, context: Context) -> bool:
     if dropped:
         compare_policies(tx, context, dropped)  # asks an operator about the doubtful ones
     return more
+
+
+def _restore_references(tx: Transaction, context: Context) -> bool:
+    if not gaps.one_pair_per_parent(tx):
+        return False  # a unit of work costs several statements
+    work = UnitOfWork(tx, context, "read")
+    if restored := restore_references(work):
+        finish(work)
+    return restored

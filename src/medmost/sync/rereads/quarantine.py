@@ -18,7 +18,7 @@ from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
+from medmost.sync.commit import finish
 from medmost.sync.inbound.ingest import READ, REPAIR, ingest_mapped
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.matching.patient import refers_to_other_patient
@@ -120,7 +120,7 @@ def _release_deleted(tx: Transaction, context: Context, ids: Sequence[int]) -> N
             if row.pair.hold == Hold.QUARANTINED and row.pair.side(side).presence == Presence.GONE:
                 end_quarantine(row.pair, side, known=row.pair.side(side).baseline is not None)
                 replan(work, row)
-    commit(work)
+    finish(work)
 
 
 # ---------------------------------------------------------------- repair requested by an operator
@@ -150,7 +150,7 @@ def release_corrected(
         ):
             row.pair.holds.discard(Hold.QUARANTINED)
             replan(work, row)
-    commit(work)
+    finish(work)
     return sum(row.state != PairState.QUARANTINED for row in pairs.by_ids(tx, context.cipher, ids).values())
 
 

@@ -10,8 +10,6 @@ from medmost.domain.states import PairState, Presence
 from medmost.mapping.value_errors import value_class
 from medmost.store.records import gaps
 from medmost.store.records.pairs import PairRow
-from medmost.store.transaction import Transaction
-from medmost.sync.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -37,19 +35,16 @@ def omit_unknown_parents(work: UnitOfWork, row: PairRow, target: Side) -> bool:
     return bool(omitted)
 
 
-def restore_references(tx: Transaction, context: Context) -> bool:
+def restore_references(work: UnitOfWork) -> bool:
     """Plan a batch of omitted references whose parent has arrived. Return False if there are none."""
-    if not (samples := dict(gaps.one_pair_per_parent(tx))):
-        return False
-    work = UnitOfWork(tx, context, "read")
+    samples = dict(gaps.one_pair_per_parent(work.tx))
     work.load(samples.values())
     for parent, id_ in samples.items():
         if id_ in work.rows and _close_gaps(work, work.rows[id_]):
-            ids = gaps.referring_to(tx, parent, BATCH_SIZE)
+            ids = gaps.referring_to(work.tx, parent, BATCH_SIZE)
             work.load(ids)
             for other in ids:
                 _close_gaps(work, work.rows[other])
-            commit(work)
             return True
     return False
 

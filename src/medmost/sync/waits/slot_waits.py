@@ -115,7 +115,7 @@ def _resume_visit(work: UnitOfWork, row: PairRow, side: Side) -> None:
         if delivery.state == DeliveryState.WAITING:
             delivery.state = DeliveryState.DUE
         work.save_delivery(delivery)
-    elif row.pair.rejection is not None and row.pair.rejection.startswith(f"{side.value} "):
+    elif row.pair.is_rejected_by(side):
         # The rejected write was waiting for this slot.
         row.pair.rejection = None
         replan(work, row)

@@ -48,7 +48,7 @@ async def test_remd_gets_no_file_during_a_quarantine(
             work.load([document.pair])
             work.rows[document.pair].pair.holds = {Hold.QUARANTINED}
             work.dirty.add(document.pair)
-            work.commit()
+            work.save()
 
         if quarantined == "record":
             await env.database.write(quarantine_record)

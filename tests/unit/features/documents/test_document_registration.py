@@ -133,7 +133,7 @@ async def test_rejected_signature_is_requested_again_after_release(tmp_path: Pat
             for row in work.rows.values():
                 row.pair.rejection = None
                 replan(work, row)
-            work.commit()
+            work.save()
 
         await env.database.write(release)
         await deliver(env)

@@ -183,7 +183,7 @@ def reassign_visit(bench: Bench, side: Side) -> None:
         work.load([1])
         detach_record(work.rows[1].pair, side, copied=True)
         replan(work, work.rows[1])
-        work.commit()
+        work.save()
 
     bench.database.write_sync(detach)
 

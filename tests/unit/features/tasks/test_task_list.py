@@ -10,6 +10,7 @@ import pytest
 
 from medmost.dispatch import run
 from medmost.domain.errors import Fatal
+from medmost.domain.reasons import UNDER_REVIEW
 from medmost.features.citizen.schemas import DecideReport
 from medmost.features.pairs.schemas import ListCauses, ListPairs, ShowCard
 from medmost.features.stages.schemas import SetPause
@@ -22,7 +23,6 @@ from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels import citizen_reports
 from medmost.store.records import pairs
 from medmost.sync.pairs.causes import classify_next_batch
-from medmost.sync.pairs.review_reasons import REVIEW_REASONS
 from medmost.sync.rereads.patient_links import close_link
 from support.console.server import app_of
 from support.memory.app import ManualClock, memory_env
@@ -196,7 +196,7 @@ async def test_pairs_from_an_earlier_release_are_classified_without_losing_their
 
 
 def test_every_review_reason_of_a_pair_is_a_cause() -> None:
-    assert REVIEW_REASONS.keys() - CAUSES.keys() == {"link_suspended"}
+    assert set(UNDER_REVIEW) - CAUSES.keys() == {"link_suspended"}
 
 
 async def test_unreadable_part_is_named_and_the_incoming_record_is_shown(clinic: Clinic) -> None:

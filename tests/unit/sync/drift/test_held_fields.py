@@ -55,7 +55,7 @@ def in_unit_of_work(bench: Bench, action: Callable[[UnitOfWork], Any]) -> Any:
         work = UnitOfWork(tx, bench.context, "test")
         work.load(ids)
         result = action(work)
-        work.commit()
+        work.save()
         return result
 
     return bench.database.write_sync(write)

@@ -199,7 +199,7 @@ def mark_for_recreation(tx, env: MemoryEnv, copy: str) -> None:
     row = work.rows[work.alias("visit", G, copy)[0]]
     row.pair.gosuslugi.must_recreate = True
     replan(work, row)
-    work.commit()
+    work.save()
 
 
 async def replace_copy(env: MemoryEnv, copy: str, *, recreated: bool) -> None:

@@ -59,7 +59,7 @@ def in_work(bench: Bench, action: Callable[[UnitOfWork], Any], *, keep: bool = F
         work.load(ids)
         result = action(work)
         if keep:
-            work.commit()
+            work.save()
         return result
 
     return (bench.database.write_sync if keep else bench.database.read_sync)(run)

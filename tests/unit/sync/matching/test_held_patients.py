@@ -41,7 +41,7 @@ def hold(bench: Bench, pair: int) -> None:
         work = UnitOfWork(tx, bench.context, "test")
         work.load([pair])
         quarantine(work, work.rows[pair], E)
-        work.commit()
+        work.save()
 
     for _ in range(2):
         bench.database.write_sync(write)
@@ -71,7 +71,7 @@ def observe_mismatch(bench: Bench, record: MappedObservation) -> bool:
         work = UnitOfWork(tx, bench.context, "test")
         work.load([pair])
         changed = quarantine_observed(work, work.rows[pair], record)
-        work.commit()
+        work.save()
         return changed
 
     pair = bench.row.pair.id
@@ -154,7 +154,7 @@ def test_quarantine_ends_when_record_is_deleted(
         work.rows[1].pair.emias.presence = Presence(presence)
         work.rows[1].pair.holds = {Hold.QUARANTINED if held else Hold.SURPLUS}
         work.dirty.add(1)
-        work.commit()
+        work.save()
         _release_deleted(tx, bench.context, [1])
 
     bench.database.write_sync(change)
@@ -190,7 +190,7 @@ def test_read_does_not_end_other_holds(bench: Bench) -> None:
         work.load([row.pair.id])
         work.rows[row.pair.id].pair.holds = {Hold.SURPLUS}
         work.dirty.add(row.pair.id)
-        work.commit()
+        work.save()
         release_corrected(tx, bench.context, [row.pair.id], [mapped], "way")
 
     mapped = read_record(bench, row)
@@ -223,7 +223,7 @@ def test_record_without_time_slot_does_not_wait_for_one(bench: Bench) -> None:
         wait_for_slot(work, work.rows[1], E)
         work.rows[1].pair.gosuslugi.current = None
         wait_for_slot(work, work.rows[1], E)
-        work.commit()
+        work.save()
 
     bench.database.write_sync(wait)
     query = "SELECT COUNT(*) FROM former_key WHERE kind LIKE '% for %'"

@@ -9,6 +9,7 @@ import pytest
 
 from medmost.domain.consent import Suspension
 from medmost.domain.identity import person_of
+from medmost.domain.reasons import review_reason
 from medmost.domain.record import Pair
 from medmost.domain.states import Hold, PairState
 from medmost.store import settings
@@ -16,21 +17,19 @@ from medmost.store.channels import policy_checks
 from medmost.store.history import journal
 from medmost.store.records import links, patients
 from medmost.store.records.pairs import PairRow
+from medmost.sync.commit import compare_policies, finish
+from medmost.sync.identity import policy_matching
+from medmost.sync.identity.policy_matching import ended, last_known_fields
 from medmost.sync.matching import link_extension
 from medmost.sync.matching.link_extension import (
     SEARCH,
-    _last_known_fields,
     can_extend_account_link,
     compare_linked,
-    compare_policies,
-    ended,
     extend_account_link,
     extend_confirmed_link,
-    match_changed_policies,
     record_holder_decision,
     search_next_batch,
 )
-from medmost.sync.pairs.review_reasons import review_reason
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 from unit.sync.pairs.test_replanning import ANNA, BORIS, example, here, pair, state, work
@@ -62,7 +61,7 @@ def policy(work: UnitOfWork, number: str, *, plan: bool = True, **changes: Any) 
         emias=here(f"e{number}", fields),
         holds={hold} - {None},
     )
-    own.commit()
+    own.save()
     return row.pair.id
 
 
@@ -131,8 +130,9 @@ def test_changed_policies_are_compared(work: UnitOfWork, kind: str, follows: boo
     own = UnitOfWork(work.tx, work.context, "test")
     own.load([new])
     own.rows[new].pair.kind = kind
+    own.rows[new].pair.emias.version += 1
     own.dirty.add(new)
-    match_changed_policies(own)
+    finish(own)
     assert linked(work, NEW) is follows
     assert bool(journal.newest(work.tx, act="link.follow")) is follows
 
@@ -175,7 +175,7 @@ def test_unread_policy_is_compared_later(work: UnitOfWork) -> None:
     own = UnitOfWork(work.tx, work.context, "test")
     unread = pair(own, "policy", emias=here("e", None))
     nameless = pair(own, "policy", emias=here("e2", example("policy", last_name=None, birth_date=None)))
-    own.commit()
+    own.save()
     compare(work, unread.pair.id, nameless.pair.id)
     assert review_reason(row(work, unread.pair.id).pair) is None
 
@@ -191,7 +191,7 @@ def test_link_does_not_extend_to_closed_or_from_unread_policy(work: UnitOfWork, 
         for side in (own.rows[old].pair.gosuslugi, own.rows[old].pair.emias):
             side.current = side.baseline = None
     own.dirty |= {old, new}
-    own.commit()
+    own.save()
     compare(work, new)
     assert not linked(work, NEW)
 
@@ -200,19 +200,19 @@ def test_register_does_not_confirm_policy_missing_from_emias(work: UnitOfWork) -
     old = policy(work, ANNA)
     own = UnitOfWork(work.tx, work.context, "test")
     pair(own, "policy", gosuslugi=here("g", example("policy", **PERSON | {"policy_number": NEW})))
-    own.commit()
+    own.save()
     assert extend_confirmed_link(work.tx, work.context, old, NEW, "register") is None
 
 
 def test_deleted_policy_uses_last_known_fields() -> None:
     item = PairRow(Pair(id=1, kind="policy"))
-    assert _last_known_fields(item) is None
+    assert last_known_fields(item) is None
     item.pair.gosuslugi.baseline = {"a": 1}
-    assert _last_known_fields(item) == {"a": 1}
+    assert last_known_fields(item) == {"a": 1}
     item.pair.emias.baseline = {"a": 2}
-    assert _last_known_fields(item) == {"a": 2}
+    assert last_known_fields(item) == {"a": 2}
     item.pair.gosuslugi.current = {"a": 3}
-    assert _last_known_fields(item) == {"a": 3}
+    assert last_known_fields(item) == {"a": 3}
 
 
 def test_journal_lists_extended_links(work: UnitOfWork) -> None:
@@ -234,7 +234,7 @@ def test_records_waiting_for_link_resume(work: UnitOfWork) -> None:
     policy(work, ANNA)
     own = UnitOfWork(work.tx, work.context, "test")
     visit = pair(own, "visit", emias=here("v", example("visit", policy_number=NEW)))
-    own.commit()
+    own.save()
     assert row(work, visit.pair.id).state == PairState.NO_CONSENT
     compare(work, policy(work, NEW))
     assert row(work, visit.pair.id).state == PairState.BEHIND
@@ -383,7 +383,7 @@ def test_register_does_not_confirm_ineligible_policy(work: UnitOfWork) -> None:
     own.load([other])
     own.rows[other].pair.holds = {Hold.SURPLUS}
     own.dirty.add(other)
-    own.commit()
+    own.save()
     assert confirm(work.tx, work.context, other, THIRD, "register") is None, "old policy is held"
     assert third != other
 
@@ -485,7 +485,7 @@ def test_link_of_a_deleted_policy_ends_when_its_number_is_reused(
         patients.relate(work.tx, other, old, "reused")
     linked_row = row(work, old)
     linked_row.pair.closed = closed
-    assert link_extension._is_extensible(WorkingSet(work.tx, work.context), linked_row) is extensible
+    assert policy_matching._is_extensible(WorkingSet(work.tx, work.context), linked_row) is extensible
 
 
 def test_policy_that_must_be_read_again_can_be_confirmed(work: UnitOfWork) -> None:

@@ -15,7 +15,7 @@ from medmost.domain.reassignment import (
     same_key_except_patient,
     side_to_delete,
 )
-from medmost.domain.record import Pair, Side, SideState
+from medmost.domain.record import Pair, Rejection, Side, SideState
 from medmost.domain.states import Hold
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -60,7 +60,7 @@ def test_only_patient_may_differ(day: str, same: bool) -> None:
 
 @pytest.mark.parametrize("source", [None, E])
 def test_copy_created_by_medmost_is_deleted(source: Side | None) -> None:
-    stored_pair = pair(holds={"quarantined"}, rejection="emias X")
+    stored_pair = pair(holds={"quarantined"}, rejection=Rejection.parse("emias X"))
     detach_record(stored_pair, E, copied=True)
     assert (stored_pair.hold, stored_pair.rejection, stored_pair.emias.presence, stored_pair.emias.ref) == (
         Hold.REASSIGNED,
@@ -85,7 +85,7 @@ def test_copy_is_deleted_even_without_stored_body() -> None:
     detach_record(stored_pair, E, copied=False)
     stored_pair.gosuslugi.current = stored_pair.gosuslugi.baseline = None
     assert writes(stored_pair, kind(E)) == {G: "delete"}
-    stored_pair.rejection = "gosuslugi X"
+    stored_pair.rejection = Rejection.parse("gosuslugi X")
     assert writes(stored_pair, kind(E)) == {}
     stored_pair.rejection, stored_pair.gosuslugi = None, SideState(presence="gone")
     assert side_to_delete(stored_pair, kind(E)) is None

@@ -16,10 +16,10 @@ from medmost.mapping import load_mappings
 from medmost.store.controls import stages
 from medmost.store.history import events as event_log
 from medmost.store.records import links, pairs
-from medmost.sync.identity.link_review import report_death
 from medmost.sync.inbound import ingest
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.webhooks import Receiver
+from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link, read_pending_records
 from support.console.conflicts import listed_conflicts
 from support.memory.app import ManualClock, MemoryEnv, memory_env

@@ -253,7 +253,7 @@ async def move_and_replace_copy(env: MemoryEnv, ref: str) -> None:
         row = work.rows[work.alias("visit", E, ref)[0]]
         row.pair.gosuslugi.must_recreate = True
         replan(work, row)
-        work.commit()
+        work.save()
 
     env.emias.put("visit", visit(E, ANNA, 10), ref)
     await env.engine.pollers[E].poll_once("visit")

@@ -615,7 +615,11 @@ def test_persistent_duplicate_requires_review(bench: Bench) -> None:
     request = created(bench)
     set_attempts(bench, 10, WaitReason.DUPLICATE_KEY)
     apply_result(bench, request, SendResult.DUPLICATE_KEY)
-    assert (bench.row.state, bench.row.pair.rejection, waiting(bench)) == ("refused", "emias MM-TWIN", None)
+    assert (bench.row.state, str(bench.row.pair.rejection), waiting(bench)) == (
+        "refused",
+        "emias MM-TWIN",
+        None,
+    )
 
 
 def test_create_does_not_treat_lasting_duplicate_as_parent(bench: Bench) -> None:
@@ -643,7 +647,7 @@ def test_visit_waits_until_previous_patients_copy_is_deleted(
         work.load([1])
         detach_record(work.rows[1].pair, corrected_at, copied=True)
         replan(work, work.rows[1])
-        work.commit()
+        work.save()
 
     bench.database.write_sync(corrected)
     bench.receive(visit(bench, G, "b"))
@@ -753,7 +757,7 @@ def test_persistently_missing_record_requires_review(bench: Bench) -> None:
     request, _ = changed(bench)
     set_attempts(bench, 8, WaitReason.MISSING)
     apply_result(bench, request, SendResult.NOTHING)
-    assert (bench.row.pair.rejection, waiting(bench)) == ("emias not_found", None)
+    assert (str(bench.row.pair.rejection), waiting(bench)) == ("emias not_found", None)
 
 
 # ---------------------------------------------------------------- waits
@@ -844,7 +848,7 @@ def test_copy_is_found_by_slot_after_source_is_canceled(bench: Bench, before: st
 def test_rejection_is_stored_with_remote_message(bench: Bench, reason: str, expected_message: str) -> None:
     error = Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason=reason)
     apply_result(bench, created(bench), SendResult.REFUSED, error=error)
-    assert bench.row.pair.rejection == expected_message
+    assert str(bench.row.pair.rejection) == expected_message
 
 
 @pytest.mark.parametrize("then", ["corrected", "deleted"])

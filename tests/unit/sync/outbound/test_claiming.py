@@ -82,7 +82,7 @@ def edit_pair(bench: Bench, change: Callable[[PairRow], None], *, plans: bool = 
         work.dirty.add(1)
         if plans:
             replan(work, work.rows[1])
-        work.commit()
+        work.save()
 
     bench.database.write_sync(write)
 

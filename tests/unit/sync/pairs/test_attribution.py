@@ -194,7 +194,7 @@ async def test_history_of_an_earlier_release_holds_late_records_and_leaves_the_o
             row.pair.filing = None
             work.dirty.add(row.pair.id)
         row.pair.holds.add(Hold.IDENTITY)
-        work.commit()
+        work.save()
 
     await env.database.write(downgrade)
     writes = len(env.gosuslugi.written())

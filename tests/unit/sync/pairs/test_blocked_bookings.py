@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from medmost.domain.record import BOTH
 from medmost.domain.states import Presence, SendResult
 from medmost.store.records import links, pairs
-from medmost.sync.identity.link_review import report_death
+from medmost.sync.matching.link_checks import report_death
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome, send

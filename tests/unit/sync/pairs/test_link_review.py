@@ -19,7 +19,7 @@ from medmost.features.pairs.schemas import ListPairs, ReleasePair
 from medmost.features.pairs.service import list_pairs
 from medmost.store.leader import SoleProcess
 from medmost.store.records import links
-from medmost.sync.identity.link_review import report_death
+from medmost.sync.matching.link_checks import report_death
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
 from support.memory.patients import document, result
 

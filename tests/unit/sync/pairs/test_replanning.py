@@ -18,7 +18,7 @@ from medmost.domain.states import DeliveryState, Hold, PairState, Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
-from medmost.sync.identity.link_review import report_death
+from medmost.sync.matching.link_checks import report_death
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import (
     _competing_pairs,

@@ -11,7 +11,7 @@ from medmost.features.pairs.schemas import ListPairs
 from medmost.features.pairs.service import list_pairs
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.controls import brakes, stages
-from medmost.sync.identity.link_review import report_death
+from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA
 from support.memory.faults import rejection

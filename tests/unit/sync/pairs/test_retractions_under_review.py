@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from medmost.domain.record import BOTH
-from medmost.sync.identity.link_review import report_death
+from medmost.sync.matching.link_checks import report_death
 from medmost.sync.matching.patient import quarantine_ref
 from support.memory.app import ManualClock, memory_env
 from support.memory.conflicts import open_fields

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Refused
-from medmost.domain.record import Observation, Side
+from medmost.domain.record import Observation, Rejection, Side
 from medmost.domain.states import Presence, SendResult
 from medmost.mapping import load_mappings
 from medmost.store.transaction import Transaction
@@ -176,9 +176,9 @@ def test_free_slot_does_not_end_unrelated_wait(bench: Bench) -> None:
 def mark_rejected(tx: Transaction, bench: Bench, side: Side) -> None:
     work = UnitOfWork(tx, bench.context, "test")
     work.load([2])
-    work.rows[2].pair.rejection = f"{side.value} NO"
+    work.rows[2].pair.rejection = Rejection.parse(f"{side.value} NO")
     work.dirty.add(2)
-    work.commit()
+    work.save()
 
 
 @pytest.mark.parametrize(("by", "state"), [(G, "behind"), (E, "refused")])
@@ -367,7 +367,7 @@ def test_write_of_another_kind_affects_no_slot(slots: Bench) -> None:
         work = UnitOfWork(tx, slots.context, "test")
         work.load([row.pair.id])
         refresh_affected_slots(work, slots.context.kind("slot"), E, None, row.pair.emias.current)
-        work.commit()
+        work.save()
 
     slots.database.write_sync(refresh)
     assert not is_read_again(slots)

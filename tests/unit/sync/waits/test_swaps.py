@@ -177,7 +177,7 @@ async def test_value_that_a_recreated_copy_loses_is_recorded_once(env: MemoryEnv
         row = work.rows[work.alias("visit", E, ref)[0]]
         row.pair.gosuslugi.must_recreate = True
         work.dirty.add(row.pair.id)
-        work.commit()
+        work.save()
 
     if update_rejected == "before the conflict":
         await env.database.write(mark_rejected)
@@ -218,7 +218,7 @@ async def test_end_of_field_hold_preserves_operator_decision(env: MemoryEnv, evi
             for row in work.rows.values():
                 row.pair.emias.left_empty = ()
         held_releases.start_release(work, E, "policy", "patronymic", 0.0)
-        work.commit()
+        work.save()
 
     await env.database.write(end_hold)
     await run(env, 3)

@@ -1,0 +1,110 @@
+"""Operators' actions that end a pair's reasons, or add one. Features never change the flags themselves."""
+
+from __future__ import annotations
+
+from medmost.domain.errors import Fatal
+from medmost.domain.kinds import POLICY
+from medmost.domain.pairing import confirm_delete
+from medmost.domain.reasons import Reason, review_reason
+from medmost.domain.record import BOTH, Pair, Rejection, Side
+from medmost.domain.states import Hold, Presence
+from medmost.store.channels import citizen_reports
+from medmost.store.records.deliveries import Delivery
+from medmost.store.records.pairs import PairRow
+from medmost.sync.identity import decisions
+from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.translation import gettext as _
+
+
+def can_accept(pair: Pair) -> bool:
+    """Return whether an acceptance can release the pair. A policy that would expose records never is."""
+    return pair.kind != POLICY or bool(pair.holds & {Hold.QUARANTINED, Hold.IDENTITY})
+
+
+def end_first_reason(
+    work: UnitOfWork, row: PairRow, records: list[MappedObservation], *, accept: bool, same_person: bool
+) -> None:
+    """End a rejection and the most urgent reason for review. The caller ingests `records` and replans.
+
+    Args:
+        records: The pair's records as they have just been read.
+        accept: The operator has decided whose record it is. Otherwise, it is only checked again.
+        same_person: The holders of the record's number are one person.
+    """
+    pair = row.pair
+    reason = review_reason(pair)
+    pair.rejection = pair.retraction = None
+    if pair.disputed:  # only a decision on the citizen's report ends this block
+        apply_reports(work, pair)
+    if reason in (Reason.SURPLUS, Reason.DUPLICATE) or (reason is Reason.ORPHANED and accept):
+        pair.holds.discard(Hold(reason))
+    elif reason is Reason.QUARANTINED and (accept or _was_read_again(pair, records)):
+        end_quarantine(pair)  # ingesting the records restores it if they are not accepted
+    elif reason in (Reason.IDENTITY, Reason.MISPLACED) and accept:
+        pair.holds.discard(Hold.IDENTITY)
+        if same_person:
+            decisions.merge_card_holders(work, row)
+        elif pair.kind != POLICY:
+            decisions.assign_to_recipient(work, row)
+        work.add_journal_note("reason", "same_person" if same_person else "identity")
+
+
+def end_quarantine(pair: Pair) -> None:
+    pair.holds.discard(Hold.QUARANTINED)
+    pair.gosuslugi.unstored_version = pair.emias.unstored_version = -1
+
+
+def apply_reports(work: UnitOfWork, pair: Pair) -> None:
+    """Block or release a record according to the citizen's reports on it."""
+    reports = citizen_reports.of_pair(work.tx, work.context.cipher, pair.id)
+    pair.disputed = any(report.blocks_record for report in reports)
+
+
+def retry_rejected(work: UnitOfWork, side: Side, code: str = "") -> int:
+    """Release and count the loaded pairs that `side` rejected with a code that starts with `code`."""
+    rejected = [
+        row
+        for row in work.rows.values()
+        if (rejection := row.pair.rejection) and rejection.system == side and rejection.code.startswith(code)
+    ]
+    for row in rejected:
+        row.pair.rejection = None
+        replan(work, row)
+    return len(rejected)
+
+
+def abandon_delivery(work: UnitOfWork, delivery: Delivery) -> None:
+    """Drop a dead letter, and hold its pair as rejected until it changes."""
+    row = work.rows[delivery.pair]
+    row.pair.gosuslugi.sent = row.pair.emias.sent = None
+    row.pair.rejection = Rejection(delivery.side, "dropped", delivery.reason)
+    replan(work, row)
+
+
+def confirm_withdrawal(work: UnitOfWork, pair: Pair) -> None:
+    """Record that a copy which medmost could not retract has been withdrawn by other means."""
+    if pair.retraction != "failed":
+        raise Fatal("MM-CLI-NOTHELD", _("this record has no copy that awaits withdrawal"))
+    pair.retraction = "confirmed"
+    if pair.emias.presence == Presence.GONE:
+        confirm_delete(pair, Side.GOSUSLUGI, pair.gosuslugi.version)
+    work.add_journal_note("reason", "withdrawn")
+
+
+def _was_read_again(pair: Pair, records: list[MappedObservation]) -> bool:
+    """Return whether every record was returned, in the version that caused the quarantine or a later one."""
+    versions = {(item.observation.side, item.observation.ref): item.observation.version for item in records}
+    return all(
+        versions.get((side, ref), -1) >= max(pair.side(side).version, pair.side(side).unstored_version, 0)
+        for side, ref in existing_refs(pair)
+    )
+
+
+def existing_refs(pair: Pair) -> list[tuple[Side, str]]:
+    return [
+        (side, state.ref)
+        for side in BOTH
+        if (state := pair.side(side)).ref and state.presence != Presence.GONE
+    ]

@@ -1,0 +1,389 @@
+"""Build the request for a claimed delivery from the current state of its pair.
+
+A delivery has no payload, so its write is computed at claim time (rule: delivery-while-behind). The write is
+committed in the claiming transaction, before it is sent (rule: recorded-before-sent).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from collections.abc import Mapping as Mapped
+from functools import partial
+
+from medmost.domain import history
+from medmost.domain.decisions import MAX_UNDO_SECONDS
+from medmost.domain.kinds import Kind, Style
+from medmost.domain.merge import MergeResult, is_rejected_record
+from medmost.domain.pairing import record_pending_write
+from medmost.domain.record import Doc, Fields, Pair, Sent, Side
+from medmost.domain.retractions import with_move_note
+from medmost.domain.rollout.stages import Stage
+from medmost.domain.states import DeliveryState, Presence
+from medmost.domain.wait_reasons import WaitReason
+from medmost.mapping.compiler import KindMapping
+from medmost.store.controls.held_changes import DELETES
+from medmost.store.records.conflicts import DetectedConflict
+from medmost.store.records.deliveries import Delivery
+from medmost.store.records.pairs import PairRow
+from medmost.sync.drift.held_fields import must_wait, omitted_values
+from medmost.sync.matching.patient import is_for_this_patient, quarantine
+from medmost.sync.outbound.create_search import CreateSearch
+from medmost.sync.outbound.first_polls import FirstPolls
+from medmost.sync.outbound.send import OutboundRequest
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.owners import blocking_policy, current_number_field
+from medmost.sync.pairs.planning import Plan, plan_pair
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.stops.ping_pong import detect_ping_pong
+
+CHURN = "MM-BRAKE-CHURN"
+FIRST_POLL_RECHECK_SECONDS = 30.0  # seconds; completing the first polling cycle ends the wait early
+NON_RETRY_REASONS = frozenset(
+    {
+        "",
+        WaitReason.UNREACHABLE,
+        WaitReason.STAGE,
+        WaitReason.DRAFT,
+        WaitReason.FIRST_READING,
+        WaitReason.PARENT,
+        WaitReason.PREVIOUS_HOLDER,
+        WaitReason.TURN,
+        WaitReason.SIGNATURE,
+        WaitReason.FINAL,
+        WaitReason.REGISTRY,
+        WaitReason.UNDO,
+        WaitReason.ORGANIZATION,
+    }
+)
+"""Wait reasons for which the next attempt does not count against the retry budget.
+
+Either no request reached the system, or the wait does not indicate a failure of the system.
+"""
+STAGE_RECHECK_SECONDS = 60.0
+
+
+class Claim:
+    """A delivery that has just been claimed, and the ways in which it continues without a request."""
+
+    def __init__(self, work: UnitOfWork, delivery: Delivery) -> None:
+        self.work = work
+        self.delivery = delivery
+        self.row = work.rows[delivery.pair]
+        self.side = Side(delivery.side)
+
+    def postpone(self, seconds: float, reason: str) -> None:
+        """Wait without counting an attempt."""
+        self.delivery.state = DeliveryState.WAITING
+        self.delivery.not_before = self.work.now + seconds
+        self.delivery.reason = reason
+        self.delivery.attempts -= 1
+        self.work.save_delivery(self.delivery)
+
+    def finish(self) -> None:
+        """End the delivery. Planning adds a new one if the side is still out of date."""
+        self.work.drop_delivery(self.row.pair.id, self.side)
+        replan(self.work, self.row)
+
+
+def prepare_request(
+    claim: Claim,
+    *,
+    stages: Mapped[str, Stage],
+    polls: FirstPolls,
+    search: CreateSearch,
+) -> OutboundRequest | None:
+    """Build the request for a claimed delivery, or return None if there is nothing to send now."""
+    work, row, side = claim.work, claim.row, claim.side
+    # Derive the fencing token from the clock so that it stays unique after a restore from backup.
+    claim.delivery.token = int(work.now * 1e6) + row.row_version
+    pair = row.pair
+    kind = work.context.kind(row.pair.kind)
+    plan = plan_pair(work, row)
+    merged = plan.merged
+    if not plan.permits_requests(pair, side):
+        claim.finish()
+        return None
+    reason = (
+        _wait_for_policy(work, row, side, plan) if stages[kind.name].writes(row.bucket) else WaitReason.STAGE
+    )
+    if reason is not None or polls.has_outdated_source(row):
+        claim.postpone(STAGE_RECHECK_SECONDS, reason or WaitReason.FIRST_READING)
+        return None
+    if pair.side(side).sent is not None:
+        return _prepare_read_back(claim, plan)
+    if 0 < (undo_seconds := pair.undo_until - work.now) <= MAX_UNDO_SECONDS:
+        claim.postpone(undo_seconds, WaitReason.UNDO)
+        return None
+    if side not in merged.writes:
+        claim.finish()
+        return None
+    if merged.writes[side].op == "delete" and _revoke_exemption(claim):
+        return None
+    if not plan.retracts and must_wait(work.context, kind.name, side, merged.writes[side].op):
+        claim.postpone(STAGE_RECHECK_SECONDS, WaitReason.HELD_FIELD)
+        return None
+    if polls.may_miss_counterpart(row, merged.writes[side].op, retracts=plan.retracts):
+        claim.postpone(FIRST_POLL_RECHECK_SECONDS, WaitReason.FIRST_READING)
+        return None
+    is_safe_create = merged.writes[side].op == "create" and not search.is_needed(row)
+    request = (_prepare_retraction if plan.retracts else _prepare_write)(claim, merged)
+    if request is not None and is_safe_create and not request.is_retry:
+        request.search_first = False
+    return request
+
+
+def _wait_for_policy(work: UnitOfWork, row: PairRow, side: Side, plan: Plan) -> str | None:
+    """Return a wait reason if the record would appear under another patient's policy."""
+    if plan.is_blocked or row.pair.side(side.other).presence != Presence.HERE:
+        return None  # the delivery can only read the record back or retract it
+    id_ = blocking_policy(work, row, side)
+    return None if id_ is None else f"{WaitReason.PREVIOUS_HOLDER}:{id_}"
+
+
+def _revoke_exemption(claim: Claim) -> bool:
+    """Revoke the safety stop exemption of a delivery that became a delete after it was exempted.
+
+    Return True if the exemption was revoked and the delivery was returned to the outbox.
+    """
+    exemptions = claim.delivery.let_through.split()
+    if not exemptions or DELETES in exemptions:
+        return False
+    claim.delivery.let_through = ""
+    claim.delivery.state = DeliveryState.DUE
+    claim.delivery.attempts -= 1
+    claim.work.save_delivery(claim.delivery)
+    return True
+
+
+def _prepare_read_back(claim: Claim, plan: Plan) -> OutboundRequest:
+    """Prepare the read-back that follows an unconfirmed write (rule: look-before-repeat).
+
+    After the read-back, a create may be resent unchanged, unless its source record has since reached a final
+    state (for example, a rejected visit or a past slot). For all other operations, the request only reads.
+    """
+    work, row, side = claim.work, claim.row, claim.side
+    pair = row.pair
+    sent = pair.side(side).sent
+    other = pair.side(side.other)
+    assert sent is not None
+    sent.read_back_count += 1
+    # Cap the deadline, because it may have been stored before the local clock was set back.
+    sent.until = min(sent.until, work.now + work.context.lease)
+    work.dirty.add(pair.id)
+    held = pair.hold is not None or not is_for_this_patient(
+        work, row, work.context.kind(pair.kind), side, sent.doc
+    )
+    deleted = pair.side(side).presence == Presence.GONE
+    finalized = other.current is not None and is_rejected_record(work.context.kind(pair.kind), other.current)
+    finalized = finalized or (row.expires_at is not None and row.expires_at <= work.now)
+    read_only = held or deleted or finalized or sent.op != "create" or other.presence != Presence.HERE
+    expired = work.now >= sent.until
+    read_only = read_only or (plan.visibility is not None and plan.visibility.is_withheld)
+    sent.for_retraction = sent.for_retraction or plan.retracts
+    if not read_only:
+        sent.until = work.now + work.context.lease
+        sent.at = int(work.now) if sent.at else 0
+    return _build_request(claim, sent, unconfirmed=True, read_only=read_only, deadline_passed=expired)
+
+
+def _prepare_write(claim: Claim, merged: MergeResult) -> OutboundRequest | None:
+    """Build and record the write that the merge requires. Return None if a guard blocks it."""
+    work, row, side = claim.work, claim.row, claim.side
+    pair = row.pair
+    planned = merged.writes[side]
+    state = pair.side(side)
+    mapping = work.context.mappings[pair.kind]
+    if side not in mapping.kind.ours and detect_ping_pong(pair, mapping.kind, side, planned, work.now):
+        work.emit_event("refused", side.value, pair.kind, CHURN)
+        claim.finish()
+        return None
+    if claim.delivery.reason == WaitReason.PARENT and planned.op != "delete":
+        planned.fields |= current_number_field(work, row, side, planned.fields)
+    doc = base = None
+    if planned.op == "put":
+        base = state.doc
+        doc = mapping.write(side, omitted_values(work, row, side) | planned.fields, base)
+    elif planned.op == "create":
+        doc = mapping.write(side, planned.fields, None)
+    if not is_for_this_patient(work, row, mapping.kind, side, doc):
+        work.drop_delivery(pair.id, side)
+        quarantine(work, row, side)
+        return None
+    if planned.op == "create":  # commits lost in a rollback may have used the next incarnations
+        state.incarnation = max(state.incarnation, work.min_incarnation)
+        state.create_sent = True
+    origin_id = work.context.cipher.origin_id(pair.id, state.incarnation)
+    pair.undo_until = 0.0
+    sent = record_pending_write(
+        pair,
+        side,
+        op=planned.op,
+        fields=planned.fields,
+        doc=doc,
+        # Only a create is ever resent, so its idempotency key is stable. Every other write gets a unique key,
+        # because two updates may expect the same version.
+        key=f"{origin_id}-{side.value[0]}{claim.delivery.token}"
+        if planned.op != "create"
+        else f"{origin_id}-{side.value[0]}",
+        origin=origin_id if planned.op == "create" else None,
+        until=work.now + work.context.lease,
+    )
+    if mapping.kind.personal:
+        sent.at = int(work.now)
+    _record_decisions(work, row, merged, side)
+    if side is Side.GOSUSLUGI:
+        _record_channels(pair, mapping.kind, planned.fields)
+    work.dirty.add(pair.id)
+    return _build_request(claim, sent, unconfirmed=False, read_only=False, deadline_passed=False, base=base)
+
+
+def _prepare_retraction(claim: Claim, merged: MergeResult) -> OutboundRequest | None:
+    """Build and record a retraction. The record may not be stored, so an update is built from a new read."""
+    work, row, side = claim.work, claim.row, claim.side
+    pair = row.pair
+    planned = merged.writes[side]
+    state = pair.side(side)
+    origin_id = work.context.cipher.origin_id(pair.id, state.incarnation)
+    sent = record_pending_write(
+        pair,
+        side,
+        op=planned.op,
+        fields=planned.fields,
+        doc=None,
+        key=f"{origin_id}-{side.value[0]}{claim.delivery.token}",
+        origin=None,
+        until=work.now + work.context.lease,
+    )
+    sent.for_retraction = True
+    sent.at = int(work.now)
+    sent.source = dict(planned.fields)
+    # The tombstone must not count as a user's deletion if it arrives late (rule: own-delete-is-nobodys).
+    state.must_recreate = planned.op == "delete" and pair.side(side.other).presence == Presence.HERE
+    work.dirty.add(pair.id)
+    request = _build_request(claim, sent, unconfirmed=False, read_only=False, deadline_passed=False)
+    if planned.op == "put":
+        is_renumbered = claim.delivery.reason == WaitReason.PARENT and not (pair.hold or pair.misplaced)
+        fields = planned.fields | (current_number_field(work, row, side, {}) if is_renumbered else {})
+        request.amend = partial(_amend, work.context.mappings[pair.kind], side, fields)
+    return request
+
+
+def _amend(mapping: KindMapping, side: Side, fields: Fields, doc: Doc) -> Doc:
+    """Apply a retraction to a newly read document. Its comment may be newer than the stored one."""
+    if (name := mapping.kind.rejected_move_field) and name in fields:
+        fields = fields | {name: with_move_note(mapping.read_field(name, side, doc).fields.get(name))}
+    return mapping.write(side, fields, doc)
+
+
+def _record_channels(pair: Pair, kind: Kind, fields: Fields) -> None:
+    """Record the channel through which new history rows are sent to Gosuslugi, for display to users."""
+    for field in kind.fields:
+        if field.style is Style.GROW and fields.get(field.name):
+            existing_rows = (pair.gosuslugi.current or {}).get(field.name) or ()
+            new_rows = history.missing_rows(existing_rows, fields[field.name])
+            pair.row_channels |= dict.fromkeys(map(history.row_identifier, new_rows), kind.channel)
+
+
+def _build_request(
+    claim: Claim,
+    sent: Sent,
+    *,
+    unconfirmed: bool,
+    read_only: bool,
+    deadline_passed: bool,
+    base: Doc | None = None,
+) -> OutboundRequest:
+    """Build the request for a recorded write. `base` is the document on which an update is based."""
+    work, row, side = claim.work, claim.row, claim.side
+    state = row.pair.side(side)
+    mapping = work.context.mappings[row.pair.kind]
+    kind = mapping.kind
+    natural_key = None
+    remote = kind.is_remote(side)
+    if sent.op == "create":
+        natural_key = mapping.write(side, {name: sent.fields.get(name) for name in mapping.kind.key}, None)
+    return OutboundRequest(
+        pair=row.pair.id,
+        side=side,
+        kind=row.pair.kind,
+        token=claim.delivery.token,
+        lease_until=work.now + work.context.lease - work.context.deadline,
+        op=sent.op,
+        ref=state.ref if sent.op != "create" else None,
+        doc=sent.doc,
+        base=base,
+        expected=sent.expected,
+        key=sent.key,
+        origin=sent.origin,
+        natural_key=natural_key,
+        unconfirmed=unconfirmed,
+        is_retry=unconfirmed
+        or (claim.delivery.attempts > 1 and claim.delivery.reason.partition(":")[0] not in NON_RETRY_REASONS),
+        read_only=read_only,
+        deadline_passed=deadline_passed,
+        correlation=claim.delivery.correlation,
+        first_at=claim.delivery.first_at,
+        patient=row.patient_index,
+        read_first=remote and _must_read_first(work.context, kind, side, state.ref),
+        modified_ms=state.modified_ms if remote else None,
+        names_other_patient=_patient_check(work, row, side, sent.op) if remote else None,
+    )
+
+
+def _must_read_first(context: Context, kind: Kind, side: Side, ref: str | None) -> bool:
+    """Return whether the record must be read before a write, even if its schema was verified recently."""
+    if (side, kind.name) in context.schema_watch.held:  # the schema is known to have changed
+        return True
+    # A sequential ID can be given to another patient's policy after a restore.
+    return kind.personal or (context.is_person(kind) and (ref or "").isdigit())
+
+
+def _patient_check(work: UnitOfWork, row: PairRow, side: Side, op: str) -> Callable[[Doc], bool] | None:
+    """Return a function that tests whether a document names another patient than the known record does.
+
+    A retraction writes back what it has just read, so it needs the check even if no record is stored.
+    """
+    context = work.context
+    mapping = context.mappings[row.pair.kind]
+    if (name := mapping.kind.patient) is None:
+        return None
+    if (expected := (row.pair.side(side).current or {}).get(name)) is not None:
+        return lambda doc: mapping.read_field(name, side, doc).fields.get(name) not in (None, expected)
+    if op != "put" or row.patient_index is None:
+        return None
+    summary = row.pair.side(side).summary
+    numbers = {None, summary.number} if summary and summary.number else {None, *work.group(row.patient_index)}
+    return lambda doc: (
+        context.patient_index(mapping.kind, mapping.read_field(name, side, doc).fields) not in numbers
+    )
+
+
+def _record_decisions(work: UnitOfWork, row: PairRow, merged: MergeResult, side: Side) -> None:
+    """Record each conflict resolved by field ownership, with the losing value, when that value is replaced.
+
+    A copy that is deleted in order to create it again loses its values in the same way.
+    """
+    pair = row.pair
+    planned = merged.writes[side]
+    for decision in merged.decided:
+        if planned.op == "delete" or decision.field in planned.fields:
+            winning_value = (pair.side(decision.winner).current or {}).get(decision.field)
+            gosuslugi_value, emias_value = (
+                (winning_value, decision.losing_value)
+                if decision.winner is Side.GOSUSLUGI
+                else (decision.losing_value, winning_value)
+            )
+            versions = (pair.gosuslugi.version, pair.emias.version)
+            work.decided(
+                DetectedConflict(
+                    pair.id,
+                    pair.kind,
+                    decision.field,
+                    gosuslugi_value,
+                    emias_value,
+                    *versions,
+                    "decided",
+                    f"owner {decision.winner}",
+                )
+            )

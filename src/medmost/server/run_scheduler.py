@@ -52,8 +52,6 @@ async def run_requested_jobs(app: App, operate: Operate, stop: asyncio.Event) ->
 
 async def execute_slices(app: App, stop: asyncio.Event) -> None:
     """Execute the slices of any process's runs until `stop` is set. Another worker resumes the last one."""
-    if not app.database.shared:
-        return
 
     async def execute(part: Slice) -> None:
         await (read_slice if part.task in ("poll", "read") else audit_slice)(app, part)

@@ -17,6 +17,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from medmost.config.settings import JournalSettings
 from medmost.features.journal import anchoring
 from medmost.features.notifications.state import Event
+from medmost.server.job_runner import Job, run_job
 from support.console.server import console_env
 from support.e2e.processes import CommandResult, command, link_all_citizens, medmost, simulator_process, until
 from support.e2e.smtp_server import MailHandler, mail_server, mailbox
@@ -131,7 +132,6 @@ async def test_checkpoint_failure_and_digest_are_emailed(tmp_path: Path) -> None
 async def test_incident_stays_open_until_checkpoint_is_fully_published(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(anchoring, "CHECK_INTERVAL_SECONDS", 0.05)
     private_key = Ed25519PrivateKey.generate().private_bytes(
         Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()
     )
@@ -147,7 +147,9 @@ async def test_incident_stays_open_until_checkpoint_is_fully_published(
 
             env.app.notifier.event = record_event  # type: ignore[method-assign]
             service.failing, stop = True, asyncio.Event()
-            task = asyncio.create_task(anchoring.CheckpointService(env.app).run_until(stop))
+            task = asyncio.create_task(
+                run_job(env.app, Job(anchoring.CheckpointService(env.app).step, every=0.05), stop)
+            )
 
             async def wait_for_event(expected: str) -> None:
                 async def received() -> bool:

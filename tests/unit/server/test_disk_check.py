@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from medmost.server.jobs import free_disk_bytes
+from medmost.server.monitoring_jobs import free_disk_bytes
 
 FULL = "/proc"
 """A file system that reports no free space."""

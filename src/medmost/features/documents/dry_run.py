@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial
@@ -22,7 +21,6 @@ from medmost.store.records import deliveries
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 
-CHECK_INTERVAL_SECONDS: Final = 30.0
 AGAIN_SECONDS: Final = 3600.0
 """The cache lifetime. All documents are then rendered again, because a policy or clinic may have changed."""
 MAX_RECORDS: Final = 20_000
@@ -43,13 +41,6 @@ class PlannedDocuments:
         self._cache: dict[str, ValidationResults] = {}
         self._cache_cleared_at = 0.0
         self._dictionaries: object = None
-
-    async def run(self, stop: asyncio.Event) -> None:
-        leader = self._engine.leaders.leader_for("documents")
-        while not stop.is_set():
-            if document_kinds(self._engine.context) and await leader.is_leader():
-                await self.check()
-            await self._engine.wakeup.wait("documents", CHECK_INTERVAL_SECONDS)
 
     async def check(self) -> None:
         """Render the documents of new and changed records, and store the updated counts."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from functools import partial
 from typing import Final
 
@@ -12,9 +11,7 @@ from medmost.domain.errors import MedmostError, Unusable
 from medmost.features.insurance.client import DeferredResponse, FerzlClient
 from medmost.features.insurance.results import apply_response, records_to_read, store_token
 from medmost.features.insurance.schedule import PolicyQuery, find_link_changes, next_query, schedule_checks
-from medmost.sleep import sleep_unless_stopped
 from medmost.store.database import Database
-from medmost.store.leader import Leadership
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
 
@@ -45,21 +42,15 @@ class PolicyChecker:
     ) -> None:
         self._context, self._database, self._poller, self._client = context, database, poller, register
         self._check_interval, self._base_delay_seconds = every, 60.0 / per_minute
-        self._failures, self._planned_at = 0, 0.0
-
-    async def run(self, stop: asyncio.Event, leader: Leadership) -> None:
-        """Send queries until `stop` is set, but only while this process holds the leader lease."""
-        try:
-            while not stop.is_set():
-                queried = await leader.is_leader() and await self.run_next_query()
-                await sleep_unless_stopped(stop, self._next_delay() if queried else IDLE_POLL_SECONDS)
-        finally:
-            await self._client.close()
+        self._failures = 0
+        self._planned_at = 0.0
+        self._is_idle = True
 
     async def run_next_query(self) -> bool:
         """Send the next query or poll for a deferred response. Return False if nothing is due."""
         await self._schedule_checks()
         query = await self._database.write(partial(next_query, context=self._context))
+        self._is_idle = query is None
         if query is None:
             return False
         try:
@@ -100,6 +91,8 @@ class PolicyChecker:
             lambda tx: apply_response(tx, self._context, request_id, response, self._check_interval)
         )
 
-    def _next_delay(self) -> float:
+    def next_delay(self) -> float:
         """Return the delay before the next query, in seconds."""
+        if self._is_idle:
+            return IDLE_POLL_SECONDS
         return min(self._base_delay_seconds * 2.0 ** min(self._failures, 20), MAX_BACKOFF_SECONDS)

@@ -28,7 +28,6 @@ from medmost.features.journal.checkpoint_file import add_checkpoints, read_check
 from medmost.features.journal.checkpoints import Checkpoint, key_fingerprint
 from medmost.features.journal.rfc3161 import StampUnavailable, request_timestamp
 from medmost.features.notifications.state import Event
-from medmost.sleep import sleep_unless_stopped
 from medmost.store.history.journal_chain import ConfirmedHead
 from medmost.store.transaction import Transaction
 from medmost.translation import EMPTY, Message
@@ -63,7 +62,9 @@ class CheckpointService:
     """A service that creates checkpoints and copies them to external storage."""
 
     def __init__(self, app: App) -> None:
-        self._app, self._settings = app, app.config.journal
+        self._app = app
+        self._settings = app.config.journal
+        self._has_failed = False
         self._stamp_error: StampUnavailable | None = None
         # Use a dedicated thread, so that a blocked file operation does not affect other work.
         self._file_thread = ThreadPoolExecutor(1, "journal-file")
@@ -72,22 +73,20 @@ class CheckpointService:
     def _key(self) -> SigningKey:
         return journal_key(self._app.config)
 
-    async def run_until(self, stop: asyncio.Event) -> None:
-        """Create checkpoints periodically until `stop` is set, and send a notification on failure."""
-        app, failed = self._app, False
-        leader = app.engine.leaders.leader_for("journal")
-        while "journal.key" in app.config.references and not stop.is_set():
-            last_created_at, __ = await app.database.read(checkpoints.last_times)
-            due = not 0 <= app.context.clock.now() - last_created_at < self._settings.every
-            if (due or failed) and await leader.is_leader():
-                error = await self._run_cycle(sign=due)
-                failed = error is not self._stamp_error
-                at = datetime.fromtimestamp(app.context.clock.now(), UTC)
-                event = Event(kind="anchor-ok", at=at, system="")
-                if error is not None:
-                    event = Event(kind="anchor", at=at, system="", code=error.code)
-                await app.notifier.event(event)
-            await sleep_unless_stopped(stop, CHECK_INTERVAL_SECONDS)
+    async def step(self) -> None:
+        """Create a checkpoint if one is due, or repeat a failed copy. Send a notification on failure."""
+        app = self._app
+        last_created_at, __ = await app.database.read(checkpoints.last_times)
+        due = not 0 <= app.context.clock.now() - last_created_at < self._settings.every
+        if not (due or self._has_failed):
+            return
+        error = await self._run_cycle(sign=due)
+        self._has_failed = error is not self._stamp_error
+        at = datetime.fromtimestamp(app.context.clock.now(), UTC)
+        event = Event(kind="anchor-ok", at=at, system="")
+        if error is not None:
+            event = Event(kind="anchor", at=at, system="", code=error.code)
+        await app.notifier.event(event)
 
     async def _run_cycle(self, *, sign: bool) -> MedmostError | None:
         """Run one cycle and return its error, if any.

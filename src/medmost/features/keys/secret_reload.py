@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import math
 import os
 import time
 from collections.abc import Collection
@@ -21,12 +20,13 @@ from medmost.config.secret_reload import known_secrets, with_reloaded_secrets
 from medmost.domain.record import Side
 from medmost.features.checks.schemas import CheckFinding
 from medmost.features.notifications.state import Event
-from medmost.sleep import sleep_unless_stopped
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
 log = structlog.get_logger()
+CHANGED = "secrets"
+"""The wake-up topic for a changed secret."""
 CHECK_INTERVAL_SECONDS: Final = 15.0
 NOTIFY_INTERVAL_SECONDS: Final = 3600.0
 COMMAND_INTERVAL_SECONDS: Final = 300.0
@@ -52,20 +52,6 @@ class SecretReloader:
         self._failed_settings: Collection[str] = ()
         self._commands_run_at = time.monotonic()
 
-    async def run_until(self, stop: asyncio.Event, *, notify: bool) -> None:
-        """Reload secrets until `stop` is set. If `notify` is true, also send notifications about old ones."""
-        leader, notified_at = self._app.engine.leaders.leader_for("secrets"), -math.inf
-        while not stop.is_set():
-            changed, now = await self.check(), time.monotonic()
-            if (
-                notify
-                and (changed or now - notified_at >= NOTIFY_INTERVAL_SECONDS)
-                and await leader.is_leader()
-            ):
-                await notify_of_old_secrets(self._app)
-                notified_at = now
-            await sleep_unless_stopped(stop, CHECK_INTERVAL_SECONDS)
-
     async def check(self) -> bool:
         """Reload the secrets and apply any changes. Return whether a secret changed."""
         old_config, now = self._app.config, time.monotonic()
@@ -84,6 +70,7 @@ class SecretReloader:
         if changed:
             self._app.renew_secrets(new_config)
             log.info("secrets reloaded", settings=changed)
+            self._app.wakeup.notify(CHANGED)
         return bool(changed)
 
 

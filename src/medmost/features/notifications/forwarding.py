@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from datetime import UTC, datetime
 from functools import partial
 
@@ -14,7 +13,6 @@ from medmost.features.notifications.contact_urls import sample_urls
 from medmost.features.notifications.destinations import Destinations
 from medmost.features.notifications.notifier import Notifier
 from medmost.features.notifications.state import Event, NotifierState, decode, encode
-from medmost.queue.embedded import Wakeup
 from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.history import events as event_log
@@ -58,19 +56,17 @@ def create_notifier(config: Config, database: Database, context: Context) -> Not
     )
 
 
-async def forward_events(notifier: Notifier, database: Database, wakeup: Wakeup, stop: asyncio.Event) -> None:
-    """Pass stored events to the notifier and send due notifications until `stop` is set."""
-    while not stop.is_set():
-        events = await database.read(lambda tx: event_log.events_after(tx, 0))
-        for _, at, event, system, kind, code in events:
-            fields = {
-                "kind": EVENT_ALIASES.get(event, event),
-                "at": datetime.fromtimestamp(at, UTC),
-                "system": system,
-            }
-            fields |= {"object_kind": kind or None, "code": code or None}
-            await notifier.event(msgspec.convert(fields, Event))
-        if events:
-            await database.write(partial(event_log.delete_events, ids=[event[0] for event in events]))
-        await notifier.tick()
-        await wakeup.wait("notify", 1.0)
+async def forward_events(notifier: Notifier, database: Database) -> None:
+    """Pass stored events to the notifier and send due notifications."""
+    events = await database.read(lambda tx: event_log.events_after(tx, 0))
+    for _, at, event, system, kind, code in events:
+        fields = {
+            "kind": EVENT_ALIASES.get(event, event),
+            "at": datetime.fromtimestamp(at, UTC),
+            "system": system,
+        }
+        fields |= {"object_kind": kind or None, "code": code or None}
+        await notifier.event(msgspec.convert(fields, Event))
+    if events:
+        await database.write(partial(event_log.delete_events, ids=[event[0] for event in events]))
+    await notifier.tick()

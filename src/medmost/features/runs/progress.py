@@ -175,10 +175,12 @@ async def send_notifications(app: App) -> AsyncIterator[None]:
             await app.database.write(partial(report_stall, now=app.context.clock.now()))
             await sleep_unless_stopped(stop, STALL_CHECK_SECONDS)
 
-    tasks = [
-        asyncio.create_task(watch()),
-        asyncio.create_task(forward_events(app.notifier, app.database, app.wakeup, stop)),
-    ]
+    async def notify() -> None:
+        while not stop.is_set():
+            await forward_events(app.notifier, app.database)
+            await app.wakeup.wait("notify", 1.0)
+
+    tasks = [asyncio.create_task(watch()), asyncio.create_task(notify())]
     try:
         yield
     finally:

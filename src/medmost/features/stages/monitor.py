@@ -6,8 +6,6 @@ stage if medmost makes too many errors.
 
 from __future__ import annotations
 
-import asyncio
-
 import structlog
 
 from medmost.config.settings import GateSettings
@@ -30,7 +28,6 @@ from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
 
 log = structlog.get_logger()
-CHECK_INTERVAL_SECONDS = 2.0
 MIN_EXTRA_POLL_INTERVAL_SECONDS = 60.0
 """The minimum interval between extra polls of the same system and kind, in seconds."""
 
@@ -42,12 +39,10 @@ class TrialMonitor:
         self.engine, self.gate = engine, gate
         self._last_poll_requests: dict[tuple[Side, str], float] = {}
 
-    async def run(self, stop: asyncio.Event) -> None:
-        """Check the trials periodically until `stop` is set."""
-        while not stop.is_set():
-            for side, kind in await self.check():
-                self._request_poll(side, kind)
-            await self.engine.wakeup.wait("trials", CHECK_INTERVAL_SECONDS)
+    async def step(self) -> None:
+        """Check the trials, and request the polls that their comparisons wait for."""
+        for side, kind in await self.check():
+            self._request_poll(side, kind)
 
     async def check(self) -> set[tuple[Side, str]]:
         """Run all checks once.

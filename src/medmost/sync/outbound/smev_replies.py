@@ -6,7 +6,6 @@ history of the service request, so only rejections need processing here.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
@@ -16,9 +15,7 @@ import structlog
 from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState, SendResult
-from medmost.sleep import sleep_unless_stopped
 from medmost.store.database import Database
-from medmost.store.leader import Leadership
 from medmost.store.records import deliveries, inbox, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.results import apply_results
@@ -48,16 +45,6 @@ class SmevReplyConsumer:
         self, context: Context, database: Database, events: StatusEvents, notify: Callable[[], None]
     ) -> None:
         self._context, self._database, self._events, self._notify = context, database, events, notify
-
-    async def run(self, stop: asyncio.Event, leader: Leadership) -> None:
-        """Poll the queue until `stop` is set. Only the process that holds the leader lease polls."""
-        try:
-            while not stop.is_set():
-                if await leader.is_leader():
-                    await self.check()
-                await sleep_unless_stopped(stop, POLL_SECONDS)
-        finally:
-            await self._events.close()
 
     async def check(self) -> int:
         """Process all pending replies and return their number.

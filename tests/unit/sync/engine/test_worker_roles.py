@@ -19,7 +19,7 @@ from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.metrics import Metrics
 from medmost.server.http import serve
-from medmost.server.jobs import jobs
+from medmost.server.jobs import job_table
 from medmost.server.run import operation_runner
 from medmost.server.worker import probe_systems, work
 from medmost.server.worker_metrics import serve_console, serve_metrics
@@ -67,14 +67,11 @@ async def test_roles_together_run_all_jobs(tmp_path: Path) -> None:
     async with console_env(tmp_path) as env:
 
         def job_names(roles: frozenset[str]) -> set[str]:
-            coroutines = jobs(env.app, operation_runner(env.app), asyncio.Event(), roles)
-            for job in coroutines:
-                job.close()
-            return {job.__qualname__ for job in coroutines}
+            return {job.name for job in job_table(env.app, operation_runner(env.app), asyncio.Event(), roles)}
 
         by_role = {role: job_names(frozenset({role})) for role in ROLES}
         assert set().union(*by_role.values()) == job_names(ALL)
-        assert {"link_what_waits", "PlannedDocuments.run"} <= by_role["schedule"]
+        assert {"link_consents", "TrialMonitor.step"} <= by_role["schedule"] - by_role["deliver"]
 
 
 async def _run(env: Any, roles: frozenset[str], until: Any) -> None:

@@ -1,4 +1,4 @@
-"""Measure the results for the Performance page and update it in both languages (`make performance`).
+"""Measure the results for the Performance and Benchmarks pages and update them (`make performance`).
 
 Each table is written as soon as it has been measured. Run this on an idle machine.
 """
@@ -32,45 +32,38 @@ Cell = Text | str | float | None
 Table = list[list[Cell]]
 """The header and the rows of a table."""
 
-OPERATION = ("Операция", "Operation")
+OPERATION = "Operation"
 ROW_TITLES = {
-    "start.help": ("`medmost --help`, с", "`medmost --help`, s"),
-    "start.status": ("`medmost status`, сервис остановлен, с", "`medmost status`, service stopped, s"),
-    "absorb.fresh": ("Сохранение новых записей, в секунду", "Store new records, per second"),
-    "absorb.changed": ("Сохранение изменённых записей, в секунду", "Store changed records, per second"),
-    "absorb.unchanged": ("Пропуск записей без изменений, в секунду", "Skip unchanged records, per second"),
-    "deliver": ("Отправка по одной записи, в секунду", "Send single-record writes, per second"),
-    "booking.times": ("Список свободных талонов врача, с", "List a doctor's free slots, s"),
-    "booking.doctors": ("Список врачей поликлиники, с", "List a clinic's doctors, s"),
-    "document.gost": (
-        "Проверка документа размером 1 МБ с двумя подписями ГОСТ, с процессорного времени",
-        "Validate a 1 MB document with two GOST signatures, CPU seconds",
-    ),
+    "start.help": "`medmost --help`, s",
+    "start.status": "`medmost status`, service stopped, s",
+    "absorb.fresh": "Store new records, per second",
+    "absorb.changed": "Store changed records, per second",
+    "absorb.unchanged": "Skip unchanged records, per second",
+    "deliver": "Send single-record writes, per second",
+    "booking.times": "List a doctor's free slots, s",
+    "booking.doctors": "List a clinic's doctors, s",
+    "document.gost": "Validate a 1 MB document with two GOST signatures, CPU seconds",
 }
 MIGRATION = {
-    "create.calls": ("Создание талонов: вызовов API", "Create the slots: API calls"),
-    "create.cpu": ("Создание талонов: процессорное время, с", "Create the slots: CPU time, s"),
-    "migrate.cpu": (
-        "Миграция города: процессорное время на пару, мс",
-        "Migrate the city: CPU time per pair, ms",
-    ),
-    "migrate.storage": ("Миграция города: объём базы на пару, КБ", "Migrate the city: storage per pair, KB"),
+    "create.calls": "Create the slots: API calls",
+    "create.cpu": "Create the slots: CPU time, s",
+    "migrate.cpu": "Migrate the city: CPU time per pair, ms",
+    "migrate.storage": "Migrate the city: storage per pair, KB",
 }
 PATIENTS = {
-    "patients.bulk.import.statements": ("Загрузка согласия: SQL-запросов", "Import a link: SQL statements"),
-    "patients.bulk.import.cpu": ("Загрузка согласия: процессорное время, мс", "Import a link: CPU time, ms"),
-    "patients.bulk.spread.statements": ("Новый результат: SQL-запросов", "New result: SQL statements"),
-    "patients.bulk.spread.rows": ("Новый результат: записано строк", "New result: row writes"),
-    "patients.bulk.history.rows": ("То же у одного пациента", "The same for a single patient"),
-    "patients.link": ("Передача истории после согласия, с", "Deliver a history after consent, s"),
-    "patients.erasures.status": ("Память `status`, МБ", "Memory of `status`, MB"),
-    "patients.erasures.erase": ("Память `erase`, МБ", "Memory of `erase`, MB"),
+    "patients.bulk.import.cpu": "Import a link: CPU time, ms",
+    "patients.bulk.spread.statements": "New result: SQL statements",
+    "patients.bulk.spread.rows": "New result: row writes",
+    "patients.bulk.history.rows": "The same for a single patient",
+    "patients.link": "Deliver a history after consent, s",
+    "patients.erasures.status": "Memory of `status`, MB",
+    "patients.erasures.erase": "Memory of `erase`, MB",
 }
 GROWTH = {
-    "idle": ("Минута простоя", "Idle minute"),
-    "status": ("`status`", "`status`"),
-    "erase": ("Уничтожение данных пациента", "Erase a patient"),
-    "relink": ("Повторное подключение пациента", "Relink a patient"),
+    "idle": "Idle minute",
+    "status": "`status`",
+    "erase": "Erase a patient",
+    "relink": "Relink a patient",
 }
 DATABASES = {"sqlite": "SQLite", "postgresql": "PostgreSQL"}
 PROGRAMS = {
@@ -84,13 +77,13 @@ PROGRAMS = {
 
 
 def standalone_table(rows: Sequence[Row]) -> Table:
-    header: list[Cell] = [OPERATION, ("Без medmost", "Without medmost"), "medmost"]
+    header: list[Cell] = [OPERATION, "Without medmost", "medmost"]
     return [header, *([ROW_TITLES[row.name], row.ceiling, row.value] for row in rows)]
 
 
-def median_table(titles: Mapping[str, Text], rows: Sequence[Row]) -> Table:
+def median_table(titles: Mapping[str, str], rows: Sequence[Row]) -> Table:
     """Return the median of each measurement over all runs."""
-    table: Table = [[OPERATION, ("Результат", "Result")]]
+    table: Table = [[OPERATION, "Result"]]
     for name, title in titles.items():
         table.append([title, statistics.median(row.value for row in rows if row.name == name)])
     return table
@@ -100,10 +93,10 @@ def growth_table(rows: Sequence[Row]) -> Table:
     table: Table = [
         [
             OPERATION,
-            ("СУБД", "Database"),
-            ("Малая база, мс", "Small, ms"),
-            ("В 10 раз больше, мс", "10 times larger, ms"),
-            ("Отношение", "Ratio"),
+            "Database",
+            "Small, ms",
+            "10 times larger, ms",
+            "Ratio",
         ]
     ]
     for row in rows:
@@ -115,7 +108,7 @@ def growth_table(rows: Sequence[Row]) -> Table:
 
 def workers_table(rows: Sequence[Row]) -> Table:
     values = {row.name: row.value for row in rows}
-    header: list[Cell] = [("Процессов", "Workers"), ("Талонов в секунду", "Slots per second")]
+    header: list[Cell] = ["Workers", "Slots per second"]
     return [header, *([str(n), values[f"workers.{n}.creates"]] for n in WORKERS)]
 
 
@@ -201,12 +194,13 @@ def _format_cell(cell: Cell, lang: int) -> str:
 
 
 def write_table(name: str, table: Table, note: Text, docs: Path = DOCS) -> None:
-    """Replace the table between its markers on the Russian and English pages."""
-    for lang, folder in enumerate(LANGUAGES):
+    """Replace the table between its markers: a comparison in the manual, any other on the Benchmarks page."""
+    manual = {lang: docs / folder / "performance.md" for lang, folder in enumerate(LANGUAGES)}
+    pages = manual if name in GROUPS["peers"] else {LANGUAGES.index("en"): docs / "dev" / "benchmarks.md"}
+    for lang, page in pages.items():
         header, *rows = ([_format_cell(cell, lang) for cell in row] for row in table)
         lines = [header, ["---", *["--:"] * (len(header) - 1)], *rows]
         markdown = "\n".join(f"| {' | '.join(line)} |" for line in lines)
-        page = docs / folder / "performance.md"
         start, end = f"<!-- {name} -->", f"<!-- /{name} -->"
         before, _, rest = page.read_text(encoding="utf-8").partition(start)
         _, found, after = rest.partition(end)

@@ -29,7 +29,9 @@ from medmost.cli.main import app
 from medmost.config.settings import Config, Recipient
 from medmost.console.app import make_console
 from medmost.domain.limits import LIMITS
+from medmost.features.tasks.causes import CAUSES
 from medmost.files.validation import unwrap_type
+from medmost.i18n.names import Lang
 from medmost.metrics import Metrics
 from medmost.web.ports import ConsolePorts
 
@@ -388,6 +390,18 @@ def catalog_problems() -> Iterator[str]:
         yield from (f"Remove `{key}` from {path}." for key in catalog(name) if key not in known)
 
 
+def causes(lang: Lang) -> str:
+    """Return the causes of tasks, with the error code and the next step of each."""
+    header = ("Причина", "Код", "Что делать") if lang == "ru" else ("Cause", "Code", "What to do")
+    return table(
+        header,
+        (
+            (cause.label.text(lang), f"`{cause.code}`" if cause.code else "", cause.advice.text(lang))
+            for cause in CAUSES.values()
+        ),
+    )
+
+
 TABLES = {
     "commands": commands,
     "configuration": settings,
@@ -397,5 +411,6 @@ TABLES = {
     "limits": limits,
     "installation": sizing,
     "performance": city,
+    "troubleshooting": causes,
 }
 """The function that generates the marked part of each page, by page name."""

@@ -207,22 +207,22 @@ def test_unknown_benchmark_is_a_usage_error(
     assert "mapping" in capsys.readouterr().err
 
 
-def test_every_measured_table_is_written_in_both_languages(tmp_path: Path) -> None:
+def test_every_measured_table_is_written_to_its_pages(tmp_path: Path) -> None:
     from benchmarks import performance  # slow to import
 
-    for lang in performance.LANGUAGES:
-        (tmp_path / lang).mkdir()
-        shutil.copy(ROOT / "docs" / lang / "performance.md", tmp_path / lang)
+    for page in ("ru/performance.md", "en/performance.md", "dev/benchmarks.md"):
+        (tmp_path / page).parent.mkdir()
+        shutil.copy(ROOT / "docs" / page, tmp_path / page)
     for name in performance.TABLES:
         table: performance.Table = [[("имя", "name"), name, "", ""], [20_020, 1234.5, 0.256, None]]
         performance.write_table(name, table, ("подпись", "caption"), tmp_path)
-    for lang, expected in (
-        ("ru", "| 20\xa0020 | 1\xa0234 | 0,26 | – |\n\nподпись\n"),
-        ("en", "| 20,020 | 1,234 | 0.26 | – |\n\ncaption\n"),
+    english = "| 20,020 | 1,234 | 0.26 | – |\n\ncaption\n"
+    for page, expected, count in (
+        ("ru/performance.md", "| 20\xa0020 | 1\xa0234 | 0,26 | – |\n\nподпись\n", 2),
+        ("en/performance.md", english, 2),
+        ("dev/benchmarks.md", english, len(performance.TABLES) - 2),
     ):
-        assert (tmp_path / lang / "performance.md").read_text("utf-8").count(expected) == len(
-            performance.TABLES
-        )
+        assert (tmp_path / page).read_text("utf-8").count(expected) == count
 
 
 def test_audit_reports_exactly_the_planted_differences() -> None:

@@ -251,5 +251,5 @@ def test_performance_tables_have_markers_in_both_languages() -> None:
     """Check for the markers between which `make performance` writes its tables."""
     for page in (DOCS / lang / "performance.md" for lang in ("ru", "en")):
         text = read_text(page)
-        for table in ("own", "copy", "unchanged", "migration", "growth", "workers"):
+        for table in ("copy", "unchanged"):
             assert re.search(rf"<!-- {table} -->\n\|.*<!-- /{table} -->", text, re.DOTALL), (page, table)

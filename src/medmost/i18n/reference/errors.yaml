@@ -1674,10 +1674,10 @@ systems:
     MM-SYS-REFUSED:
       en:
         - The system permanently rejected the request.
-        - See [Rejected records](troubleshooting.md#a-record-is-rejected).
+        - See [Rejected records](troubleshooting.md#a-record-is-held).
       ru:
         - Система окончательно отклонила запрос.
-        - См. [«Система отклонила запись»](troubleshooting.md#система-отклонила-запись).
+        - См. [«Система отклонила запись»](troubleshooting.md#запись-задержана).
 
 records:
   title:
@@ -1687,10 +1687,10 @@ records:
     MM-CONFLICT:
       en:
         - Both systems changed the same field.
-        - See [Conflicts](troubleshooting.md#both-systems-changed-a-record).
+        - See [Conflicts](troubleshooting.md#a-record-is-held).
       ru:
         - Одно и то же поле изменено в обеих системах.
-        - См. [«Конфликты»](troubleshooting.md#запись-изменена-в-обеих-системах).
+        - См. [«Конфликты»](troubleshooting.md#запись-задержана).
     MM-RECORD-SIZE:
       en:
         - A record is larger than the [limit](limits.md). It is listed as invalid, with its size.
@@ -1722,59 +1722,59 @@ records:
     MM-INVALID:
       en:
         - A record is invalid according to its field mapping.
-        - See [Invalid records](troubleshooting.md#a-record-is-invalid).
+        - See [Invalid records](troubleshooting.md#a-record-is-held).
       ru:
         - Запись не соответствует сопоставлению полей.
-        - См. [«Ошибка в данных»](troubleshooting.md#ошибка-в-данных-записи).
+        - См. [«Ошибка в данных»](troubleshooting.md#запись-задержана).
     MM-REFUSED:
       en:
         - A system rejected a record.
-        - See [Rejected records](troubleshooting.md#a-record-is-rejected).
+        - See [Rejected records](troubleshooting.md#a-record-is-held).
       ru:
         - Система отклонила запись.
-        - См. [«Система отклонила запись»](troubleshooting.md#система-отклонила-запись).
+        - См. [«Система отклонила запись»](troubleshooting.md#запись-задержана).
     MM-TWIN:
       en:
         - A record cannot be created because a record of another pair has the same key.
-        - This usually clears within a few minutes. See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
+        - This usually clears within a few minutes. See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
       ru:
         - 'Запись нельзя создать: её ключ занят записью другой пары.'
-        - Обычно это проходит за несколько минут. См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
+        - Обычно это проходит за несколько минут. См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
     MM-DUPLICATE:
       en:
         - A system has duplicate records with the same key.
-        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
       ru:
         - В системе есть дубли — записи с одинаковым ключом.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
     MM-IDENTITY:
       en:
         - A policy's two records may describe different patients. The pair needs review.
-        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
       ru:
         - Записи полиса в двух системах могут относиться к разным людям. Пара требует проверки.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
     MM-PATIENT-CORRECTED:
       en:
         - A system reassigned a record to another patient. medmost removes it from the previous patient and creates it for the correct one.
-        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
       ru:
         - Система отнесла запись к другому пациенту. medmost удаляет её у прежнего пациента и создаёт у нового.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
     MM-NEW-POLICY:
       en:
         - A policy may be a linked citizen's new policy. An operator must confirm its holder.
-        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
       ru:
         - Возможно, это новый полис подключённого гражданина. Владельца должен подтвердить оператор.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
     MM-OTHER-PERSON:
       en:
         - A system returned another patient's data. The pair is quarantined.
-        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
       ru:
         - Система вернула данные другого пациента. Пара помещена в карантин.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
     MM-DELIVERY-DEAD:
       en:
         - A change was not delivered within 72 hours.
@@ -1883,10 +1883,10 @@ records:
     MM-BRAKE-CHURN:
       en:
         - A field alternated between two values three times within a day.
-        - Choose the correct value. See [Conflicts](troubleshooting.md#both-systems-changed-a-record).
+        - Choose the correct value. See [Conflicts](troubleshooting.md#a-record-is-held).
       ru:
         - За сутки поле трижды переключилось между двумя значениями.
-        - Выберите верное значение. См. [«Конфликты»](troubleshooting.md#запись-изменена-в-обеих-системах).
+        - Выберите верное значение. См. [«Конфликты»](troubleshooting.md#запись-задержана).
     MM-BRAKE-ENVIRONMENT:
       en:
         - A system or the database belongs to another environment, such as the simulator instead of production.
@@ -1931,10 +1931,10 @@ notifications:
     MM-NTF-REFUSED:
       en:
         - A system permanently rejected records. Sent at most once an hour for each data type and code.
-        - See [Rejected records](troubleshooting.md#a-record-is-rejected).
+        - See [Rejected records](troubleshooting.md#a-record-is-held).
       ru:
         - Система окончательно отклонила записи. Отправляется не чаще раза в час для каждого типа данных и кода.
-        - См. [«Система отклонила запись»](troubleshooting.md#система-отклонила-запись).
+        - См. [«Система отклонила запись»](troubleshooting.md#запись-задержана).
     MM-NTF-DRIFT:
       en:
         - A record format has changed, and the affected field is held.
@@ -1994,17 +1994,17 @@ notifications:
     MM-NTF-STRANGER:
       en:
         - An existing record now contains another patient's data.
-        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
       ru:
         - В существующей записи оказались данные другого пациента.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
     MM-NTF-CORRECTED:
       en:
         - A system reassigned a record to another patient.
-        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
       ru:
         - Система отнесла запись к другому пациенту.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
     MM-NTF-DISPUTED:
       en:
         - "A citizen reported that a record is not theirs. It is hidden and is not sent."

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -30,6 +30,7 @@ from medmost.store.database import Database
 from medmost.store.history.throughput import Throughput
 from medmost.store.leader import Leaders
 from medmost.store.recovery_files import RecoveryFiles
+from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.live_settings import LiveSettings
 from medmost.sync.engine.outages import Subscribe
@@ -75,6 +76,7 @@ class App:
     mapping_hash: str
     subscribe: Subscribe
     drafts: DraftBuilder
+    in_person_codes: Callable[[Transaction], Sequence[str]]
     queue: Queue | None = None
     started_at: float = field(default=0.0)
     renewals: list[Callable[[Config], None]] = field(default_factory=list)
@@ -86,7 +88,7 @@ class App:
     amended_mappings: AmendedMappings = field(init=False)
 
     def __post_init__(self) -> None:
-        self.amended_mappings = AmendedMappings(self.context, self.database)
+        self.amended_mappings = AmendedMappings(self.context, self.database, self.in_person_codes)
         self.live_settings = LiveSettings(self.config, self.engine, self.amended_mappings)
 
     def renew_secrets(self, config: Config) -> None:

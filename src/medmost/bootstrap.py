@@ -39,7 +39,7 @@ from medmost.features.booking.local_visits import LocalRecords
 from medmost.features.documents.cda.editions import load_editions
 from medmost.features.documents.channel import RemdChannel
 from medmost.features.documents.dictionaries.fhir_state import FhirState
-from medmost.features.documents.dictionaries.loader import import_from_config
+from medmost.features.documents.dictionaries.loader import InPersonCodes, import_from_config
 from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.documents.remd.callbacks import apply_result
 from medmost.features.documents.remd.connect import remd_client
@@ -172,6 +172,7 @@ async def _apply_config_changes(app: App, *, rereads: bool) -> None:
     """Apply the changes to limit overrides, stages, mappings and rules since the last start."""
     config, context, database = app.config, app.context, app.database
     await app.live_settings.check()
+    await database.write(lambda tx: import_from_config(tx, context, config.folder))
     await app.amended_mappings.check()
     await _set_initial_stages(app)
     if not context.guesses and (config.folder / "systems").is_dir():
@@ -179,7 +180,6 @@ async def _apply_config_changes(app: App, *, rereads: bool) -> None:
             await database.write(partial(wakeups.release, side=side.value, reasons=[WaitReason.DRAFT]))
     await database.write(lambda tx: apply_horizons(tx, context))
     await check_mapping_versions(context, database, reads=rereads)
-    await database.write(lambda tx: import_from_config(tx, context, config.folder))
     await database.write(lambda tx: start_needed_rounds(tx, context, config.gate))
     await database.write(lambda tx: verify_rules(tx, context, system_fingerprints(config)))
 
@@ -317,6 +317,7 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
         mapping_hash=mappings_digest,
         subscribe=subscribe,
         drafts=drafts,
+        in_person_codes=InPersonCodes(config.legal.in_person_services, drafts.dictionary_cache),
         queue=queue,
         started_at=context.clock.now(),
     )

@@ -26,7 +26,7 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.load import shipped
-from medmost.systems.fhir.normalize.standalone import REF_PREFIX
+from medmost.systems.fhir.normalize.owners import REF_PREFIX
 from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.terminal.progress import show_progress
 from medmost.translation import Message

@@ -60,10 +60,7 @@ def amended(mapping: KindMapping, amendments: Sequence[Amendment]) -> KindMappin
     rule = mapping.rule
     for amendment in amendments:
         rule = _apply(rule, amendment)
-    if rule == mapping.rule:
-        return mapping
-    channel = {name: getattr(mapping.kind, name) for name in ("asks", "ours", "channel")}
-    return KindMapping(rule).with_kind(**channel)
+    return mapping.with_rule(rule)
 
 
 def _apply(rule: KindRule, amendment: Amendment) -> KindRule:

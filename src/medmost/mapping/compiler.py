@@ -90,6 +90,13 @@ class KindMapping:
         changed.kind = msgspec.structs.replace(self.kind, **changes)
         return changed
 
+    def with_rule(self, rule: KindRule) -> KindMapping:
+        """Return the mapping of a changed rule, with the same channel."""
+        if rule == self.rule:
+            return self
+        channel = {name: getattr(self.kind, name) for name in ("asks", "ours", "channel")}
+        return KindMapping(rule).with_kind(**channel)
+
     def _holding(self, compiled: Reader, rule: KindRule, side: Side) -> Reader:
         """Return a reader that reports a placeholder, or a document that causes an exception, as invalid."""
         read = fail_closed(with_gaps(with_remarks(compiled, rule, side), rule, side), rule, side)

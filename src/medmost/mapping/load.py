@@ -151,7 +151,8 @@ def with_in_person_services(
     """Return the mappings with the results of these services withheld."""
     if not services or "result" not in mappings:
         return mappings
-    return mappings | {"result": KindMapping(withholding_services(mappings["result"].rule, services))}
+    result = mappings["result"]
+    return mappings | {"result": result.with_rule(withholding_services(result.rule, services))}
 
 
 def kind_files(folder: Path | None) -> list[Path]:

@@ -2,46 +2,97 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import Any
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import accumulate
+from typing import Any, Protocol
 
 from msgspec.structs import replace
 
 from medmost.domain.record import Doc, Reading
+from medmost.mapping.clinical_parts import ADDED
 from medmost.mapping.language import KindRule, RowField
 
 _SERVICE_FIELDS = ("code", "study_code")
 """The fields of a result, and of its rows, that identify the service or the test."""
+_CODE_SEPARATOR = re.compile("[;,]")
+_FOREIGN_COLUMNS = ("LOINC", "SNOMED_CT")
+ASSIGNING_DICTIONARIES = ("1.2.643.5.1.13.13.11.1080", "1.2.643.5.1.13.13.11.1471")
+"""The dictionaries of tests and studies. Their column NMU assigns each entry to services."""
+
+
+class CodeTable(Protocol):
+    @property
+    def codes(self) -> list[str]: ...
+
+    def value(self, code: str, column: str) -> str: ...
+
+
+class CodeList:
+    """Withheld values. A code includes its subcodes: A26.06.049 covers A26.06.049.001."""
+
+    def __init__(self, codes: Iterable[str]) -> None:
+        self._codes = frozenset(map(_comparable, codes))
+
+    def includes(self, value: Any) -> bool:
+        """Return whether a value is listed. It can consist of several codes, such as "A09.05.118; A12.06"."""
+        text = "" if value is None else _comparable(value)
+        return any(
+            not self._codes.isdisjoint(accumulate(code.split("."), "{}.{}".format))
+            for code in {text, *_CODE_SEPARATOR.split(text)}
+        )
 
 
 def with_restrictions(read: Callable[[Doc], Reading], rule: KindRule) -> Callable[[Doc], Reading]:
-    """Wrap a reader so that it marks a record as restricted if a field has one of its `withhold` values."""
-    fields = [field for field in rule.fields if field.withhold]
-    columns = [(field.name, column) for field in rule.fields for column in field.rows if column.withhold]
+    """Wrap a reader so that it marks a record as restricted if a field has one of its `withhold` values.
+
+    A field holds one code. A connector lists all others in `medmost.codes`, and they are compared too.
+    """
+    fields = {field.name: CodeList(field.withhold) for field in rule.fields if field.withhold}
+    columns = {
+        (field.name, column.name): CodeList(column.withhold)
+        for field in rule.fields
+        for column in field.rows
+        if column.withhold
+    }
     if not fields and not columns:
         return read
+    services = [listed for name, listed in fields.items() if name in _SERVICE_FIELDS]
+    services += [listed for (_, name), listed in columns.items() if name in _SERVICE_FIELDS]
+
+    def comparisons(doc: Doc, reading: Reading) -> Iterator[tuple[CodeList, Any]]:
+        for name, listed in fields.items():
+            yield listed, reading.fields.get(name)
+        for (name, column), listed in columns.items():
+            yield from ((listed, row[column]) for row in reading.fields.get(name) or ())
+        added = doc.get(ADDED)
+        codes = added.get("codes") if isinstance(added, dict) else None
+        for code in codes if isinstance(codes, list) else ():
+            yield from ((listed, code) for listed in services)
 
     def read_restriction(doc: Doc) -> Reading:
         reading = read(doc)
-        values = reading.fields
-        restricted = any(_is_listed(values.get(field.name), field) for field in fields) or any(
-            _is_listed(row[column.name], column) for name, column in columns for row in values.get(name) or ()
-        )
+        restricted = any(listed.includes(value) for listed, value in comparisons(doc, reading))
         return replace(reading, restricted=True) if restricted else reading
 
     return read_restriction
 
 
-def _is_listed(value: Any, field: RowField) -> bool:
-    """Return whether a value is withheld. A code includes its subcodes: A26.06.049 covers A26.06.049.001."""
-    return value is not None and any(
-        _comparable(value).startswith(_comparable(code)) for code in field.withhold
-    )
-
-
 def _comparable(code: Any) -> str:
-    """Normalize a code. Service codes are often typed with a Cyrillic first letter."""
-    return f"{code}.".strip().upper().replace("А", "A").replace("В", "B")
+    """Normalize a code. Service codes are often typed with a Cyrillic first letter or a space."""
+    return "".join(str(code).split()).upper().replace("А", "A").replace("В", "B")
+
+
+def assigned_codes(services: Sequence[str], dictionaries: Mapping[str, CodeTable]) -> list[str]:
+    """Return all codes of the tests and studies that are listed or that belong to a listed service."""
+    listed, found = CodeList(services), set()
+    for table in dictionaries.values():
+        for code in table.codes:
+            foreign = ";".join(table.value(code, column) for column in _FOREIGN_COLUMNS)
+            own = {code, *(text.strip() for text in foreign.split(";"))} - {"", "0"}
+            if listed.includes(table.value(code, "NMU")) or any(map(listed.includes, own)):
+                found |= own
+    return sorted(found)
 
 
 def withholding_services(rule: KindRule, services: Sequence[str]) -> KindRule:

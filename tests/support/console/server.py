@@ -34,6 +34,7 @@ from medmost.console.app import make_console
 from medmost.dispatch import operate
 from medmost.domain.record import Side
 from medmost.features.documents.cda.editions import load_editions
+from medmost.features.documents.dictionaries.loader import DictionaryCache, InPersonCodes
 from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.notifications.forwarding import create_notifier
 from medmost.metrics import Metrics
@@ -106,6 +107,7 @@ def app_of(env: MemoryEnv, folder: Path, config: Config = CONFIG) -> App:
         subscribe=_no_subscription,
         throughput=Throughput(),
         drafts=DraftBuilder(env.context, load_editions()),
+        in_person_codes=InPersonCodes(config.legal.in_person_services, DictionaryCache()),
     )
 
 

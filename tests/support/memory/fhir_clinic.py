@@ -120,6 +120,7 @@ class Clinic:
 
     def __init__(self, *resources: Resource, file: SystemFile = FILE, **settings: Any) -> None:
         self.server = FhirServer()
+        self.sent: list[Resource] = []  # the documents that `synchronized` has sent to Gosuslugi
         self.server.tick = timedelta(seconds=3)
         self.put(*resources)
         empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "")
@@ -170,7 +171,15 @@ class Clinic:
     @asynccontextmanager
     async def synchronized(self, folder: Path) -> AsyncIterator[MemoryEnv]:
         """Run a complete medmost between this server and an in-memory Gosuslugi."""
-        systems: Any = {Side.GOSUSLUGI: MemorySystem(Side.GOSUSLUGI), Side.EMIAS: self.system}
+        portal = MemorySystem(Side.GOSUSLUGI)
+        write_to_portal = portal.write
+
+        async def record_and_write(write: Write, *arguments: Any, **options: Any) -> Any:
+            self.sent.append(write.doc)
+            return await write_to_portal(write, *arguments, **options)
+
+        portal.write = record_and_write  # type: ignore[method-assign]  # a spy
+        systems: Any = {Side.GOSUSLUGI: portal, Side.EMIAS: self.system}
         kinds = frozenset({"result", "vaccination"})
         async with memory_env(folder, overlay=FOLDERS, systems=systems, normalized_kinds=kinds) as app:  # type: ignore[arg-type]  # also accepted
             self.system.use_state(FhirState(app.database, DictionaryCache(), samples=True))

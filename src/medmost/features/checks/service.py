@@ -14,11 +14,13 @@ from medmost.features.checks.consents import check_consents, check_recreated_lin
 from medmost.features.checks.federal_services import check_services
 from medmost.features.checks.schemas import CheckedSystems, CheckFinding, CheckSystems
 from medmost.features.checks.standbys import check_standbys
+from medmost.features.documents.dictionaries import store as dictionaries
 from medmost.features.journal.anchoring import check_anchoring
 from medmost.features.keys.secret_reload import check_secrets
 from medmost.features.links.consent_terms import terms_of
 from medmost.features.notifications.service import check_hosts
 from medmost.i18n.names import kind_label
+from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES
 from medmost.operations.progress import Progress
 from medmost.store.controls import drift, mapping_versions
 from medmost.store.transaction import Transaction
@@ -61,6 +63,7 @@ async def check_systems(app: App, _request: CheckSystems, progress: Progress) ->
     terms = terms_of(app.config, app.context.mappings)
     report.findings += await app.database.read(partial(check_consents, terms=terms))
     report.findings += await app.database.read(partial(check_recreated_links, cipher=app.context.cipher))
+    report.findings += await app.database.read(partial(_in_person_findings, app=app))
     if not app.config.legal.operator:
         report.findings.append(
             CheckFinding.create(
@@ -99,6 +102,27 @@ def unsupported_guarantees(config: Config) -> list[CheckFinding]:
         )
         for side, system in systems_of(config).items()
         for message in limits_of(system)
+    ]
+
+
+def _in_person_findings(tx: Transaction, app: App) -> list[CheckFinding]:
+    """Return a warning if the tests of the services in `legal.in_person_services` cannot be identified."""
+    missing = [oid for oid in ASSIGNING_DICTIONARIES if oid not in dictionaries.loaded(tx)]
+    if not (app.config.legal.in_person_services and missing):
+        return []
+    message = _(
+        "legal.in_person_services cannot withhold a result that has only the code of a test or a study, "
+        "because these dictionaries are not loaded: {oids}"
+    )
+    return [
+        CheckFinding.create(
+            code="MM-CHECK-IN-PERSON",
+            severity="warning",
+            system="",
+            kind="result",
+            message=message.format(oids=", ".join(missing)),
+            todo=verbatim("medmost dictionaries load"),
+        )
     ]
 
 

@@ -2312,6 +2312,13 @@ check:
       ru:
         - Не удалось получить список записей типа данных.
         - Проверьте пути и права доступа по соглашению.
+    MM-CHECK-IN-PERSON:
+      en:
+        - Whether the dictionaries that assign tests and studies to `legal.in_person_services` are loaded.
+        - Load 11.1080 and 11.1471 with `medmost dictionaries load`.
+      ru:
+        - Загружены ли справочники, которые относят тесты и исследования к услугам из `legal.in_person_services`.
+        - Загрузите 11.1080 и 11.1471 командой `medmost dictionaries load`.
     MM-CHECK-MAPPING:
       en:
         - Whether a changed mapping is awaiting approval.

@@ -156,8 +156,8 @@ legal.paper_recipients:
   en: 'The federal services that the paper consent form names as recipients: `remd`, `fer`, `smev3`, `ferzl`. If an enabled service is not listed, paper consents are reported as incomplete'
   ru: 'Федеральные сервисы, названные получателями в бумажном бланке согласия: `remd`, `fer`, `smev3`, `ferzl`. Если включённого сервиса нет в списке, бумажные согласия считаются неполными'
 legal.in_person_services:
-  en: 'The codes of services (11.1070), studies (11.1471) and tests (11.1080) whose results a doctor must communicate in person, such as `["A26.06.049"]`. A code includes its subcodes. These results are withheld, and existing copies are withdrawn. Removing a code requires `medmost mapping apply`'
-  ru: 'Коды услуг (11.1070), исследований (11.1471) и тестов (11.1080), результаты которых врач сообщает лично, например `["A26.06.049"]`. Код включает вложенные коды. Такие результаты не передаются, а уже переданные отзываются. После удаления кода нужна команда `medmost mapping apply`'
+  en: 'The codes of services (11.1070), studies (11.1471) and tests (11.1080) whose results a doctor must communicate in person, such as `["A26.06.049"]`. A code includes its subcodes, and the tests and studies that the loaded dictionaries assign to it. A result with such a code in any row is withheld, and its copy is withdrawn. Removing a code, also by a dictionary update, requires `medmost mapping apply`'
+  ru: 'Коды услуг (11.1070), исследований (11.1471) и тестов (11.1080), результаты которых врач сообщает лично, например `["A26.06.049"]`. Код включает вложенные коды, а также тесты и исследования, отнесённые к нему в загруженных справочниках. Результат с таким кодом в любой строке не передаётся, а его копия отзывается. После удаления кода, в том числе при обновлении справочника, нужна команда `medmost mapping apply`'
 legal.own_consent_age:
   en: The minimum age at which a patient can consent; your lawyer must confirm it ([age](linking-rules.md#age-and-death))
   ru: Минимальный возраст собственного согласия пациента; его должен подтвердить юрист ([возраст](linking-rules.md#возраст-и-смерть))

@@ -201,7 +201,8 @@ def relocation_score(field: RowField, side: Side, to: str, wire: Any) -> float:
     if lens is None or not reads(lens, wire):
         return 0.0
     names = [at.rpartition(".")[2].lower() for at in source_paths(field, side)]
-    similarity = max(SequenceMatcher(None, name, to.rpartition(".")[2].lower()).ratio() for name in names)
+    ratios = (SequenceMatcher(None, name, to.rpartition(".")[2].lower()).ratio() for name in names)
+    similarity = max(ratios, default=0.0)  # a path with a selector has no name to compare
     if not field.codes and (lens.canon in _LOOSE or field.words):
         return similarity if similarity >= MIN_SIMILARITY else 0.0
     return 1.0 + similarity

@@ -21,6 +21,7 @@ from sqlalchemy import (
 from medmost.store.schema import (
     booking_tables,
     document_tables,
+    fhir_tables,
     horizon_tables,
     journal_tables,
     mapping_tables,
@@ -33,6 +34,7 @@ from medmost.store.schema.columns import INT64, metadata, where
 __all__ = [
     "booking_tables",
     "document_tables",
+    "fhir_tables",
     "horizon_tables",
     "journal_tables",
     "mapping_tables",

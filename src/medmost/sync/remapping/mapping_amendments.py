@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -11,6 +11,7 @@ import structlog
 from medmost.domain.errors import Fatal
 from medmost.mapping.amendments import Amendment, amended
 from medmost.mapping.compiler import KindMapping
+from medmost.mapping.load import with_in_person_services
 from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
@@ -33,17 +34,25 @@ def store_amendments(tx: Transaction, changes: list[Amendment]) -> None:
 
 
 class AmendedMappings:
-    """The effective mappings: the mapping files with the stored amendments applied."""
+    """The effective mappings: the mapping files with the stored amendments applied.
 
-    def __init__(self, context: Context, database: Database) -> None:
+    `in_person_codes` returns the codes whose results are withheld, which depend on the loaded dictionaries.
+    """
+
+    def __init__(
+        self, context: Context, database: Database, in_person_codes: Callable[[Transaction], Sequence[str]]
+    ) -> None:
         self._context, self._database = context, database
+        self._read_in_person_codes = in_person_codes
+        self.in_person_codes: Sequence[str] = ()
         self._file_mappings: Mapping[str, KindMapping] = dict(context.mappings)
         self._applied: list[Amendment] = []
 
     async def check(self) -> None:
-        """Rebuild the mappings if the amendments have changed since the last call."""
+        """Rebuild the mappings if the amendments or the withheld codes have changed since the last call."""
         active = [amendment for amendment in await self._database.read(amendments) if amendment.holds]
-        if active == self._applied:
+        codes = await self._database.read(self._read_in_person_codes)
+        if active == self._applied and codes == self.in_person_codes:
             return
         mappings = dict(self._file_mappings)
         for kind, mapping in self._file_mappings.items():
@@ -56,8 +65,10 @@ class AmendedMappings:
                     )
             if mappings[kind] is not mapping:
                 log.info("applied mapping amendments from the console", kind=kind)
+        mappings = with_in_person_services(mappings, codes)
         changed = [kind for kind in mappings if mappings[kind] is not self._context.mappings[kind]]
         self._context.mappings.update(mappings)
         for kind in changed:
             enable_lazy_remap(self._context, kind)
         self._applied = active
+        self.in_person_codes = codes

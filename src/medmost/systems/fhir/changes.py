@@ -1,12 +1,15 @@
 """Polling cycles of a FHIR server: changed records, then changed and deleted parts, then deleted records.
 
+Last come the Observations whose wait for a report has ended.
+
 The cursor extends that of `TimestampPaginator` with a position in each of these lists, so an interrupted
 cycle resumes all of them. The lower bound advances only after every list has been read to its end.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Hashable, Iterable, Mapping
+import secrets
+from collections.abc import AsyncIterator, Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
@@ -23,7 +26,9 @@ from medmost.systems.contract import Cursor, Page
 from medmost.systems.fhir.client import BATCH_SIZE, PER_REQUEST, FhirClient, Parameters, member
 from medmost.systems.fhir.datatypes import instant
 from medmost.systems.fhir.listing import ListScanner, ScanBatch, version_key
-from medmost.systems.fhir.normalize.standalone import REF_PREFIX, is_laboratory
+from medmost.systems.fhir.membership import REPORT
+from medmost.systems.fhir.normalize.owners import REF_PREFIX, keys_of, ref_of
+from medmost.systems.fhir.normalize.standalone import is_laboratory
 from medmost.systems.fhir.reader import PART_TYPES, FhirReader
 from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS
 
@@ -99,6 +104,7 @@ class ChangeFeed:
         earlier = versions if is_stored and cursor == last_cursor else set()
         cycle = _Cycle(kind, self._types[kind], self._start(cursor or {}), earlier)
         await self._reader.prepare(PER_REQUEST, recheck=cycle.type == "Patient")
+        await self._finish_rechecks(cursor or {})
         pending: Page | None = None  # held back, so that a short cycle needs only one commit
         try:
             async for page in self._pages(cycle):
@@ -123,6 +129,7 @@ class ChangeFeed:
         assert started is not None
         self._lists.remote_clock.finished(kind, started, began)
         finished = {"after": cycle.cursor["started"], "number": cycle.cursor["number"]}
+        finished |= {name: cycle.cursor[name] for name in ("rechecked",) if name in cycle.cursor}
         yield replace(pending, cursor=finished)
         if is_stored:
             self._last_cycles[kind] = finished, cycle.handled
@@ -157,6 +164,8 @@ class ChangeFeed:
                 yield page
         async for page in self._deleted(cycle, cycle.type, since):
             yield page
+        async for page in self._rechecked(cycle):
+            yield page
 
     async def _changed(self, cycle: _Cycle) -> AsyncIterator[ScanBatch]:
         """Yield the changed resources. The first response of a cycle determines its bounds."""
@@ -190,7 +199,8 @@ class ChangeFeed:
             changed = [resource for resource in resources if resource.get("id") not in unchanged]
         parts: list[Doc] = []
         records = await self._reader.records(cycle.kind, changed, PER_REQUEST, parts)
-        records += await self._superseded(cycle, parts)
+        if cycle.type == REPORT:
+            records += await self._related(cycle, {ref_of(report) for report in changed}, records)
         if has_parts and known is not None:
             # A later version of a part can also change other records that share it. The first cannot,
             # except for records that are held because it was missing, and those are read again anyway.
@@ -201,13 +211,14 @@ class ChangeFeed:
     async def _with_changed_parts(self, cycle: _Cycle, since: datetime) -> AsyncIterator[Page]:
         async for batch in self.scan(PART_TYPES[cycle.type], BY_TIME, since):
             changed = [part for part in batch.resources if not cycle.is_handled(_version(part))]
+            await self._index(cycle, changed)
             owners = await self._reader.owners(cycle.type, changed, PER_REQUEST)
             loaded: list[Doc] = []
             records = await self._records_within_filter(cycle, owners, loaded)
             # A lagging replica may have returned an earlier version than the listed one.
             used = {part.get("id"): part for part in loaded}
-            records += await self._superseded(cycle, loaded)
             records += await self._standalone(cycle, [part for part in changed if part.get("id") not in used])
+            records += await self._related(cycle, {key for part in changed for key in keys_of(part)}, records)
             cycle.add(
                 _version(part)
                 for part in batch.resources
@@ -223,7 +234,9 @@ class ChangeFeed:
             since = instant(cycle.cursor.get("parts"))
             async for batch in self.scan("Observation", BY_TIME, since, to_the_end=to_the_end):
                 unused = [part for part in batch.resources if not cycle.is_handled(_version(part))]
+                panels = await self._index(cycle, unused)
                 records = await self._as_results(cycle, unused)
+                records += await self._related(cycle, panels, records)
                 cursor = cycle.advance("parts", self._text(batch.checkpoint))
                 yield Page(tuple(records), cursor, scanned=len(unused))
 
@@ -245,18 +258,60 @@ class ChangeFeed:
             for id_, entry in by_id.items()
             if id_ in paired or (reader.reads_standalone and is_laboratory(entry))
         ]
-        parts: list[Doc] = []
-        records = await self._records_within_filter(cycle, candidates, parts)
-        members = await self._superseded(cycle, [part for part in parts if part.get("id") not in by_id])
-        return [r for r in records if not r.gone or r.ref.removeprefix(REF_PREFIX) in paired] + members
+        records = await self._records_within_filter(cycle, candidates)
+        return [r for r in records if not r.gone or r.ref.removeprefix(REF_PREFIX) in paired]
 
-    async def _superseded(self, cycle: _Cycle, parts: list[Doc]) -> list[Observation]:
-        """Return the tombstones of the standalone results that have become parts of another record."""
-        by_id = {str(part.get("id")): part for part in parts if part.get("resourceType") == "Observation"}
-        paired = [by_id[id_] for id_ in sorted(await self._reader.standalone_ids(cycle.kind, by_id))]
-        return [
-            record for record in await self._reader.records(cycle.kind, paired, PER_REQUEST) if record.gone
-        ]
+    async def _index(self, cycle: _Cycle, resources: list[Doc]) -> set[str]:
+        """Index the members of reports and panels, and return the record IDs of those with a new member."""
+        index = self._reader.index
+        if index is None or cycle.type != REPORT:
+            return set()
+        return {owner for __, owner in await index.add(resources, self._reader.graph(), PER_REQUEST)}
+
+    async def _related(
+        self, cycle: _Cycle, changed: Collection[str], read: list[Observation]
+    ) -> list[Observation]:
+        """Return the other results that share a value with the changed reports and Observations.
+
+        They are yielded on the same page, so no value is sent after its restriction has been read. `read` are
+        the records that are on the page already.
+        """
+        reader = self._reader
+        if reader.index is None or cycle.type != REPORT:
+            return []
+        related = await reader.index.related(changed) - {record.ref for record in read}
+        reports = {ref for ref in related if not ref.startswith(REF_PREFIX)}
+        paired = await reader.standalone_ids(
+            cycle.kind, [ref.removeprefix(REF_PREFIX) for ref in related - reports]
+        )
+        standalone = await reader.find_all(cycle.kind, [REF_PREFIX + id_ for id_ in paired])
+        records = await self._records_within_filter(cycle, await reader.find_all(cycle.kind, reports))
+        return records + await reader.records(cycle.kind, standalone, PER_REQUEST)
+
+    async def _rechecked(self, cycle: _Cycle) -> AsyncIterator[Page]:
+        """Yield the Observations whose wait ended before the cycle. It has read all reports until then."""
+        reader, index = self._reader, self._reader.index
+        if index is None or cycle.type != REPORT:
+            return
+        if await index.is_catching_up():
+            await reader.catch_up(cycle.kind)
+        token, started = secrets.token_hex(8), instant(cycle.cursor["started"])
+        assert started is not None
+        seen: set[str] = set()
+        while not await index.is_catching_up():
+            if not (refs := await index.store.claim(started.timestamp(), token)):
+                return
+            records = await self._as_results(cycle, await reader.find_all(cycle.kind, refs))
+            yield Page(tuple(records), cycle.advance("rechecked", token), scanned=len(refs))
+            if seen.issuperset(refs):  # they were scheduled again, for example after the clock was set back
+                return
+            seen.update(refs)
+
+    async def _finish_rechecks(self, cursor: Cursor) -> None:
+        """Delete the rechecks of the previous cycle. Its final cursor proves that its pages were stored."""
+        finished, index = instant(cursor.get("after")), self._reader.index
+        if index is not None and finished is not None and "rechecked" in cursor:
+            await index.store.finish(finished.timestamp(), cursor["rechecked"])
 
     async def _deleted(self, cycle: _Cycle, type_: str, since: datetime) -> AsyncIterator[Page]:
         """Yield the records that were deleted or, if `type_` is the type of their parts, that lost one."""
@@ -268,6 +323,7 @@ class ChangeFeed:
             deleted = reader.deletions(type_, page)
             if type_ == cycle.type:
                 records = await reader.tombstones(cycle.kind, deleted, PER_REQUEST)
+                changed = set(deleted)
             else:
                 owners = await reader.owners_of_deleted(cycle.type, deleted, PER_REQUEST)
                 records = await self._records_within_filter(cycle, owners)
@@ -276,6 +332,10 @@ class ChangeFeed:
                 }
                 records += await reader.tombstones(cycle.kind, own, PER_REQUEST)
                 records += await self._standalone(cycle, [], deleted)
+                changed = {REF_PREFIX + id_ for id_ in deleted}
+            # A version that was replaced or deleted between two cycles appears only here.
+            unseen = [entry for entry in page.resources(type_) if not cycle.is_handled(_version(entry))]
+            records += await self._related(cycle, changed | await self._index(cycle, unseen), records)
             cursor = cycle.advance(position, page.next or "")
             yield Page(tuple(records), cursor, scanned=len(page.entries) if page.next else 0)
 

@@ -52,6 +52,7 @@ class Graph:
     ignored_modifiers: tuple[str, ...] = ()
     loaded: dict[Lookup, list[Doc]] = field(default_factory=dict)
     wanted: set[Lookup] = field(default_factory=set)
+    owners: dict[str, set[str]] = field(default_factory=dict)  # see `normalize.owners`
     terms: Terminology = field(default_factory=Terminology)
     _misses: int = 0
 
@@ -109,6 +110,7 @@ class Normalized:
     unread: list[str] = field(default_factory=list)  # the paths that hold the record for review
     withdrawn: bool = False  # the record must not exist in the other system
     parts: list[Doc] = field(default_factory=list)  # other resources whose changes are changes to this record
-    incomplete: bool = False  # one of those resources is missing
-    quoted: list[Doc] = field(default_factory=list)  # other resources whose security labels apply
+    related: list[Doc] = field(default_factory=list)  # other resources whose changes can restrict it
+    incomplete: bool = False  # a change without a timestamp has affected it, such as the deletion of a part
+    quoted: list[Doc] = field(default_factory=list)  # other resources whose restrictions apply
     superseded: bool = False  # it is withdrawn because another record now contains it

@@ -1,13 +1,15 @@
-"""Give the FHIR connector, which has no database access, the loaded dictionaries and the known records."""
+"""Give the FHIR connector, which has no database access, the dictionaries, known records and its index."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
 
 from medmost.domain.record import Side
 from medmost.features.documents.dictionaries.loader import DictionaryCache
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.store.database import Database
+from medmost.store.records import memberships
 from medmost.store.records import refs as record_refs
 
 
@@ -16,6 +18,7 @@ class FhirState:
 
     def __init__(self, database: Database, cache: DictionaryCache, *, samples: bool) -> None:
         self._database, self._cache, self._samples = database, cache, samples
+        self.memberships = StoredMemberships(database)
 
     async def dictionaries(self, oids: Collection[str]) -> dict[str, Dictionary]:
         loaded = await self._database.read(lambda tx: self._cache.get_many(tx, oids))
@@ -25,3 +28,41 @@ class FhirState:
 
     async def paired_refs(self, kind: str, refs: Sequence[str]) -> Collection[str]:
         return await self._database.read(lambda tx: record_refs.pair_ids(tx, kind, Side.EMIAS.value, refs))
+
+
+class StoredMemberships:
+    """A `systems.fhir.membership.MembershipStore`. It writes only if there is something to change."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    async def add(self, inclusions: Collection[tuple[str, str]]) -> set[tuple[str, str]]:
+        new = set(inclusions) - await self.by_owners({owner for _, owner in inclusions})
+        if new:
+            await self._database.write(partial(memberships.add, inclusions=new))
+        return new
+
+    async def by_members(self, keys: Collection[str]) -> set[tuple[str, str]]:
+        return await self._database.read(partial(memberships.by_members, keys=keys)) if keys else set()
+
+    async def by_owners(self, refs: Collection[str]) -> set[tuple[str, str]]:
+        return await self._database.read(partial(memberships.by_owners, refs=refs)) if refs else set()
+
+    async def position(self) -> dict[str, str]:
+        return await self._database.read(memberships.position)
+
+    async def save_position(self, position: Mapping[str, str]) -> None:
+        await self._database.write(partial(memberships.save_position, position=position))
+
+    async def schedule(self, due_times: Mapping[str, float]) -> None:
+        if due_times:
+            await self._database.write(partial(memberships.schedule_rechecks, due_times=due_times))
+
+    async def claim(self, due_by: float, token: str) -> list[str]:
+        refs = await self._database.read(partial(memberships.due_rechecks, due_by=due_by, token=token))
+        if refs:
+            await self._database.write(partial(memberships.mark_rechecks, refs=refs, token=token))
+        return refs
+
+    async def finish(self, due_by: float, token: str) -> None:
+        await self._database.write(partial(memberships.finish_rechecks, due_by=due_by, token=token))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Literal
 
@@ -14,6 +14,7 @@ from medmost.features.documents.dictionaries import store as dictionaries
 from medmost.features.documents.dictionaries.model import Dictionary, version_order
 from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost.features.documents.dictionaries.store import LoadedDictionary
+from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES, assigned_codes
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
@@ -88,6 +89,22 @@ class DictionaryCache:
                 dictionary = Dictionary(oid, metadata.version, metadata.name, columns, rows, metadata.sample)
                 self._cache[oid] = metadata, dictionary
         return {oid: self._cache[oid][1] for oid in requested if oid in stored}
+
+
+class InPersonCodes:
+    """The codes in `legal.in_person_services`, and those that the loaded dictionaries assign to them."""
+
+    def __init__(self, services: Sequence[str], cache: DictionaryCache) -> None:
+        self._services, self._cache = tuple(services), cache
+        self._computed: tuple[list[LoadedDictionary], tuple[str, ...]] = ([], self._services)
+
+    def __call__(self, tx: Transaction) -> tuple[str, ...]:
+        stored = dictionaries.loaded(tx) if self._services else {}
+        versions = [stored[oid] for oid in ASSIGNING_DICTIONARIES if oid in stored]
+        if versions != self._computed[0]:
+            assigned = assigned_codes(self._services, self._cache.get_many(tx, ASSIGNING_DICTIONARIES))
+            self._computed = versions, (*self._services, *assigned)
+        return self._computed[1]
 
 
 def needed(editions: Mapping[str, Edition]) -> dict[str, dict[str, set[str]]]:

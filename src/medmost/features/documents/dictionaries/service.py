@@ -18,6 +18,7 @@ from medmost.features.documents.dictionaries.schemas import (
 from medmost.features.documents.signing_queue import retry_missing_data
 from medmost.operations.progress import Progress
 from medmost.store.transaction import Transaction
+from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from medmost.sync.remapping.remap import reread_invalid
 
 
@@ -42,6 +43,9 @@ async def load_dictionaries(app: App, request: LoadDictionaries, progress: Progr
         progress(request.operation, len(loaded), len(request.dictionaries))
     if any(result.outcome == "loaded" for result in loaded):
         await app.database.write(lambda tx: retry_missing_data(tx, app.context))
+        if app.config.legal.in_person_services:  # the dictionaries decide which tests they include
+            await app.amended_mappings.check()
+            await check_mapping_versions(app.context, app.database)
         await reread_invalid(app.context, app.database)
     return loaded
 

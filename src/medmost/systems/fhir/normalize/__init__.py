@@ -16,8 +16,9 @@ from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants, elements
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.normalize import directory, immunization, patient, report, standalone
+from medmost.systems.fhir.normalize.owners import add_other_owners
 from medmost.systems.fhir.normalize.references import identify_all
-from medmost.systems.fhir.normalize.security import CONFIDENTIALITY, confidentiality
+from medmost.systems.fhir.normalize.security import CONFIDENTIALITY, confidentiality, service_codes
 
 _NORMALIZERS: dict[str, Callable[[Normalized, Graph], None]] = {
     "Appointment": directory.appointment,
@@ -46,7 +47,7 @@ def normalize(resource: Doc, graph: Graph, *, as_report: bool = False) -> Normal
             elif (normalizer := _NORMALIZERS.get(str(resource.get("resourceType")))) is not None:
                 normalizer(record, graph)
         finally:  # a restriction also applies to a record that cannot be read
-            _add_confidentiality(record, resource)
+            _add_restrictions(record, resource, graph)
         record.unread += _unknown_modifiers(resource, graph, "")
         for part in record.parts:
             record.unread += _unknown_modifiers(part, graph, f"{part.get('resourceType')}.")
@@ -60,13 +61,21 @@ def normalize(resource: Doc, graph: Graph, *, as_report: bool = False) -> Normal
             record.doc[HELD] = part[HELD]
     record.withdrawn = record.superseded or (record.withdrawn and HELD not in record.doc)
     if record.unread:
-        record.doc[ADDED] = {"unread": list(dict.fromkeys(record.unread))}
+        record.doc.setdefault(ADDED, {})["unread"] = list(dict.fromkeys(record.unread))
     return record
 
 
-def _add_confidentiality(record: Normalized, resource: Doc) -> None:
-    is_clinical = record.doc.get("resourceType") in ("DiagnosticReport", "Immunization")
-    if is_clinical and (level := confidentiality([resource, *record.parts, *record.quoted])):
+def _add_restrictions(record: Normalized, resource: Doc, graph: Graph) -> None:
+    """Add the strictest label and all service and test codes of a record, from which the mapping decides."""
+    type_ = record.doc.get("resourceType")
+    if type_ not in ("DiagnosticReport", "Immunization"):
+        return
+    if type_ == "DiagnosticReport" and not record.withdrawn:
+        add_other_owners(record, resource, graph)
+    sources = [resource, *record.parts, *record.quoted]
+    if type_ == "DiagnosticReport" and (codes := service_codes(sources)):
+        record.doc[ADDED] = {"codes": codes}
+    if level := confidentiality(sources):
         label = {"url": CONFIDENTIALITY, "valueCode": level}
         record.doc["extension"] = [label, *elements(record.doc, "extension")]
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable
 
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import (
@@ -23,18 +24,21 @@ from medmost.systems.fhir.identifiers import current_identifier, put_first, valu
 from medmost.systems.fhir.normalize.attachments import read_attachments
 from medmost.systems.fhir.normalize.categories import is_clinical_note, set_category
 from medmost.systems.fhir.normalize.observations import AT_THE_CLINIC, ResultRow, row_of
+from medmost.systems.fhir.normalize.owners import MAX_PANEL_DEPTH
 from medmost.systems.fhir.normalize.participants import clinic_of, describe_doctor, device_name, set_extension
 from medmost.systems.fhir.normalize.references import identify
 from medmost.systems.fhir.terminology import SERVICES, STUDIES, TESTS, Terminology, code_in, with_code_first
 
 DOCUMENT = "urn:medmost:document"
-MAX_PANEL_DEPTH = 6
 _STATUSES = dict.fromkeys(("amended", "corrected", "appended"), "final")
 _STATUSES |= dict.fromkeys(("registered", "partial"), "preliminary")
 _CORRECTIONS = {"amended": "исправлен", "corrected": "исправлен", "appended": "дополнен"}
 
 
-def diagnostic_report(record: Normalized, graph: Graph) -> None:
+def diagnostic_report(
+    record: Normalized, graph: Graph, omits: Callable[[Doc], bool] = lambda _: False
+) -> None:
+    """Normalize a report. `omits` selects the Observations that must not be shown in it."""
     doc = record.doc = graph.terms.named(record.doc)
     status = string(doc, "status")
     if status == "entered-in-error" or is_clinical_note(doc):
@@ -42,7 +46,7 @@ def diagnostic_report(record: Normalized, graph: Graph) -> None:
         return
     doc["status"] = _STATUSES.get(status, status)
     put_first(doc, DOCUMENT, current_identifier(doc, DOCUMENT, graph.today) or {"value": doc.get("id")})
-    collector = _Collector(record, graph)
+    collector = _Collector(record, graph, omits)
     rows = collector.rows()
     observations = [entry for entry in collector.observations if entry.get("status") != "entered-in-error"]
     set_category(doc, observations)
@@ -79,8 +83,8 @@ def _correction(report: Doc, observations: list[Doc]) -> str:
 class _Collector:
     """A depth-first traversal of `result`, `hasMember` and `component`."""
 
-    def __init__(self, record: Normalized, graph: Graph) -> None:
-        self._record, self._graph = record, graph
+    def __init__(self, record: Normalized, graph: Graph, omits: Callable[[Doc], bool]) -> None:
+        self._record, self._graph, self._omits = record, graph, omits
         self._rows: list[ResultRow] = []
         self.observations: list[Doc] = []
 
@@ -102,7 +106,7 @@ class _Collector:
             observation = self._load(reference, container, path)
             if depth > MAX_PANEL_DEPTH:
                 raise UnreadableError(path)
-            if not any(observation is known for known in self.observations):
+            if not any(observation is known for known in self.observations) and not self._omits(observation):
                 is_contained = string(reference, "reference").startswith("#")
                 self._add(observation, container if is_contained else observation, path, parent, depth)
         except UnreadableError as error:

@@ -1,4 +1,4 @@
-"""Reduce the security labels of a resource and its parts to one confidentiality code."""
+"""Collect the evidence of a restriction from a resource and its parts: security labels and service codes."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import descendants, element, elements, string
+from medmost.systems.fhir.terminology import SNOMED, STUDIES, TESTS, system_name
 
 CONFIDENTIALITY = "urn:medmost:confidentiality"
 _LEVELS = ("U", "L", "M", "N", "R", "V", "NOPAT")
@@ -14,6 +15,7 @@ _NOT_FOR_PATIENT = ("NOPAT", "TBOO")
 _NSI_SYSTEMS = ("1.2.643.5.1.13.13.99.2.285", "1.2.643.5.1.13.13.11.1116")
 _NSI_IDS = {"1": "N", "2": "R", "3": "V"}
 _LEVEL_SYSTEMS = (*_NSI_SYSTEMS, "Confidentiality", "2.16.840.1.113883.5.25")
+_CODED_TYPES = ("DiagnosticReport", "Observation", None)  # a component has no type
 
 
 def confidentiality(resources: Iterable[Doc]) -> str:
@@ -28,6 +30,24 @@ def confidentiality(resources: Iterable[Doc]) -> str:
     return max(
         levels, key=lambda level: _LEVELS.index(level) if level in _LEVELS else unknown_rank, default=""
     )
+
+
+def service_codes(resources: Iterable[Doc]) -> list[str]:
+    """Return every code that identifies these reports and Observations, their contents and their components.
+
+    A number from a local code system is omitted, because it could coincide with that of an official test.
+    """
+    found = set()
+    for resource in resources:
+        for _, part in descendants(resource):
+            if part.get("status") == "entered-in-error" or part.get("resourceType") not in _CODED_TYPES:
+                continue
+            for _, coding in descendants([part.get("code"), part.get("category")]):
+                code, system = coding.get("code"), system_name(str(coding.get("system") or ""))
+                is_official = system in ("", SNOMED) or TESTS in system or STUDIES in system
+                if isinstance(code, str | int) and (is_official or not str(code).strip().isdigit()):
+                    found.add(str(code).strip())
+    return sorted(found)
 
 
 def _labels(resource: Doc) -> Iterator[Doc]:

@@ -1,19 +1,21 @@
 """Present a laboratory Observation that belongs to no report as a report of its own.
 
-If a report includes the Observation later, this record is withdrawn, so the value is never shown twice.
+If a report includes the Observation later, this record is withdrawn permanently. The value is then never
+shown twice, and it does not outlive the report or its restrictions.
 """
 
 from __future__ import annotations
+
+from itertools import chain
 
 from medmost.domain.placeholders import HELD
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import UnreadableError
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.normalize.categories import categories
-from medmost.systems.fhir.normalize.report import MAX_PANEL_DEPTH, diagnostic_report
+from medmost.systems.fhir.normalize.owners import MAX_PANEL_DEPTH, REF_PREFIX, lookup_of, ref_of
+from medmost.systems.fhir.normalize.report import diagnostic_report
 
-REF_PREFIX = "Observation:"
-"""The prefix of these records' IDs. A FHIR ID cannot contain a colon, so no report has the same one."""
 _SHARED = ("meta", "status", "code", "subject", "effectiveDateTime", "effectivePeriod", "issued", "performer")
 
 
@@ -26,8 +28,7 @@ def is_laboratory(observation: Doc) -> bool:
 
 def standalone_observation(record: Normalized, graph: Graph) -> None:
     observation = record.doc
-    record.parts += _owners(observation, graph, MAX_PANEL_DEPTH)
-    record.superseded = bool(record.parts)
+    record.superseded = record.incomplete = _has_been_used(observation, graph, MAX_PANEL_DEPTH)
     if record.superseded or not is_laboratory(observation):
         record.withdrawn = True
         return
@@ -38,15 +39,30 @@ def standalone_observation(record: Normalized, graph: Graph) -> None:
     }
     if "effectiveInstant" in observation:
         record.doc["effectiveDateTime"] = observation["effectiveInstant"]
-    diagnostic_report(record, graph)
+    diagnostic_report(record, graph, lambda member: _is_in_report(member, graph))
+    if not record.doc["contained"] and any(_is_in_report(part, graph) for part in record.parts):
+        record.superseded = record.incomplete = True  # reports have taken all members of this panel
     record.parts = [part for part in record.parts if part.get("id") != observation["id"]]
 
 
-def _owners(observation: Doc, graph: Graph, depth: int) -> list[Doc]:
-    """Return the reports and panels through which an Observation is delivered."""
-    owners = list(graph.referrers("DiagnosticReport", "result", observation))
-    for panel in graph.referrers("Observation", "hasMember", observation) if depth and not owners else ():
-        above = [] if is_laboratory(panel) else _owners(panel, graph, depth - 1)
-        if panel["id"] != observation["id"] and (above or is_laboratory(panel)):
-            owners += [panel, *above]
-    return owners
+def _is_in_report(observation: Doc, graph: Graph, depth: int = MAX_PANEL_DEPTH) -> bool:
+    """Return whether the index has a report that has included an Observation, directly or in a panel."""
+    owners = graph.owners.get(ref_of(observation), set())
+    if any(not owner.startswith(REF_PREFIX) for owner in owners):
+        return True
+    panels = [panel for owner in sorted(owners) for panel in graph.lookup(lookup_of(owner))] if depth else []
+    return any(_is_in_report(panel, graph, depth - 1) for panel in panels)
+
+
+def _has_been_used(observation: Doc, graph: Graph, depth: int) -> bool:
+    """Return whether a report, or a panel that is a result itself, has ever included an Observation."""
+    ref = ref_of(observation)
+    if _is_in_report(observation, graph) or graph.referrers("DiagnosticReport", "result", observation):
+        return True
+    indexed = [graph.lookup(lookup_of(owner)) for owner in sorted(graph.owners.get(ref, set()) - {ref})]
+    panels = [*graph.referrers("Observation", "hasMember", observation), *chain.from_iterable(indexed)]
+    others = {ref_of(panel): panel for panel in panels if ref_of(panel) != ref}
+    return not all(indexed) or any(
+        is_laboratory(panel) or (depth > 0 and _has_been_used(panel, graph, depth - 1))
+        for panel in others.values()
+    )

@@ -1,0 +1,25 @@
+"""Tables of the FHIR connector (see `store.records.memberships`). They contain no patient identifiers."""
+
+from __future__ import annotations
+
+from sqlalchemy import Column, Float, Index, PrimaryKeyConstraint, String, Table
+
+from medmost.store.schema.columns import metadata
+
+membership = Table(
+    "membership",  # a row remains after the owner drops the member or is deleted
+    metadata,
+    Column("member", String, nullable=False),  # an Observation's ID, or the digest of its identifier
+    Column("owner", String, nullable=False),  # the ID of a report or a panel
+    PrimaryKeyConstraint("member", "owner"),
+    Index("membership_owner", "owner", "member"),
+)
+
+recheck = Table(
+    "recheck",
+    metadata,
+    Column("ref", String, primary_key=True),
+    Column("due_at", Float, nullable=False),  # on the server's clock
+    Column("token", String, nullable=False),  # the polling cycle that is reading the record
+    Index("recheck_due", "due_at"),
+)

@@ -1,0 +1,114 @@
+"""The owners of an Observation: the reports and panels that include it, or once did.
+
+A server's search finds only the current owners, and some servers match only relative references. The index in
+`systems.fhir.membership` therefore stores every inclusion under keys that do not depend on the reference's
+form.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterator
+from typing import Any
+from urllib.parse import unquote
+
+from medmost.domain.record import Doc
+from medmost.systems.fhir.datatypes import descendants
+from medmost.systems.fhir.graph import Graph, Lookup, Normalized
+
+REF_PREFIX = "Observation:"
+"""The prefix of an Observation's record ID. A FHIR ID cannot contain a colon, so no report has the same."""
+MAX_PANEL_DEPTH = 6
+_LITERAL = re.compile(r"(?:(?:.*/)?Observation/|urn:uuid:)?([^/?#|\s]+)(?:/_history/[^/]*)?/?")
+_CONDITIONAL = re.compile(r"(?:.*/)?Observation\?(?:.*&)?identifier=(?:([^|&]*)\|)?([^&]+).*")
+
+
+def ref_of(resource: Doc) -> str:
+    """Return the record ID of a report or an Observation."""
+    prefix = REF_PREFIX if resource.get("resourceType") == "Observation" else ""
+    return f"{prefix}{resource.get('id')}"
+
+
+def lookup_of(ref: str) -> Lookup:
+    type_ = "Observation" if ref.startswith(REF_PREFIX) else "DiagnosticReport"
+    return Lookup("id", type_, ref.removeprefix(REF_PREFIX))
+
+
+def keys_of(observation: Doc) -> set[str]:
+    """Return every key by which an owner can refer to a stored Observation."""
+    keys = {ref_of(observation)}
+    for identifier in _objects(observation.get("identifier")):
+        keys.add(_identifier_key(identifier.get("system"), identifier.get("value")))
+        keys.add(_identifier_key("", identifier.get("value")))
+    return keys
+
+
+def member_keys(owner: Doc) -> set[str]:
+    """Return the keys of the stored Observations that a report or a panel refers to."""
+    keys = set()
+    for reference in _members(owner):
+        text = unquote(str(reference.get("reference") or "")).strip()
+        identifier = reference.get("identifier")
+        if conditional := _CONDITIONAL.fullmatch(text):
+            keys.add(_identifier_key(conditional[1], conditional[2]))
+        elif literal := _LITERAL.fullmatch(text):
+            keys.add(REF_PREFIX + literal[1])
+        elif isinstance(identifier, dict) and identifier.get("value"):
+            keys.add(_identifier_key(identifier.get("system"), identifier["value"]))
+        if text.startswith("urn:"):
+            keys.add(_identifier_key("", text))
+    return keys
+
+
+def logical_members(owner: Doc, graph: Graph) -> list[Doc]:
+    """Return the Observations that an owner refers to by an identifier instead of by their ID."""
+    found = []
+    for reference in _members(owner):
+        identifier, text = reference.get("identifier"), str(reference.get("reference") or "")
+        is_logical = not text.startswith("#") and graph.target({"reference": text}) is None
+        if (
+            is_logical
+            and isinstance(identifier, dict)
+            and identifier.get("system")
+            and identifier.get("value")
+        ):
+            query = Lookup("identifier", "Observation", str(identifier["value"]), str(identifier["system"]))
+            found += graph.lookup(query)
+    return found
+
+
+def add_other_owners(record: Normalized, resource: Doc, graph: Graph) -> None:
+    """Make a result inherit the restrictions of the other reports and panels that include its values."""
+    level = [entry for entry in (resource, *record.parts) if entry.get("resourceType") == "Observation"]
+    visited = {ref_of(entry) for entry in (resource, *record.parts)}
+    related: dict[str, Doc] = {}
+    while level:
+        observation = level.pop()
+        for ref in sorted(graph.owners.get(ref_of(observation), set()) - visited):
+            owner = next(iter(graph.lookup(lookup_of(ref))), None)
+            if owner is None:  # its deletion may have ended a restriction
+                record.incomplete = True
+                continue
+            related[ref] = owner
+            if owner.get("status") != "entered-in-error" and member_keys(owner) & keys_of(observation):
+                visited.add(ref)
+                record.quoted.append({name: value for name, value in owner.items() if name != "contained"})
+                level += [owner] if ref.startswith(REF_PREFIX) else []
+    record.related += related.values()
+
+
+def _members(owner: Doc) -> Iterator[Doc]:
+    """Yield the references to members. Malformed resources are read too, because a held one still counts."""
+    for _, part in descendants(owner):
+        for name in ("result", "hasMember"):
+            yield from _objects(part.get(name))
+
+
+def _objects(value: Any) -> list[Doc]:
+    return [entry for entry in (value if isinstance(value, list) else [value]) if isinstance(entry, dict)]
+
+
+def _identifier_key(system: Any, value: Any) -> str:
+    """Return a digest, because an identifier can contain personal data."""
+    return "identifier:" + hashlib.blake2b(f"{system or ''}|{value}".encode(), digest_size=12).hexdigest()

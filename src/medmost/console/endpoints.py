@@ -13,7 +13,7 @@ from litestar.params import FromPath
 from medmost.console.error_handlers import default_problem
 from medmost.domain.limits import MAX_MESSAGE_BYTES
 from medmost.domain.record import Side
-from medmost.features.status.schemas import Status
+from medmost.features.status.schemas import ShowStatus, Status
 from medmost.metrics import CONTENT_TYPE
 from medmost.web.params import OPEN, Ports
 from medmost.web.ports import maybe_await
@@ -68,8 +68,8 @@ async def metrics(ports: Ports) -> Response[bytes]:
     summary="Synchronization status, as printed by `medmost status --json`",
     responses={200: ResponseSpec(Status, description="The current status", generate_examples=False)},
 )
-async def status(ports: Ports) -> dict[str, Any]:
-    return await ports.status()
+async def status(ports: Ports) -> Status:
+    return await ports.run(ShowStatus())
 
 
 @post(

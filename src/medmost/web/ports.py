@@ -42,7 +42,7 @@ class ConsolePorts:
     """The dependencies of the console.
 
     Attributes:
-        status: Returns the data that `medmost status --json` prints.
+        status: Returns the status for pages, without the references of held records.
         hook: Handles a webhook and returns the HTTP status. Header names must be lowercase.
         metrics: Returns the Prometheus metrics.
         ready: Returns the reasons why medmost is not ready, or an empty list. May be sync or async.

@@ -22,6 +22,7 @@ from medmost.console.manual import REDIRECTS
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Side
+from medmost.features.status.schemas import ShowStatus
 from medmost.metrics import Metrics
 from medmost.operations.base import Attention
 from medmost.server.http import serve
@@ -83,6 +84,8 @@ class FakeBackend:
         return self.hook_status
 
     async def run(self, request):
+        if isinstance(request, ShowStatus):
+            return await self.status()
         raise AssertionError(f"{request}: this backend does not run operations")
 
     def ports(self) -> ConsolePorts:

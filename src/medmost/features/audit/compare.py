@@ -27,6 +27,7 @@ from medmost.features.audit.known_state import (
     is_replaced,
     one_sided_category,
     refine_finding_type,
+    under_previous_numbers,
 )
 from medmost.features.audit.recheck import RECHECK_DELAYS, Rechecker, RecheckVerdict, Suspect
 from medmost.features.audit.reservations import leaked_slot_findings
@@ -176,7 +177,7 @@ class Classifier:
                 counts.increment(mismatch.what)
 
     async def _dismiss_suspects(self) -> None:
-        """Make room for more suspects. Any number can be harmless, such as records with a previous number."""
+        """Make room for more suspects. Any number can be harmless, such as records that just changed."""
         rechecker = Rechecker(self._context, self._database, self._systems, self.digesters)
         suspects, self.suspects = self.suspects, []
         for suspect, verdict in zip(suspects, await rechecker.check_once(suspects), strict=True):
@@ -308,7 +309,20 @@ class _Audit(Classifier):
             unlisted = self._context.kind(parent).asks
             while (batch := await in_thread(next, batches, None)) is not None:
                 orphans = [item for item in batch if not any(item.refs.get(side) for side in unlisted)]
+                if field == kind.patient:
+                    orphans = await self._without_renumbered(kind, orphans)
                 await self.classify_batch(kind, counts, orphans)
+
+    async def _without_renumbered(
+        self, kind: Kind, orphans: Sequence[ComparedObject]
+    ) -> list[ComparedObject]:
+        """Omit the records that the stored pairs show to have a previous policy number."""
+        located = {_locations(orphan)[0]: orphan for orphan in orphans}
+        versions = {(side, ref): orphan.versions[side] for (side, ref), orphan in located.items()}
+        explained = await self._database.read(
+            partial(under_previous_numbers, kind=kind.name, versions=versions)
+        )
+        return [orphan for location, orphan in located.items() if location not in explained]
 
 
 def _verdict_without_recheck(suspect: Suspect, foreign: bool) -> RecheckVerdict:

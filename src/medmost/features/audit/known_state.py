@@ -16,7 +16,7 @@ from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.domain.states import PairState
 from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS, WaitReason
-from medmost.store.records import conflicts, deliveries, gaps, pair_queries, pairs
+from medmost.store.records import conflicts, deliveries, gaps, pair_queries, pairs, patients
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
 
@@ -80,6 +80,24 @@ def _load_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
             reasons=frozenset(wait_reasons.get(id_, ())),
         )
     return known_pairs
+
+
+def under_previous_numbers(
+    tx: Transaction, kind: str, versions: Mapping[RecordLocation, int | None]
+) -> set[RecordLocation]:
+    """Return the records that have a previous number of an open policy (rule: former-numbers-count).
+
+    A record that is not stored at the listed version may have another number, so it is not returned.
+    """
+    unchanged = {
+        location: known_pair.pair
+        for location, known_pair in find_known_pairs(tx, kind, versions).items()
+        if known_pair.refs[location[0]] == location[1]
+        and known_pair.versions[location[0]] == versions[location]
+    }
+    numbers = pair_queries.patient_indexes(tx, sorted(set(unchanged.values())))
+    previous = patients.renumbered(tx, numbers.values())
+    return {location for location, pair in unchanged.items() if numbers.get(pair) in previous}
 
 
 def paired_refs(tx: Transaction, kind: str, after: int, limit: int) -> tuple[list[tuple[str, str]], int]:

@@ -14,7 +14,7 @@ from typing import TypeVar, cast, get_args
 import msgspec
 
 from medmost.domain.errors import Transient
-from medmost.domain.kinds import POLICY, Kind
+from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Fields, Observation, Side
 from medmost.domain.states import PairState
 from medmost.features.audit.digest import Digester, is_valid_alone
@@ -30,7 +30,7 @@ from medmost.features.audit.known_state import (
 )
 from medmost.features.audit.schemas import MISSING_AT, AuditFinding, What
 from medmost.store.database import Database
-from medmost.store.records import links, pairs, patients
+from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import System
@@ -300,15 +300,8 @@ class Rechecker:
 
     async def _has_renumbered_policy(self, record: MappedObservation) -> bool:
         """Return whether the record has a previous number of a policy that still exists."""
-        numbers = await self._numbers_of(record)
-
-        def has_policy(tx: Transaction, number: bytes) -> bool:
-            return any(pairs.still_open(tx, id_) for id_ in pairs.ids_of_patient(tx, number, [POLICY]))
-
-        holders = await self._database.read(
-            lambda tx: {number for number in numbers if has_policy(tx, number)}
-        )
-        return bool(holders) and record.patient_index not in holders
+        numbers = [record.patient_index] if record.patient_index else []
+        return bool(await self._database.read(partial(patients.renumbered, numbers=numbers)))
 
     async def _read(self, kind: str, side: Side, ref: str | None) -> MappedObservation | None:
         """Fetch the current record. Return None if it does not exist or has been deleted."""

@@ -30,6 +30,7 @@ class Task(Struct, kw_only=True):
     owner: str = ""
     waiting_until: float | None = None
     citizens: int = 0
+    more_citizens: bool = False  # the task is so large that `citizens` is a lower bound
     description: LocalizedText = {}
 
 

@@ -45,7 +45,9 @@ async def list_tasks(app: App, request: ListTasks) -> list[Task]:
     """Return the open and the waiting tasks that match the filters."""
     kinds, chosen = resolve_kinds(app, request.kind or None), RecordFilter(clinic=request.clinic or "")
     now = app.context.clock.now()
-    tasks = await app.database.read(lambda tx: store.current(tx, kinds, now, chosen, citizens=True))
+    tasks = await app.database.read(
+        lambda tx: [store.with_citizens(tx, task, chosen) for task in store.current(tx, kinds, now, chosen)]
+    )
     return [
         _with_description(app, task)
         for task in tasks
@@ -146,9 +148,9 @@ async def update_task(app: App, request: UpdateTask) -> Task:
 
 
 def _get_task(tx: Transaction, app: App, id_: str, chosen: RecordFilter = NO_FILTER) -> Task:
-    for task in store.current(tx, app.context.mappings, app.context.clock.now(), chosen, citizens=True):
+    for task in store.current(tx, app.context.mappings, app.context.clock.now(), chosen):
         if task.id == id_:
-            return _with_description(app, task)
+            return _with_description(app, store.with_citizens(tx, task, chosen))
     raise Fatal("MM-TASK-NONE", _("the task does not exist, or has closed because its cause is gone"))
 
 

@@ -6,6 +6,8 @@ from collections.abc import Collection, Sequence
 from hashlib import sha256
 from typing import Any, Final, NamedTuple
 
+from msgspec import structs
+
 from medmost.domain.insurance import DIFFERENCES
 from medmost.features.tasks.causes import CAUSES, CRITICAL, SEVERITIES
 from medmost.features.tasks.schemas import CauseCount, Task, TaskCounts
@@ -64,7 +66,8 @@ _ITEMS: Final = {
     f"{source.pair} AS pair, 0 AS exposed, {source.since} AS since FROM {source.rows})"
     for cause, source in _SOURCES.items()
 }
-_PATIENT: Final = "(SELECT patient_index FROM pair WHERE id = item.pair)"
+MAX_COUNTED_RECORDS: Final = 1000
+"""The number of a task's records whose citizens are counted. Each of them costs a lookup."""
 
 
 def task_id(cause: str, kind: str, detail: str) -> str:
@@ -72,18 +75,12 @@ def task_id(cause: str, kind: str, detail: str) -> str:
 
 
 def current(
-    tx: Transaction,
-    kinds: Collection[str],
-    now: float,
-    chosen: RecordFilter = NO_FILTER,
-    *,
-    citizens: bool = False,
+    tx: Transaction, kinds: Collection[str], now: float, chosen: RecordFilter = NO_FILTER
 ) -> list[Task]:
-    """Return the tasks, most urgent first. Counting their `citizens` looks up the pair of every item."""
+    """Return the tasks, most urgent first, without their number of citizens."""
     where, values = chosen.where("item.pair")
-    citizen_count = f"COUNT(DISTINCT {_PATIENT})" if citizens else "0"
     parts = [
-        f"SELECT cause, kind, detail, COUNT(*), SUM(exposed), MIN(since), MAX(since), {citizen_count} "
+        f"SELECT cause, kind, detail, COUNT(*), SUM(exposed), MIN(since), MAX(since) "
         f"FROM {items} AS item WHERE 1 = 1 {where} GROUP BY cause, kind, detail"
         for items in ("pair_cause", *_ITEMS.values())
     ]
@@ -106,7 +103,7 @@ def current(
 
 
 def _build_task(group: Sequence[Any], added: dict[str, Any], now: float) -> Task:
-    cause, kind, detail, count, exposed, oldest, newest, citizens = group
+    cause, kind, detail, count, exposed, oldest, newest = group
     id_, severity = task_id(cause, kind, detail), CRITICAL if exposed else CAUSES[cause].severity
     owner, waiting_since, waiting_until = added.get(id_, ("", None, None))
     # A wait does not cover a cause that has ended and returned, or a new item of an urgent task.
@@ -123,7 +120,6 @@ def _build_task(group: Sequence[Any], added: dict[str, Any], now: float) -> Task
         since=oldest,
         owner=owner,
         waiting_until=waiting_until if is_waiting else None,
-        citizens=citizens,
     )
 
 
@@ -152,6 +148,18 @@ def _members(task: Task, chosen: RecordFilter) -> tuple[str, list[Any]]:
         f"SELECT DISTINCT item.pair FROM {items} AS item WHERE cause = ? AND kind = ? AND detail = ? {where}",
         [task.cause, task.kind, task.detail, *values],
     )
+
+
+def with_citizens(tx: Transaction, task: Task, chosen: RecordFilter) -> Task:
+    """Return a task with the number of citizens among its first records."""
+    members, values = _members(task, chosen)
+    query = (
+        "SELECT COUNT(DISTINCT (SELECT patient_index FROM pair WHERE id = member.pair)), COUNT(*) "
+        f"FROM ({members} ORDER BY 1 LIMIT ?) AS member"
+    )
+    citizens, records = tx.execute(query, (*values, MAX_COUNTED_RECORDS)).fetchone()
+    is_lower_bound = records == MAX_COUNTED_RECORDS < task.count
+    return structs.replace(task, citizens=citizens, more_citizens=is_lower_bound)
 
 
 def pair_ids(tx: Transaction, task: Task, chosen: RecordFilter, after: int, limit: int) -> list[int]:

@@ -15,7 +15,7 @@ from medmost.features.citizen.schemas import DecideReport
 from medmost.features.pairs.schemas import ListCauses, ListPairs, ShowCard
 from medmost.features.stages.schemas import SetPause
 from medmost.features.status.attention import attention_of, concerns
-from medmost.features.status.collect import status
+from medmost.features.status.collect import current_status, status
 from medmost.features.status.schemas import ShowCounts
 from medmost.features.tasks.causes import CAUSES
 from medmost.features.tasks.schemas import ListTaskRefs, ListTasks, ShowTask, UpdateTask
@@ -207,3 +207,25 @@ async def test_unreadable_part_is_named_and_the_incoming_record_is_shown(clinic:
     (record,) = (await run(clinic.app, ShowTask(task.id))).records
     assert "LAB-9" in (await run(clinic.app, ShowCard(record.pair, values=True))).incoming["emias"]
     assert (await run(clinic.app, ShowCard(record.pair))).incoming == {}
+
+
+@pytest.mark.parametrize("clinic", ["sqlite", "postgresql"], indirect=True)
+async def test_citizens_of_a_large_task_are_a_lower_bound(clinic: Clinic, monkeypatch) -> None:
+    await add_invalid(clinic, 4)
+    (task,) = await run(clinic.app, ListTasks())
+    assert (task.count, task.citizens, task.more_citizens) == (4, 2, False)
+    monkeypatch.setattr("medmost.features.tasks.store.MAX_COUNTED_RECORDS", 1)
+    (task,) = await run(clinic.app, ListTasks())
+    assert (task.count, task.citizens, task.more_citizens) == (4, 1, True)
+
+
+@pytest.mark.parametrize("count", [3, 30])
+async def test_pages_and_metrics_read_no_held_pairs(clinic: Clinic, count: int) -> None:
+    refs = await add_invalid(clinic, count)
+    named = (await current_status(clinic.env.engine)).kinds["result"].named
+    assert sorted(entry["emias"] for entry in named["invalid"]) == sorted(refs)
+    statements = []
+    await clinic.env.database.read(lambda tx: tx.set_trace_callback(statements.append))
+    assert (await status(clinic.env.engine))["kinds"]["result"]["invalid"] == count
+    assert statements
+    assert not [statement for statement in statements if "g_ref" in statement]

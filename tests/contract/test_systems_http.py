@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
 from typing import Any, cast
 
 import aiohttp.web
@@ -28,25 +27,12 @@ from medmost.systems.http.limits import CallLimits, request_deadline, request_pu
 from medmost.systems.http.tokens import IssuedToken, TokenManager
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import GosuslugiSettings
+from support.clocks import ManualSystemClock
 
 REJECTION_PARSERS = {
     Side.GOSUSLUGI: shipped("gosuslugi").errors.parse_rejection,
     Side.EMIAS: shipped("emias").errors.parse_rejection,
 }
-
-
-class ManualClock:
-    def __init__(self) -> None:
-        self.seconds = 0.0
-
-    def now(self) -> datetime:
-        return datetime(2026, 11, 23, 7, tzinfo=UTC) + timedelta(seconds=self.seconds)
-
-    def monotonic(self) -> float:
-        return self.seconds
-
-    async def sleep(self, seconds: float) -> None:
-        self.seconds += seconds
 
 
 class Script:
@@ -81,8 +67,8 @@ def error_body(side: Side, code: str) -> Any:
     return {"code": code, "message": "Время занято"}
 
 
-def system(side: Side, script: Script, clock: ManualClock | None = None, **limits: Any) -> HttpClient:
-    clock = clock or ManualClock()
+def system(side: Side, script: Script, clock: ManualSystemClock | None = None, **limits: Any) -> HttpClient:
+    clock = clock or ManualSystemClock()
     gate = CallLimits(side, clock, **({"per_minute": 1000, "in_flight": 4} | limits))
     return HttpClient(
         side, "http://127.0.0.1:1", script, limits=gate, clock=clock, parse_error=REJECTION_PARSERS[side]
@@ -147,7 +133,7 @@ async def test_server_error_is_transient(side, status) -> None:
 
 
 async def test_rate_limit_delays_next_request(side) -> None:
-    clock, script = ManualClock(), Script(make_response(429, Retry_After="30"), make_response())
+    clock, script = ManualSystemClock(), Script(make_response(429, Retry_After="30"), make_response())
     http = system(side, script, clock)
     error = await capture_error(http)
     assert isinstance(error, Transient)
@@ -171,14 +157,16 @@ async def test_rate_limit_delays_next_request(side) -> None:
     ],
 )
 def test_retry_after_is_seconds_or_a_date(header, seconds) -> None:
-    assert error_mapping.retry_after(header, ManualClock().now()) == seconds
+    assert error_mapping.retry_after(header, ManualSystemClock().now()) == seconds
 
 
 def test_clock_skew_does_not_extend_retry_after() -> None:
     retry_at = "Mon, 23 Nov 2026 09:00:30 GMT"
-    assert error_mapping.retry_after(retry_at, ManualClock().now(), "Mon, 23 Nov 2026 09:00:00 GMT") == 30
     assert (
-        error_mapping.retry_after(retry_at, ManualClock().now(), "no date")
+        error_mapping.retry_after(retry_at, ManualSystemClock().now(), "Mon, 23 Nov 2026 09:00:00 GMT") == 30
+    )
+    assert (
+        error_mapping.retry_after(retry_at, ManualSystemClock().now(), "no date")
         == error_mapping.MAX_RETRY_AFTER_SECONDS
     )
 
@@ -228,7 +216,7 @@ async def test_redirect_is_not_followed(side) -> None:
 
 
 class TokenIssuer:
-    def __init__(self, clock: ManualClock) -> None:
+    def __init__(self, clock: ManualSystemClock) -> None:
         self.issued = 0
         self.manager = TokenManager(self.obtain, self.load, self.save, clock)
 
@@ -250,7 +238,7 @@ def bearer(request: HttpRequest) -> str:
 async def test_rejected_token_is_renewed_and_repeated_once(side) -> None:
     script = Script(make_response(401), make_response(200, {"ok": 1}))
     http = system(side, script)
-    tokens = TokenIssuer(ManualClock())
+    tokens = TokenIssuer(ManualSystemClock())
     http.set_token_source(tokens.manager)
     assert (await http.call(call())).object() == {"ok": 1}
     assert [bearer(request) for request in script.requests] == ["t1", "t2"]
@@ -259,7 +247,7 @@ async def test_rejected_token_is_renewed_and_repeated_once(side) -> None:
 async def test_second_token_rejection_is_transient_and_not_arrived(side) -> None:
     script = Script(make_response(401))
     http = system(side, script)
-    tokens = TokenIssuer(ManualClock())
+    tokens = TokenIssuer(ManualSystemClock())
     http.set_token_source(tokens.manager)
     error = await capture_error(http)
     assert isinstance(error, Transient)
@@ -269,7 +257,7 @@ async def test_second_token_rejection_is_transient_and_not_arrived(side) -> None
 async def test_concurrent_token_rejections_renew_once(side) -> None:
     script = Script(lambda request: make_response(401 if bearer(request) == "t1" else 200))
     http = system(side, script, in_flight=32)
-    tokens = TokenIssuer(ManualClock())
+    tokens = TokenIssuer(ManualSystemClock())
     http.set_token_source(tokens.manager)
     responses = await asyncio.gather(*(http.call(call()) for _ in range(30)))
     assert {outcome.status for outcome in responses} == {200}
@@ -285,14 +273,14 @@ async def test_lost_token_response_is_not_lost_write(side) -> None:
     async def no_op(*_: bytes | None) -> None:
         return None
 
-    http.set_token_source(TokenManager(lost, no_op, no_op, ManualClock()))
+    http.set_token_source(TokenManager(lost, no_op, no_op, ManualSystemClock()))
     error = await capture_error(http)
     assert isinstance(error, Transient)
     assert not error.arrived
 
 
 async def test_breaker_pauses_a_dead_system(side) -> None:
-    clock, script = ManualClock(), Script(NoResponse("x", arrived=False))
+    clock, script = ManualSystemClock(), Script(NoResponse("x", arrived=False))
     http = system(side, script, clock, rules=BreakerRules())
     for _ in range(10):
         assert (await capture_error(http)).code == "MM-SYS-UNREACHABLE"
@@ -304,7 +292,7 @@ async def test_breaker_pauses_a_dead_system(side) -> None:
 
 
 async def test_recovered_reads_let_writes_probe_immediately(side) -> None:
-    clock, script = ManualClock(), Script(NoResponse("x", arrived=False))
+    clock, script = ManualSystemClock(), Script(NoResponse("x", arrived=False))
     http = system(side, script, clock)
     for operation in ("read", "write"):
         for _ in range(10):
@@ -327,7 +315,7 @@ async def test_rejections_leave_breaker_closed(side) -> None:
 
 
 async def test_limit_waits_within_the_deadline(side) -> None:
-    clock, script = ManualClock(), Script(make_response())
+    clock, script = ManualSystemClock(), Script(make_response())
     http = system(side, script, clock, per_minute=4)
     for _ in range(3):  # the fourth is reserved for interactive requests
         await http.call(call())
@@ -339,7 +327,7 @@ async def test_limit_waits_within_the_deadline(side) -> None:
 
 
 async def test_request_waiting_for_operation_limit_does_not_block_others(side) -> None:
-    class BlockingClock(ManualClock):
+    class BlockingClock(ManualSystemClock):
         async def sleep(self, seconds: float) -> None:
             await minute_over.wait()
             await super().sleep(seconds)
@@ -356,7 +344,7 @@ async def test_request_waiting_for_operation_limit_does_not_block_others(side) -
 
 
 async def test_order_list_longer_than_rate_limit_completes() -> None:
-    clock, script = ManualClock(), Script(make_response(body={"order": "{}"}))
+    clock, script = ManualSystemClock(), Script(make_response(body={"order": "{}"}))
     http = system(Side.GOSUSLUGI, script, clock, per_operation={"orders": 2})
     settings = GosuslugiSettings(
         base_url="http://127.0.0.1:1", webhook_secret="", api_key="", certificate="", orders_in_flight=1
@@ -368,7 +356,7 @@ async def test_order_list_longer_than_rate_limit_completes() -> None:
 
 
 async def test_interactive_request_passes_when_sync_quota_is_exhausted(side) -> None:
-    http = system(side, Script(make_response()), ManualClock(), per_minute=4)
+    http = system(side, Script(make_response()), ManualSystemClock(), per_minute=4)
     for _ in range(3):
         await http.call(call())
     assert isinstance(await capture_error(http, until=20), Transient)
@@ -377,7 +365,7 @@ async def test_interactive_request_passes_when_sync_quota_is_exhausted(side) -> 
 
 
 async def test_nothing_is_sent_after_caller_deadline(side) -> None:
-    clock, script = ManualClock(), Script(make_response())
+    clock, script = ManualSystemClock(), Script(make_response())
     http = system(side, script, clock)
     with request_deadline(clock.seconds + 5):
         await http.call(call(until=clock.seconds + 20))
@@ -389,7 +377,7 @@ async def test_nothing_is_sent_after_caller_deadline(side) -> None:
 
 
 async def test_retries_stay_within_budget_during_failures(side) -> None:
-    clock, script = ManualClock(), Script(*[make_response(500), make_response(), make_response()] * 200)
+    clock, script = ManualSystemClock(), Script(*[make_response(500), make_response(), make_response()] * 200)
     http = system(side, script, clock, per_minute=60_000)
     sent = {"sync": 0, "retry": 0}
     for _ in range(300):
@@ -407,7 +395,7 @@ async def test_retries_stay_within_budget_during_failures(side) -> None:
 
 
 async def test_rate_limit_without_retry_after_doubles_delay(side) -> None:
-    clock = ManualClock()
+    clock = ManualSystemClock()
     http = system(
         side,
         Script(
@@ -442,7 +430,7 @@ async def test_queued_request_honors_new_retry_after(side) -> None:
 
 async def test_a_shorter_wait_does_not_cut_a_longer_one(side) -> None:
     clock, script = (
-        ManualClock(),
+        ManualSystemClock(),
         Script(make_response(429, Retry_After="30"), make_response(429, Retry_After="1"), make_response()),
     )
     http = system(side, script, clock)
@@ -503,7 +491,7 @@ async def test_oversized_response_error_names_the_limit(monkeypatch: pytest.Monk
     await runner.setup()
     port = free_port()
     await aiohttp.web.TCPSite(runner, "127.0.0.1", port).start()
-    transport, clock = AiohttpTransport(connections=1, connect=3), ManualClock()
+    transport, clock = AiohttpTransport(connections=1, connect=3), ManualSystemClock()
     gate = CallLimits(Side.EMIAS, clock, per_minute=10, in_flight=1)
     http = HttpClient(
         Side.EMIAS,
@@ -533,7 +521,7 @@ async def test_only_a_body_has_a_content_type(body: bytes | None, expected: str 
     await runner.setup()
     port = free_port()
     await aiohttp.web.TCPSite(runner, "127.0.0.1", port).start()
-    transport, clock = AiohttpTransport(connections=1, connect=3), ManualClock()
+    transport, clock = AiohttpTransport(connections=1, connect=3), ManualSystemClock()
     gate = CallLimits(Side.EMIAS, clock, per_minute=10, in_flight=1)
     http = HttpClient(
         Side.EMIAS,

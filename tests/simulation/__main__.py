@@ -5,7 +5,7 @@
 --story       replay the seed and print every event
 --short       with --story, use the shorter plan of test_whole_engine.py
 --day         check that 24 idle hours cause no writes, and report the polling intervals
---stepped     step coroutines explicitly, and shrink failing scenarios
+--stepped     the same as without this flag
 --kills       kill medmost at every step, commit and request
 --progress F  with --kills, store progress in file F and resume from it
 --documents N simulate N days of signed documents with registry failures and crashes
@@ -26,6 +26,7 @@ from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wai
 from dataclasses import replace
 from pathlib import Path
 
+from simulation.database import memory_directory
 from simulation.faults import REQUIRED_COVERAGE
 from simulation.runner import (
     Plan,
@@ -36,7 +37,6 @@ from simulation.runner import (
     run_plan,
     simulation_class_for,
 )
-from simulation.stepped_scenarios import memory_directory
 
 
 def report(line: str) -> None:
@@ -72,10 +72,6 @@ def main() -> int:
         return _replay(random_plan(first_seed) if args.short else campaign_plan(first_seed))
     if args.day:
         return _run_idle_day(first_seed)
-    if args.stepped:
-        from simulation.stepped import main as stepped
-
-        return stepped(first_seed, args.seconds)
     if args.kills:
         from simulation.kills import main as kills
         from simulation.kills import replay_kill
@@ -182,10 +178,9 @@ def _run_idle_day(first_seed: int) -> int:
 
 
 def _run_planted(first_seed: int, only: str) -> int:
-    from simulation.planted import FAULTS
-    from simulation.planted_runner import detect
+    from simulation.planted_runner import ALL_FAULTS, detect
 
-    selected = [fault for fault in FAULTS if only.replace(" ", "_") in f"{fault.invariant}:_{fault.name}"]
+    selected = [fault for fault in ALL_FAULTS if only.replace(" ", "_") in f"{fault.invariant}:_{fault.name}"]
     if not selected:
         report(f"no planted fault matches {only!r}; see tests/simulation/planted.py")
         return 2

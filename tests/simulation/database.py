@@ -6,6 +6,7 @@ Processes crash but power never fails, so commits are not synced to disk.
 from __future__ import annotations
 
 import sqlite3
+import tempfile
 from pathlib import Path
 
 PRAGMAS = (
@@ -23,3 +24,9 @@ def open_connection(path: Path) -> sqlite3.Connection:
     for pragma in PRAGMAS:
         database.execute("PRAGMA " + pragma)
     return database
+
+
+def memory_directory() -> tempfile.TemporaryDirectory[str]:
+    """Return a temporary directory, in memory if possible, because the simulation needs no durability."""
+    memory = Path("/dev/shm")  # noqa: S108  # a private directory is created inside it
+    return tempfile.TemporaryDirectory(prefix="medmost-history-", dir=memory if memory.is_dir() else None)

@@ -24,9 +24,9 @@ from pathlib import Path
 
 import msgspec
 
+from simulation.database import memory_directory
 from simulation.faults import CALL_FAULTS
 from simulation.runner import Plan, Simulation
-from simulation.stepped_scenarios import memory_directory
 
 FLOWS: dict[str, tuple[str, ...]] = {
     "policies": ("policies",),

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import cache
+from importlib import import_module
 from pathlib import Path
 
 import pytest
 
-from simulation.planted import PlantedFault
+from simulation.database import memory_directory
+from simulation.planted import FAULTS, PlantedFault
 from simulation.runner import Plan, run_plan
-from simulation.stepped_scenarios import memory_directory
+
+import_module("simulation.planted_exchange")  # it registers its faults
+ALL_FAULTS = tuple(FAULTS)
 
 
 def detect(fault: PlantedFault, first_seed: int, max_seeds: int) -> str | None:

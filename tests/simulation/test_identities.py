@@ -10,9 +10,9 @@ import pytest
 
 from medmost.sync import commit
 from medmost.sync.pairs import authorization
+from simulation.database import memory_directory
 from simulation.faults import CARD_EVENTS, IDENTITY_EVENTS
 from simulation.runner import campaign_plan, random_plan, run_plan
-from simulation.stepped_scenarios import memory_directory
 
 PLAN = replace(random_plan(1), forced_faults=IDENTITY_EVENTS, idle_seconds=60.0)
 

@@ -17,8 +17,8 @@ import pytest
 from medmost.sync.engine import engine, outages
 from medmost.sync.inbound.poll import Poller, PollResult
 from medmost.sync.outbound import deliver
+from simulation.database import memory_directory
 from simulation.runner import Plan, Simulation, random_plan
-from simulation.stepped_scenarios import memory_directory
 
 HOUR = 3600.0
 MIN_INTERVAL, MAX_INTERVAL = 300.0, 900.0

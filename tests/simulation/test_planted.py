@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from simulation.planted import FAULTS, PlantedFault
-from simulation.planted_runner import detect
+from simulation.planted import PlantedFault
+from simulation.planted_runner import ALL_FAULTS, detect
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("fault", FAULTS, ids=[fault.name for fault in FAULTS])
+@pytest.mark.parametrize("fault", ALL_FAULTS, ids=[fault.name for fault in ALL_FAULTS])
 def test_planted_fault_violates_its_invariant(fault: PlantedFault) -> None:
     assert detect(fault, first_seed=0, max_seeds=12)

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from simulation.database import memory_directory
 from simulation.runner import RunResult, random_plan, run_plan
-from simulation.stepped_scenarios import memory_directory
 
 REGRESSIONS = (5, 11, 13, 1013)
 """Seeds that revealed bugs:

@@ -31,8 +31,8 @@ from simulation.documents import (
     status_of,
 )
 from simulation.effect_log import UNMAPPED_FIELD, MassDeletion, rows
-from simulation.stepped_users import snils_of
 from simulation.system_model import Doc, SystemModel
+from support.stepped.users import snils_of
 
 if TYPE_CHECKING:
     from simulation.runner import Simulation

@@ -34,20 +34,11 @@ from medmost.sync.engine.engine import Engine, PollInterval
 from medmost.sync.pairs.context import Context
 from medmost.sync.rereads.patient_links import read_backlog
 from medmost_stand.world import World, build_world
+from support.clocks import ManualClock as ManualClock  # noqa: PLC0414  # tests import it with `memory_env`
 from support.memory.database import InlineDatabase, empty_database
 from support.memory.systems import MemorySystem
 
 MASTER_KEY = bytes(range(32))
-
-
-class ManualClock(StoreClock):
-    """A clock that advances only when a test changes `at`."""
-
-    def __init__(self) -> None:
-        self.at = 1_795_000_000.0
-
-    def now(self) -> float:
-        return self.at
 
 
 class SkippingClock(StoreClock):

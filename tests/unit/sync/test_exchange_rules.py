@@ -22,9 +22,9 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.stepped_systems import Behavior, Webhook
-from simulation.stepped_world import CIPHER, Task, World
 from support.console.conflicts import listed_conflicts
+from support.stepped.systems import Behavior, Webhook
+from support.stepped.world import CIPHER, Task, World
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 NUMBER = "7756410834100000"

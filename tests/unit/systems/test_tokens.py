@@ -1,26 +1,13 @@
 """Tests that a token is renewed once, before it expires, and survives a restart."""
 
 import asyncio
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 
 import pytest
 
 from medmost.domain.errors import Fatal, Transient
 from medmost.systems.http.tokens import IssuedToken, TokenLease, TokenManager, renewal_margin
-
-
-class ManualClock:
-    def __init__(self) -> None:
-        self.seconds = 1000.0
-
-    def now(self) -> datetime:
-        return datetime(2026, 11, 23, tzinfo=UTC) + timedelta(seconds=self.seconds)
-
-    def monotonic(self) -> float:
-        return self.seconds
-
-    async def sleep(self, seconds: float) -> None:
-        self.seconds += seconds
+from support.clocks import ManualSystemClock
 
 
 class Issuer:
@@ -58,7 +45,7 @@ class FakeVault:
         self.secret = secret
 
 
-def make_manager(issuer: Issuer, clock: ManualClock, vault: FakeVault | None = None) -> TokenManager:
+def make_manager(issuer: Issuer, clock: ManualSystemClock, vault: FakeVault | None = None) -> TokenManager:
     vault = vault or FakeVault()
     return TokenManager(issuer.obtain, vault.load, vault.save, clock)
 
@@ -69,7 +56,7 @@ def test_renewal_margin_scales_with_lifetime(lifetime: float, remaining: float) 
 
 
 async def test_token_is_renewed_before_it_expires() -> None:
-    issuer, clock = Issuer(3600), ManualClock()
+    issuer, clock = Issuer(3600), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     tokens = make_manager(issuer, clock)
     assert await tokens.token() == "t1"
     clock.seconds += 2879
@@ -80,7 +67,7 @@ async def test_token_is_renewed_before_it_expires() -> None:
 
 
 async def test_five_second_token_is_always_renewed_in_time() -> None:
-    issuer, clock = Issuer(5), ManualClock()
+    issuer, clock = Issuer(5), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     tokens, born = make_manager(issuer, clock), {}
     for _ in range(600):
         token = await tokens.token()
@@ -91,7 +78,7 @@ async def test_five_second_token_is_always_renewed_in_time() -> None:
 
 
 async def test_many_callers_cause_one_renewal() -> None:
-    issuer, clock = Issuer(), ManualClock()
+    issuer, clock = Issuer(), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     tokens = make_manager(issuer, clock)
     assert set(await asyncio.gather(*(tokens.token() for _ in range(50)))) == {"t1"}
     clock.seconds += 4000
@@ -100,7 +87,7 @@ async def test_many_callers_cause_one_renewal() -> None:
 
 
 async def test_renewal_in_progress_does_not_block_callers() -> None:
-    issuer, clock = Issuer(3600), ManualClock()
+    issuer, clock = Issuer(3600), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     tokens = make_manager(issuer, clock)
     await tokens.token()
     clock.seconds += 3000
@@ -113,7 +100,7 @@ async def test_renewal_in_progress_does_not_block_callers() -> None:
 
 
 async def test_rejected_token_is_replaced_once() -> None:
-    issuer, clock = Issuer(), ManualClock()
+    issuer, clock = Issuer(), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     tokens = make_manager(issuer, clock)
     first = await tokens.token()
     assert set(await asyncio.gather(*(tokens.replace(first) for _ in range(20)))) == {"t2"}
@@ -122,7 +109,7 @@ async def test_rejected_token_is_replaced_once() -> None:
 
 
 async def test_failed_early_renewal_keeps_old_token() -> None:
-    issuer, clock = Issuer(3600), ManualClock()
+    issuer, clock = Issuer(3600), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     tokens = make_manager(issuer, clock)
     await tokens.token()
     clock.seconds += 3000
@@ -139,11 +126,15 @@ async def test_rejected_credentials_raise_error() -> None:
     issuer = Issuer()
     issuer.failure = Fatal("MM-SYS-CREDENTIALS", "", "")
     with pytest.raises(Fatal):
-        await make_manager(issuer, ManualClock()).token()
+        await make_manager(issuer, ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))).token()
 
 
 async def test_token_survives_restart() -> None:
-    issuer, clock, vault = Issuer(3600), ManualClock(), FakeVault()
+    issuer, clock, vault = (
+        Issuer(3600),
+        ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC)),
+        FakeVault(),
+    )
     await make_manager(issuer, clock, vault).token()
     clock.seconds += 1000
     restarted = make_manager(issuer, clock, vault)
@@ -153,7 +144,11 @@ async def test_token_survives_restart() -> None:
 
 @pytest.mark.parametrize("passed", [2900, 4000, -10])
 async def test_aged_or_future_dated_stored_token_is_replaced(passed: float) -> None:
-    issuer, clock, vault = Issuer(3600), ManualClock(), FakeVault()
+    issuer, clock, vault = (
+        Issuer(3600),
+        ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC)),
+        FakeVault(),
+    )
     await make_manager(issuer, clock, vault).token()
     clock.seconds += passed
     assert await make_manager(issuer, clock, vault).token() == "t2"
@@ -162,11 +157,16 @@ async def test_aged_or_future_dated_stored_token_is_replaced(passed: float) -> N
 async def test_unreadable_stored_token_is_replaced() -> None:
     vault = FakeVault()
     vault.secret = b"\x00not json"
-    assert await make_manager(Issuer(), ManualClock(), vault).token() == "t1"
+    assert (
+        await make_manager(
+            Issuer(), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC)), vault
+        ).token()
+        == "t1"
+    )
 
 
 async def test_cancelled_renewal_lets_others_renew() -> None:
-    issuer, clock = Issuer(), ManualClock()
+    issuer, clock = Issuer(), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     issuer.gate = asyncio.Event()
     tokens = make_manager(issuer, clock)
     first = asyncio.create_task(tokens.token())
@@ -198,7 +198,12 @@ class FakeLock:
 
 
 async def test_one_of_many_processes_renews() -> None:
-    issuer, clock, vault, lock = Issuer(), ManualClock(), FakeVault(), FakeLock()
+    issuer, clock, vault, lock = (
+        Issuer(),
+        ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC)),
+        FakeVault(),
+        FakeLock(),
+    )
     processes = [TokenManager(issuer.obtain, vault.load, vault.save, clock, lock.of(n)) for n in range(1, 5)]
     for renewal in (1, 2, 3):
         assert {await process.token() for process in processes} == {f"t{renewal}"}

@@ -30,7 +30,7 @@ from medmost.sync.drift.held_fields import (
 )
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.stepped_systems import Behavior
+from support.stepped.systems import Behavior
 from unit.sync.test_exchange_rules import Bench, E, G
 
 POLICY = (E, "policy")

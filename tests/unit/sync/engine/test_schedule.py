@@ -21,7 +21,6 @@ from medmost.domain.record import BOTH, Side
 from medmost.domain.values.maintenance_windows import Window, parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store import leader
-from medmost.store.clock import StoreClock
 from medmost.store.history import events
 from medmost.store.leader import LEASE_SECONDS, Leader
 from medmost.store.records import deliveries
@@ -29,17 +28,10 @@ from medmost.store.transaction import Transaction
 from medmost.sync.engine.schedule import Freshness, PollInterval, PollSchedule
 from medmost.sync.pairs.context import Context, Limits
 from medmost.systems.contract import Cursor, Page
+from support.clocks import ManualClock
 from support.memory.app import MemoryEnv, mappings, memory_env
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
-
-
-class ManualClock(StoreClock):
-    def __init__(self, at: float = 1_795_000_000.0) -> None:
-        self.at = at
-
-    def now(self) -> float:
-        return self.at
 
 
 def schedule(poll_interval: PollInterval | None = None) -> tuple[PollSchedule, ManualClock]:

@@ -16,8 +16,9 @@ from medmost.store.controls.trials import Trial
 from medmost.store.records import links
 from medmost.sync.inbound import ingest
 from medmost.sync.pairs.context import Context
-from simulation.stepped_users import CREATED_AT, KINDS, PATIENTS, UNLINKED_PATIENT, Lineage, Users
-from simulation.stepped_world import BlockingDatabase, ManualClock, database_template
+from support.clocks import ManualClock
+from support.stepped.users import CREATED_AT, KINDS, PATIENTS, UNLINKED_PATIENT, Lineage, Users
+from support.stepped.world import BlockingDatabase, database_template
 
 MAPPINGS = load_mappings()
 SLOTS, SIZE, PAGES = 12, 40, 4

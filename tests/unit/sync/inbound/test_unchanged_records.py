@@ -13,7 +13,7 @@ from medmost.domain.record import BOTH, Doc, Observation
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import MIN_SAMPLE_SIZE, ingest_list_page
 from medmost.sync.pairs.context import Context, MappedObservation
-from simulation.stepped_systems import Behavior
+from support.stepped.systems import Behavior
 from unit.sync.test_exchange_rules import Bench, G
 
 COUNT = 200

@@ -15,8 +15,8 @@ from medmost.store.transaction import Transaction
 from medmost.sync.matching.reassignment import is_correction, reassign_record
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.stepped_systems import Behavior
-from simulation.stepped_users import PATIENTS
+from support.stepped.systems import Behavior
+from support.stepped.users import PATIENTS
 from unit.sync.test_exchange_rules import Bench, E, G
 
 ANNA, BORIS, *_ = PATIENTS

@@ -25,7 +25,7 @@ from medmost.sync.rereads.quarantine import (
     release_corrected,
 )
 from medmost.sync.waits.slot_waits import wait_for_slot
-from simulation.stepped_systems import Behavior
+from support.stepped.systems import Behavior
 from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
 
 

@@ -31,7 +31,7 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.waits.postpone import pending_parent
 from medmost.systems.contract import Accepted, Unready
-from simulation.stepped_systems import Behavior
+from support.stepped.systems import Behavior
 from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
 
 

@@ -32,10 +32,10 @@ from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.stepped_systems import Behavior
-from simulation.stepped_users import UNLINKED_PATIENT
-from simulation.stepped_world import CIPHER
 from support.console.conflicts import listed_conflicts
+from support.stepped.systems import Behavior
+from support.stepped.users import UNLINKED_PATIENT
+from support.stepped.world import CIPHER
 from unit.sync.test_exchange_rules import LOST, NUMBER, Bench, E, G
 
 

@@ -20,8 +20,8 @@ from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.waits.slot_waits import refresh_affected_slots, waiting_for_slot_of
-from simulation.stepped_systems import Behavior
-from simulation.stepped_users import UNLINKED_PATIENT
+from support.stepped.systems import Behavior
+from support.stepped.users import UNLINKED_PATIENT
 from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
 
 OTHER = "7756410834100001"

@@ -1,4 +1,4 @@
-"""User input for the stepped simulation.
+"""User input for the systems of `world`.
 
 Every entered value is unique, so the final state reveals which edit survived. `Lineage` records which value
 replaced which, and which systems have contained each value.
@@ -24,7 +24,6 @@ EDITED = {
     "request": ("comment",),
 }
 CREATED_AT = {"policy": BOTH, "visit": BOTH, "result": (Side.EMIAS,), "request": (Side.GOSUSLUGI,)}
-STATUSES = ("arrived", "fulfilled", "noshow", "cancelled")
 
 
 def letters(number: int) -> str:

@@ -1,4 +1,4 @@
-"""The in-memory systems of the stepped simulation, whose calls can be paused or interrupted.
+"""The in-memory systems of `world`, whose calls can be paused or interrupted.
 
 Each call pauses twice: before its effect, while the request is in transit, and after it, while the response
 is in transit. At each pause point, the driver can resume the caller, raise an error in it or kill it. An
@@ -11,8 +11,6 @@ import copy
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
 from dataclasses import dataclass, field
 from typing import Any
-
-import msgspec
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.kinds import Kind
@@ -40,7 +38,7 @@ class PausePoint:
 
 @dataclass(frozen=True)
 class Behavior:
-    """The behavior of the systems in one scenario."""
+    """The behavior of the systems in one test."""
 
     uppercases: bool = False  # EMIAS stores names and comments in uppercase
     stores_idempotency_keys: bool = True  # a repeated request returns the stored response
@@ -218,7 +216,3 @@ def run_to_completion(call: Coroutine[Any, Any, Any]) -> None:
     except (StopIteration, MedmostError):
         return
     raise RuntimeError("an in-memory call was suspended unexpectedly")
-
-
-def without_stamp(observation: Observation) -> Observation:
-    return msgspec.structs.replace(observation, stamp=None)

@@ -1,4 +1,4 @@
-"""The environment of the stepped simulation: production sync components between two in-memory systems.
+"""Production sync components between two in-memory systems, for tests that choose the order of events.
 
 The context, database, `Poller`, `Receiver`, `claim`, `send` and `apply_results` are production code. Their
 coroutines are stepped explicitly, so a worker can pause, fail or be killed before and after every request.
@@ -7,9 +7,6 @@ coroutines are stepped explicitly, so a worker can pause, fail or be killed befo
 from __future__ import annotations
 
 import contextvars
-import io
-import os
-import pickle
 import sqlite3
 import tempfile
 from collections import Counter
@@ -19,19 +16,18 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import cache, partial
 from pathlib import Path
-from types import FunctionType, SimpleNamespace
+from types import SimpleNamespace
 from typing import Any
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.errors import MedmostError, Transient
-from medmost.domain.record import BOTH, Doc, Pair, Side
+from medmost.domain.errors import MedmostError
+from medmost.domain.record import BOTH, Doc, Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.conflicts.schemas import ResolveConflict
 from medmost.features.conflicts.service import resolve_conflict
 from medmost.mapping import load_mappings
 from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
-from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
 from medmost.store.database import T, Work
 from medmost.store.records import links
@@ -44,8 +40,12 @@ from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.context import Context
 from medmost.sync.rereads.patient_links import close_link, read_backlog
 from simulation.database import open_connection
-from simulation.stepped_systems import Behavior, PausePoint, PendingEvents, SteppedSystem, Webhook
-from simulation.stepped_users import (
+from support.clocks import ManualClock
+from support.console.conflicts import listed_conflicts
+from support.memory.database import empty_database
+from support.memory.records import Effect, Stored, TickingClock
+from support.stepped.systems import Behavior, PausePoint, PendingEvents, SteppedSystem, Webhook
+from support.stepped.users import (
     KINDS,
     PATIENTS,
     UNLINKED_PATIENT,
@@ -54,23 +54,9 @@ from simulation.stepped_users import (
     casefolded,
     synced_fields,
 )
-from support.console.conflicts import listed_conflicts
-from support.memory.database import empty_database
-from support.memory.records import Effect, Stored, TickingClock
 
 MAPPINGS = {name: mapping for name, mapping in load_mappings().items() if name in KINDS}
 CIPHER = Cipher(bytes(range(32)))
-TableRows = dict[str, list[tuple[Any, ...]]]
-
-
-class ManualClock(StoreClock):
-    """A clock that advances only when the scenario sets it."""
-
-    def __init__(self) -> None:
-        self.at = 1_795_000_000.0
-
-    def now(self) -> float:
-        return self.at
 
 
 class BlockingDatabase(SqliteDatabase):
@@ -97,39 +83,6 @@ class BlockingDatabase(SqliteDatabase):
         for handle in (self._reader, self._writer):
             assert handle is not None
             handle.close()
-
-
-class ReusedDatabase(BlockingDatabase):
-    """An in-memory database that consecutive scenarios share, so that statements are prepared only once."""
-
-    def __init__(self) -> None:
-        super().__init__(Path(":memory:"))
-        self._open_connection(self._writer).deserialize(database_template())
-        self.initial_rows = self.dump()
-
-    def dump(self) -> TableRows:
-        """Return the rows of every table."""
-        connection = self._open_connection(self._writer)
-        tables = connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'").fetchall()
-        return {
-            name: connection.execute(f'SELECT * FROM "{name}"').fetchall()  # noqa: S608  # a table name
-            for (name,) in tables
-        }
-
-    def load(self, tables: TableRows) -> None:
-        """Replace the rows of every table."""
-
-        def restore(tx: sqlite3.Connection) -> None:
-            for name, rows in tables.items():
-                tx.execute(f'DELETE FROM "{name}"')  # noqa: S608  # a table name
-                for row in rows:
-                    tx.execute(f'INSERT INTO "{name}" VALUES ({",".join("?" * len(row))})', row)  # noqa: S608  # as above
-
-        self._transaction(restore)
-
-    def close_sync(self) -> None:
-        """Leave the connection open. Between steps, it has no transaction that a restart could lose."""
-        assert not self._open_connection(self._writer).in_transaction
 
 
 class SpacedClock(TickingClock):
@@ -181,7 +134,7 @@ class Ledger:
 
 
 class World:
-    """The systems, database and workers of one scenario."""
+    """The systems, database and workers of one test."""
 
     def __init__(self, directory: Path, behavior: Behavior) -> None:
         self.directory, self.behavior = directory, behavior
@@ -296,13 +249,6 @@ class World:
         ingest = self.receivers[webhook.side]._ingest(webhook.id, webhook.kind, webhook.payload)
         return self.start_task(f"hook {webhook.id}", ingest)
 
-    def only_blocked_pending(self) -> bool:
-        """Return whether deliveries remain, and all of them wait for a user."""
-        reasons = self.database.read_sync(
-            lambda tx: {reason for (reason,) in tx.execute("SELECT reason FROM delivery")}
-        )
-        return bool(reasons) and reasons <= self.database.read_sync(blocking_reasons)
-
     # ------------------------------------------------------------ user operations in medmost
     def link(self, patient: str) -> None:
         def add(tx: sqlite3.Connection) -> int | None:
@@ -359,29 +305,7 @@ class World:
         exists = any(ref in self.systems[side].refs(kind) for side, kind, ref in record_keys)
         return exists or any(self.value_exists(later) for later in self.lineage.children.get(value, ()))
 
-    def is_resolved(self, pair: Pair, field: str) -> bool:
-        """Return whether an operator resolved this field, in this pair or a previous pair of its records."""
-        names = (str(pair.id), pair.gosuslugi.ref, pair.emias.ref)
-        return any(
-            (name, exempt_field) in self.ledger.exempt for name in names for exempt_field in (field, "*")
-        )
-
     # ------------------------------------------------------------ timeouts and restarts
-    def advance_time(self, seconds: float, draws: list[int]) -> None:
-        """Advance the clock. A request whose deadline has passed arrives now or never, and its sender times
-        out.
-        """
-        self.clock.at += seconds
-        for point in [
-            pending for pending in self.in_transit if pending.at + self.context.deadline <= self.clock.at
-        ]:
-            self.arrive(point, delivered=draws[0] % 2 == 0)
-        for task in list(self.tasks):
-            if task.at and task.at.before and task.at.at + self.context.deadline <= self.clock.at:
-                self.ledger.faults["timeout"] += 1
-                if task.at.arrive is not None and draws[1] % 2 == 0:
-                    task.at.arrive()
-                self.step(task, Transient("MM-SYS-LOST", "нет ответа", "no response"))
 
     def arrive(self, point: PausePoint, *, delivered: bool = True) -> None:
         self.in_transit.remove(point)
@@ -449,49 +373,6 @@ class World:
                 self.ledger.problems.append(
                     f"lost edit: {kind} {stored.ref} deleted at {side} with new {lost}"
                 )
-
-
-class InMemoryWorld(World):
-    """A world that writes no files. A process can use only one instance at a time."""
-
-    def __init__(self, behavior: Behavior) -> None:
-        super().__init__(Path(os.devnull), behavior)
-
-    def _create_database(self) -> None:
-        reused_database().load(reused_database().initial_rows)
-
-    def _open_database(self) -> BlockingDatabase:
-        return reused_database()
-
-
-class WorldSnapshot:
-    """A copy of an `InMemoryWorld` without running tasks, from which many scenarios can start."""
-
-    def __init__(self, world: InMemoryWorld) -> None:
-        self._rows = reused_database().dump()
-        self._shared = {id(item): item for item in (CIPHER, reused_database(), MAPPINGS, *MAPPINGS.values())}
-        file = io.BytesIO()
-        pickler = pickle.Pickler(file)
-        pickler.persistent_id = self._shared_id  # type: ignore[method-assign]  # the documented hook
-        pickler.dump(world)
-        self._pickled = file.getvalue()
-
-    def _shared_id(self, item: object) -> int | None:
-        """Return the ID of an object that copies share. A closure has state, so pickling it fails."""
-        if isinstance(item, FunctionType) and item.__closure__ is None:
-            self._shared[id(item)] = item
-        return id(item) if id(item) in self._shared else None
-
-    def restore(self) -> InMemoryWorld:
-        reused_database().load(self._rows)
-        unpickler = pickle.Unpickler(io.BytesIO(self._pickled))  # noqa: S301  # written by this class
-        unpickler.persistent_load = self._shared.__getitem__  # type: ignore[method-assign]  # as above
-        return unpickler.load()
-
-
-@cache
-def reused_database() -> ReusedDatabase:
-    return ReusedDatabase()
 
 
 @cache

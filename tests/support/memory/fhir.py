@@ -31,6 +31,7 @@ class FhirServer:
         silent: Whether writes return no resource.
         opaque: Whether version IDs are hashes.
         transactions: Whether the server declares transactions.
+        atomic: Whether a transaction is all or nothing. Otherwise, its entries are applied one by one.
         lists_updates: Whether a type's history has entries for existing resources too.
         tick: The time that passes with each write.
         before: A function that is called before each request.
@@ -44,6 +45,7 @@ class FhirServer:
         self.deleted: dict[str, list[dict[str, Any]]] = {}
         self.ignores: set[str] = set()
         self.foreign = self.silent = self.opaque = self.transactions = self.lists_updates = False
+        self.atomic = True
         self.page_size = PAGE_SIZE
         self.found_ids: set[str] = set()
         self.hosts: set[str] = set()
@@ -133,13 +135,19 @@ class FhirServer:
         return self.respond(200, resource)
 
     def _transaction(self, entries: list[Resource]) -> HttpResponse:
-        for request in (entry["request"] for entry in entries if entry["request"]["method"] == "PUT"):
+        def is_stale(request: Resource) -> bool:
             type_, ref = request["url"].split("/")
-            if request["ifMatch"] != f'W/"{self.records[type_][ref]["meta"]["versionId"]}"':
-                return self.reject(409, "another version is current")
-        self.written += [entry["resource"] for entry in entries]
-        results = [{"resource": self.put(e["resource"]), "response": {"status": "200 OK"}} for e in entries]
-        return self.respond(200, {"entry": results})
+            return request["ifMatch"] != f'W/"{self.records[type_][ref]["meta"]["versionId"]}"'
+
+        def apply(entry: Resource) -> Resource:
+            if is_stale(entry["request"]):
+                return {"response": {"status": "412"}}
+            self.written.append(entry["resource"])
+            return {"resource": self.put(entry["resource"]), "response": {"status": "200 OK"}}
+
+        if self.atomic and any(is_stale(entry["request"]) for entry in entries):
+            return self.reject(409, "another version is current")
+        return self.respond(200, {"entry": [apply(entry) for entry in entries]})
 
     def _capabilities(self) -> HttpResponse:
         if self.transactions:

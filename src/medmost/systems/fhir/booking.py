@@ -1,10 +1,15 @@
-"""Write an Appointment together with its Slots: in one transaction if possible, and otherwise in steps."""
+"""Write an Appointment together with its Slots.
+
+A server can declare transactions and still apply their entries separately. A Slot is therefore reserved by a
+request of its own before the Appointment is written, and a transaction only frees the vacated Slots.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from uuid import uuid4
+from itertools import compress
+from typing import cast
 
 import structlog
 
@@ -64,6 +69,7 @@ class Bookings:
         self._http, self._client, self._system = http, client, system
         self._options = system.fhir or FhirOptions()
         self._root = system.records.removesuffix("/{collection}")
+        self._is_known_nonatomic = False
         self.slots = Slots(client, self.update_slot)
 
     async def write(self, change: Change, send: Send, until: float) -> SystemResponse:
@@ -73,47 +79,58 @@ class Bookings:
             return await send()
         origin = path_reader(self._system.record.origin or "medmost.origin")(change.stored)
         owner = str(origin or change.origin or f"Appointment/{change.stored.get('id')}")
-        if await self._has_transactions(until):
+        if change.reserves:
             with before_write():
-                slots = await self._changed_slots(change, owner, until)
-            if not slots:
-                return await send()
-            try:
-                return await self._transaction(change, slots, until)
-            except MedmostError as error:
-                # Nothing was applied. Separate requests show which resource is rejected, if any.
-                if not may_be_rejection(error):
-                    raise
-        return await self._in_steps(change, owner, send, until)
+                change.assign(await self.slots.reserve(change.resource, owner, until))
+        try:
+            response = await self._in_transaction(change, owner, until)
+            return response or await self._in_steps(change, owner, send, until)
+        except (Refused, Stale):
+            if change.reserves:
+                await self._release(_without_slots_of(change.resource, change.stored), owner, until)
+            raise
 
     async def _has_transactions(self, until: float) -> bool:
         requests = (self._system.create, self._system.change, self._system.delete)
         is_standard = not any(r.at or r.body or r.method or r.ask or r.later for r in requests)
-        return (
-            self._options.transactions
-            and is_standard
-            and (await self._client.capabilities(until)).transactions
-        )
+        is_allowed = self._options.transactions and is_standard and not self._is_known_nonatomic
+        return is_allowed and (await self._client.capabilities(until)).transactions
 
-    async def _changed_slots(self, change: Change, owner: str, until: float) -> list[Doc]:
-        reserved = None
-        if change.reserves:
-            change.assign(reserved := await self.slots.choose(change.resource, owner, until))
-        held = await self.slots.held_by(_left_behind(change), owner, until)
-        return [*filter(None, [reserved]), *map(freed, held)]
+    async def _in_transaction(self, change: Change, owner: str, until: float) -> SystemResponse | None:
+        """Write the Appointment and free its vacated Slots in one request.
 
-    async def _transaction(self, change: Change, slots: list[Doc], until: float) -> SystemResponse:
-        system, stored, side = self._system, change.stored, self._http.side
-        definition = system.create if not stored else system.change if change.resource else system.delete
-        headers = filled_all(definition.headers, {"origin": change.origin, "key": f"{change.key}-bundle"})
-        if stored:
-            request = _conditional("PUT" if change.resource else "DELETE", stored)
-        else:
-            condition = headers.pop("If-None-Exist", None)
-            request = {"method": "POST", "url": "Appointment"} | (
-                {"ifNoneExist": condition} if condition else {}
-            )
-        entries = [self._entry(_conditional("PUT", slot), slot) for slot in slots]
+        Return None if the Appointment was not written. Separate requests then show what is rejected.
+        """
+        with before_write():
+            if not change.releases or not await self._has_transactions(until):
+                return None
+            vacated = await self.slots.held_by(_left_behind(change), owner, until)
+        if not vacated:
+            return None
+        try:
+            results = await self._send_transaction(change, vacated, until)
+        except MedmostError as error:
+            if may_be_rejection(error):
+                return None
+            raise
+        applied = [str(member(result, "response", "status")).startswith("2") for result in results]
+        if not all(applied):
+            log.warning("the FHIR server applied part of a transaction, using separate requests from now on")
+            self._is_known_nonatomic = True
+            if not applied[-1]:
+                for slot in compress(vacated, applied):
+                    await self.slots.restore(slot, until)
+                return None
+            await self._release(_left_behind(change), owner, until)
+        outcome, resource = results[-1]["response"], results[-1].get("resource")
+        headers = {name: outcome[name.lower()] for name in ("Location", "ETag") if name.lower() in outcome}
+        return SystemResponse(self._http.side, 200, headers, encode_json(resource) if resource else b"")
+
+    async def _send_transaction(self, change: Change, vacated: list[Doc], until: float) -> list[Doc]:
+        """Return the result of each entry. The Appointment's result is the last."""
+        definition = self._system.change if change.resource else self._system.delete
+        request = _conditional("PUT" if change.resource else "DELETE", change.stored)
+        entries = [self._entry(_conditional("PUT", slot), freed(slot)) for slot in vacated]
         entries.append(self._entry(request, change.resource))
         call = Call(
             operation="write",
@@ -121,36 +138,29 @@ class Bookings:
             route=self._root or "/",
             path=self._root or "/",
             until=until,
-            headers=headers,
+            headers=filled_all(definition.headers, {"origin": change.origin, "key": f"{change.key}-bundle"}),
             body=encode_json({"resourceType": "Bundle", "type": "transaction", "entry": entries}),
-            content_type=system.accepts,
+            content_type=self._system.accepts,
         )
         results = (await self._http.call(call)).object().get("entry")
-        if not isinstance(results, list) or [
-            str(member(result, "response", "status"))[:1] for result in results
-        ] != ["2"] * len(entries):
-            raise invalid_response_error(side, _("the response does not confirm the whole transaction"))
-        outcome, resource = results[-1]["response"], results[-1].get("resource")
-        headers = {name: outcome[name.lower()] for name in ("Location", "ETag") if name.lower() in outcome}
-        return SystemResponse(side, 200, headers, encode_json(resource) if resource else b"")
+        is_complete = (
+            isinstance(results, list)
+            and len(results) == len(entries)
+            and all(member(result, "response", "status") for result in results)
+        )
+        if not is_complete:
+            message = _("the response does not confirm the whole transaction")
+            raise invalid_response_error(self._http.side, message)
+        return cast("list[Doc]", results)
 
     def _entry(self, request: Doc, resource: Doc) -> Doc:
-        is_new = request["method"] == "POST"
-        url = uuid4().urn if is_new else f"{self._client.bases[0]}/{request['url']}"
+        url = f"{self._client.bases[0]}/{request['url']}"
         return {"request": request} | ({"fullUrl": url, "resource": resource} if resource else {})
 
     async def _in_steps(self, change: Change, owner: str, send: Send, until: float) -> SystemResponse:
-        if change.reserves:
-            with before_write():
-                change.assign(await self.slots.reserve(change.resource, owner, until))
-        try:
-            with before_write():
-                await self.slots.announce_release(_left_behind(change), owner, until)
-            response = await send()
-        except (Refused, Stale):
-            if change.reserves:
-                await self._release(_without_slots_of(change.resource, change.stored), owner, until)
-            raise
+        with before_write():
+            await self.slots.announce_release(_left_behind(change), owner, until)
+        response = await send()
         if response.status not in self._system.change.later:
             await self._release(_left_behind(change), owner, until)
         return response

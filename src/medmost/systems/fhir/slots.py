@@ -1,7 +1,7 @@
 """Reserve and release the Slot of an Appointment. A plain FHIR server does not prevent double booking.
 
-Without transactions, a Slot is marked as `UNCONFIRMED` before its Appointment is written. The mark is a
-durable record of the intent, from which `finish` completes the work after any interruption.
+A Slot that changes by a request of its own is marked as `UNCONFIRMED` before its Appointment is written. The
+mark is a durable record of the intent, from which `finish` completes the work after any interruption.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Slots:
     def __init__(self, client: FhirClient, update: Update) -> None:
         self._client, self._update = client, update
 
-    async def choose(self, appointment: Doc, owner: str, until: float) -> Doc | None:
+    async def _choose(self, appointment: Doc, owner: str, until: float) -> Doc | None:
         """Return the appointment's Slot as it must be stored, or None if there is no Slot at that time.
 
         `owner` identifies the booking. Raises `Refused` with the meaning `slot_taken` if no Slot is free.
@@ -54,9 +54,9 @@ class Slots:
         )
 
     async def reserve(self, appointment: Doc, owner: str, until: float) -> Doc | None:
-        """Store and return the result of `choose`."""
+        """Store and return the result of `_choose`."""
         for __ in range(MAX_ATTEMPTS):
-            if (slot := await self.choose(appointment, owner, until)) is None:
+            if (slot := await self._choose(appointment, owner, until)) is None:
                 return None
             # Servers ignore an update without changes, so the time makes a retry renew the reservation.
             period = {"start": self._client.server_time.now().isoformat(timespec="seconds")}
@@ -88,6 +88,13 @@ class Slots:
     async def release(self, appointment: Doc, owner: str, until: float) -> None:
         for slot in await self.held_by(appointment, owner, until):
             await self._update(freed(slot), until)
+
+    async def restore(self, slot: Doc, until: float) -> None:
+        """Undo the release of `slot`, unless another booking has taken it since."""
+        current, __ = await self._client.read("Slot", str(slot["id"]), until)
+        if current is not None and current.get("status") == "free":
+            with suppress(Stale):
+                await self._update(slot | {"meta": current["meta"]}, until)
 
     async def finish(self, until: Callable[[], float]) -> list[str]:
         """Free or confirm a page of unconfirmed Slots, and return the IDs of the freed ones."""

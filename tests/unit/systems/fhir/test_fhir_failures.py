@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain.errors import Refused, Transient
+from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Side
 from medmost.features.audit.repair import repair
 from medmost.features.audit.reservations import leaked_slot_findings
@@ -168,18 +168,60 @@ async def test_reservation_expires_only_without_an_appointment(is_retried: bool)
     assert "unconfirmed" not in str(clinic.server.records["Slot"])
 
 
-async def test_booking_and_cancellation_are_one_write_each_with_transactions() -> None:
+def is_transaction(request: HttpRequest) -> bool:
+    return request.url.endswith("/fhir/")
+
+
+def race(clinic: Clinic, rival: dict) -> None:
+    """Store `rival` just before medmost's next write."""
+
+    def before(request: HttpRequest) -> None:
+        if request.method == "PUT" or is_transaction(request):
+            recover(clinic)
+            clinic.put(rival)
+
+    clinic.server.before = before
+
+
+async def test_cancellation_is_one_write_with_transactions() -> None:
     clinic = Clinic(*directory(), patient(), slot())
     clinic.server.transactions = True
-    fail(clinic, lambda request: request.method == "PUT" or request.url.endswith("/Appointment"))
     visit = await clinic.create("visit", BOOKING)
     assert slot_status(clinic) == "busy"
+    fail(clinic, lambda request: request.method == "PUT")
     await clinic.update("visit", visit.ref, status="cancelled")
     assert slot_status(clinic) == "free"
-    clinic.server.before = lambda r: clinic.put(slot(status="busy")) if r.url.endswith("/fhir/") else None
+
+
+@pytest.mark.parametrize("is_atomic", [True, False])
+async def test_slot_that_was_just_taken_gets_no_second_appointment(is_atomic: bool) -> None:
+    clinic = Clinic(*directory(), patient(), slot())
+    clinic.server.transactions, clinic.server.atomic = True, is_atomic
+    race(clinic, slot(status="busy"))
     with pytest.raises(Refused) as caught:
-        await clinic.create("visit", BOOKING, "mm-2")
-    assert (caught.value.means, len(clinic.server.records["Appointment"])) == ("slot_taken", 1)
+        await clinic.create("visit", BOOKING)
+    assert caught.value.means == "slot_taken"
+    assert "Appointment" not in clinic.server.records
+
+
+async def test_partial_transaction_is_undone_and_is_the_last_one() -> None:
+    clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment())
+    clinic.server.transactions, clinic.server.atomic = True, False
+    race(clinic, appointment(comment="confirmed by phone"))
+    with pytest.raises(Stale):
+        await clinic.update("visit", "a", status="cancelled")
+    assert slot_status(clinic) == "busy"
+    fail(clinic, is_transaction)
+    await clinic.update("visit", "a", status="cancelled")
+    assert slot_status(clinic) == "free"
+
+
+async def test_slot_is_freed_separately_if_only_the_appointment_was_applied() -> None:
+    clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment())
+    clinic.server.transactions, clinic.server.atomic = True, False
+    race(clinic, slot(status="busy", comment="another room"))
+    await clinic.update("visit", "a", status="cancelled")
+    assert (slot_status(clinic), clinic.server.records["Appointment"]["a"]["status"]) == ("free", "cancelled")
 
 
 async def test_audit_finds_and_frees_only_leaked_slots(tmp_path: Path) -> None:

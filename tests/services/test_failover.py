@@ -129,6 +129,38 @@ async def test_every_host_must_confirm_a_promotion(servers: Cluster, tmp_path: P
     assert verdicts == ["waiting", "waiting", verdict]
 
 
+@pytest.mark.parametrize("is_restart_lost", [False, True])
+async def test_a_host_that_stopped_cleanly_does_not_delay_a_promotion(
+    servers: Cluster, tmp_path: Path, is_restart_lost: bool
+) -> None:
+    async def write_on(host: str) -> list:
+        (tmp_path / host).mkdir(exist_ok=True)
+        async with process(servers.url, tmp_path / host, both_systems()) as here:
+            await here.database.write(lambda tx: settings.set_setting(tx, "any", host))
+            return await stops(here)
+
+    await write_on("first")
+    await write_on("second")
+    servers.stop_replication()
+    if is_restart_lost:
+        await write_on("second")
+    servers.fail_over()
+    assert await write_on("first") == []
+    assert await write_on("second") == [("MM-BRAKE-ROLLBACK", "server:changed")] * is_restart_lost
+
+
+async def test_stamps_overwritten_by_an_old_copy_prove_nothing(servers: Cluster, tmp_path: Path) -> None:
+    async with process(servers.url, tmp_path, both_systems()) as here:
+        await here.database.write(lambda tx: settings.set_setting(tx, "any", "1"))
+        servers.stop_replication()
+    files = RecoveryFiles(tmp_path / "medmost.recovery")
+    (stamp,) = files.stamps()
+    files.save_stamp(stamp._replace(at=stamp.at - 3600))
+    servers.fail_over()
+    async with process(servers.url, tmp_path, both_systems()) as here:
+        assert await stops(here) == [("MM-BRAKE-ROLLBACK", "server:changed")]
+
+
 async def test_a_stopped_synchronous_standby_is_reported_until_it_returns(servers: Cluster) -> None:
     database, causes = await PostgresqlDatabase(servers.url).open(), asyncio.Queue()
     servers.configure(PRIMARY, "synchronous_standby_names", "*")

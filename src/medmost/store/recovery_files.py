@@ -16,6 +16,7 @@ from typing import Final, NamedTuple, TypeVar
 import msgspec
 
 from medmost.files.access import inherit_owner
+from medmost.files.identity import file_id
 from medmost.store import rollback, settings
 from medmost.store.rollback import CommitPosition
 from medmost.store.transaction import Transaction
@@ -87,12 +88,12 @@ class RecoveryFiles:
 
     @cached_property
     def site(self) -> str:
-        """The ID of this directory. A copy or a restored backup has another ID, because its files are old."""
+        """The ID of this directory. A copy or a restored backup has old stamps, so it has another ID."""
         path = self._path("site")
         if not path.exists():
             self._write(path, b"", durable=False)
         try:
-            return f"{path.stat().st_ctime_ns:x}"
+            return file_id(path)
         except OSError:
             return "unwritable"
 

@@ -446,8 +446,20 @@ class PostgresqlDatabase(Database):
             return
         self._closing.set()
         await asyncio.get_running_loop().run_in_executor(self._writer_thread, self._compact_counts)
+        await asyncio.get_running_loop().run_in_executor(self._writer_thread, self._close_stamp)
         await close_on_thread(self._reader_thread, self._reading.close)
         await close_on_thread(self._writer_thread, self._writing.close)
+
+    def _close_stamp(self) -> None:
+        """Make the final commit, which releases this writer from confirming a later promotion."""
+        if self.recovery_files is None or not self._stamped_at or self._rolled_back or self._writing.lost():
+            return
+        with suppress(psycopg.Error):  # without this commit, the host must confirm as after a crash
+            connection = self._writing.connection()
+            with connection.transaction(), connection.pipeline() as pipeline:
+                connection.execute("SET LOCAL synchronous_commit = local")  # a standby may be down
+                tx = PostgresqlTransaction(connection, pipeline, lambda: None)
+                switchover.close_stamp(tx, self.recovery_files.site, self.writer)
 
 
 def _run_with_key_check(keys: Keys | None, tx: Transaction, work: Work[T]) -> T:

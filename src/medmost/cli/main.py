@@ -191,11 +191,11 @@ def run_(config: Config = None) -> None:
     import asyncio
 
     from medmost.logging import configure
-    from medmost.server.recovering import load_when_secrets_are_available
+    from medmost.server.recovering import run_supervised
     from medmost.server.run import run
 
     configure(json=not sys.stderr.isatty())
-    asyncio.run(run(load_when_secrets_are_available(lambda: load_command_config(config))))
+    asyncio.run(run_supervised(lambda: load_command_config(config), run))
 
 
 @app.command()
@@ -210,12 +210,14 @@ def worker(
     import asyncio
 
     from medmost.logging import configure
-    from medmost.server.recovering import load_when_secrets_are_available
+    from medmost.server.recovering import run_supervised
     from medmost.server.worker import work
     from medmost.sync.engine.roles import parse
 
     configure(json=not sys.stderr.isatty())
-    asyncio.run(work(load_when_secrets_are_available(lambda: load_command_config(config)), parse(roles)))
+    asyncio.run(
+        run_supervised(lambda: load_command_config(config), lambda loaded: work(loaded, parse(roles)))
+    )
 
 
 app.command("check")(check)

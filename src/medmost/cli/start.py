@@ -6,6 +6,7 @@ Users and monitoring systems call `status` most often, so it is handled before t
 from __future__ import annotations
 
 import gc
+import os
 import sys
 
 from medmost.terminal.encoding import configure_output_encoding
@@ -15,6 +16,8 @@ def main() -> None:
     """Run the `medmost` command."""
     gc.set_threshold(100_000, 10, 20)  # imports create many objects but little garbage
     configure_output_encoding()
+    if os.getpid() == 1:
+        _exit_on_sigterm()
     from medmost.cli.quick_status import quick_status
 
     code = quick_status(sys.argv[1:])
@@ -23,6 +26,13 @@ def main() -> None:
 
         run_cli()
     sys.exit(code)
+
+
+def _exit_on_sigterm() -> None:
+    """Imitate the default action, which the kernel does not apply to the first process of a container."""
+    import signal
+
+    signal.signal(signal.SIGTERM, lambda number, _frame: os._exit(128 + number))
 
 
 if __name__ == "__main__":

@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import Any, Final
@@ -22,6 +21,7 @@ from medmost.app import App
 from medmost.config import Config, load_config
 from medmost.config.errors import SecretUnavailable
 from medmost.domain.errors import Fatal, MedmostError, Unusable
+from medmost.server import supervisor
 from medmost.server.http import serve
 from medmost.sleep import sleep_unless_stopped
 
@@ -55,6 +55,7 @@ class _Incident:
         if error.code != self.code:
             log.error("the state database is unavailable, waiting", code=error.code, reason=error.en)
         self.code = error.code
+        supervisor.report_waiting(error.code)
 
     def reopened(self) -> None:
         if self.code == "MM-STATE-WRITE":  # a database on a full disk opens, and fails at a later write
@@ -67,14 +68,21 @@ class _Incident:
         self.code = ""
 
 
-def load_when_secrets_are_available(load: Callable[[], Config]) -> Config:
+async def run_supervised(load: Callable[[], Config], main: Callable[[Config], Awaitable[None]]) -> None:
+    """Load the configuration and run `main` with it, reporting to the supervisor from the start."""
+    async with supervisor.supervised():
+        await main(await load_when_secrets_are_available(load))
+
+
+async def load_when_secrets_are_available(load: Callable[[], Config]) -> Config:
     """Load the configuration, retrying while a secret's command fails, because its store may start later."""
     while True:
         try:
-            return load()
+            return await asyncio.to_thread(load)
         except SecretUnavailable as error:
             log.warning("waiting for a secret", code=error.code, reason=error.en, again_in=SECRET_SECONDS)
-            time.sleep(SECRET_SECONDS)
+            supervisor.report_waiting(error.code)
+            await asyncio.sleep(SECRET_SECONDS)
 
 
 async def serve_through_outages(
@@ -123,7 +131,7 @@ async def serve_through_outages(
                 incident.failed(error)
             await sleep_unless_stopped(terminated, RETRY_SECONDS)
             with contextlib.suppress(MedmostError):  # the password or the key may have been rotated
-                config = load_config(config.folder, os.environ)
+                config = await asyncio.to_thread(load_config, config.folder, os.environ)
 
 
 async def _unless(terminated: asyncio.Event, opening: Awaitable[App]) -> App | None:

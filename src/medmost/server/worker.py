@@ -12,6 +12,7 @@ from medmost.config import Config
 from medmost.console.app import make_console
 from medmost.domain.errors import Fatal
 from medmost.features.booking.runner import BookingRunner
+from medmost.server import supervisor
 from medmost.server.control_socket import serve_control
 from medmost.server.jobs import SERVES, jobs
 from medmost.server.recovering import serve_through_outages
@@ -81,5 +82,6 @@ async def _perform(app: App, stop: asyncio.Event, roles: frozenset[str]) -> None
                 works.append(probe_systems(app, stop))
         else:
             works.append(serve_metrics(app, stop))
+            supervisor.report_ready()
         log.info("a worker runs", roles=sorted(roles))
         await run_until_stop(app, works, stop)

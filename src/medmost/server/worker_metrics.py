@@ -15,6 +15,7 @@ from prometheus_client import make_asgi_app
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
+from medmost.server import supervisor
 from medmost.server.http import serve
 from medmost.sleep import sleep_unless_stopped
 from medmost.store import settings
@@ -45,7 +46,7 @@ async def serve_metrics(app: App, stop: asyncio.Event) -> None:
 
 
 async def serve_console(console: Any, app: App, stop: asyncio.Event) -> None:
-    """Reserve the console's port and serve the console.
+    """Reserve the console's port and serve the console. The process is ready once it listens.
 
     Raises:
         Fatal: MM-WEB-PORT if the port remains in use.
@@ -57,7 +58,7 @@ async def serve_console(console: Any, app: App, stop: asyncio.Event) -> None:
         deadline = asyncio.get_running_loop().time() + RELEASE_TIMEOUT_SECONDS
     while not stop.is_set():
         try:
-            await serve(console, host, port, stop)
+            await serve(console, host, port, stop, bound=lambda _: supervisor.report_ready())
         except Fatal:
             if asyncio.get_running_loop().time() >= deadline:
                 raise

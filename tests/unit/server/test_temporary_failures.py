@@ -12,14 +12,18 @@ from medmost.features.notifications.state import Event, NotifierState
 from medmost.server import recovering
 
 
-def test_failing_secret_command_is_retried_unless_it_is_missing(
+async def test_failing_secret_command_is_retried_unless_it_is_missing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(recovering, "SECRET_SECONDS", 0)
     late = "command:sh -c 'cat secret || { echo ready > secret; exit 1; }'"
-    assert recovering.load_when_secrets_are_available(lambda: read_secret(tmp_path, {}, late)) == "ready"
+    assert (
+        await recovering.load_when_secrets_are_available(lambda: read_secret(tmp_path, {}, late)) == "ready"
+    )
     with pytest.raises(Fatal, match="MM-CFG-SECRET"):
-        recovering.load_when_secrets_are_available(lambda: read_secret(tmp_path, {}, "command:./missing"))
+        await recovering.load_when_secrets_are_available(
+            lambda: read_secret(tmp_path, {}, "command:./missing")
+        )
 
 
 @pytest.mark.parametrize(("minutes", "critical"), [(4, [False, False]), (20, [False, True, True])])

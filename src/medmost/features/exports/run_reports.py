@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import msgspec
 
 from medmost.app import App
@@ -31,10 +33,12 @@ async def make_report(app: App, request: MakeReport) -> ReportFile:
         raise not_found_error(request.id)
     suffix = f".{request.format}"
     if request.what == "plan":
-        content = plan_file(msgspec.convert(stored, Plan), suffix, kinds, request.lang)
+        content = await asyncio.to_thread(
+            plan_file, msgspec.convert(stored, Plan), suffix, kinds, request.lang
+        )
     else:  # the report of a migration contains its final audit
         report = msgspec.convert(stored.get("compared") or stored, AuditReport)
-        content = report_file(report, suffix, kinds, request.lang)
+        content = await asyncio.to_thread(report_file, report, suffix, kinds, request.lang)
     entry = {"act": "export", "what": f"{request.what} {request.id}", "actor": request.actor}
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     return ReportFile(f"medmost-{request.what}-{request.id}{suffix}", content)

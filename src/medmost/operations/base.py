@@ -8,6 +8,7 @@ from typing import Annotated, Any, ClassVar, Generic, TypedDict, TypeVar, get_ar
 import msgspec
 
 from medmost.domain.errors import Fatal
+from medmost.files.output import OutputFile
 from medmost.operations.rights import Right
 from medmost.translation import gettext as _
 
@@ -63,6 +64,7 @@ class Request(msgspec.Struct, Generic[ResponseT], forbid_unknown_fields=True):
 
     operation: ClassVar[str]
     right: ClassVar[Right]
+    output_file: ClassVar[OutputFile | None] = None
 
     @classmethod
     def response_type(cls) -> type[ResponseT]:

@@ -3,12 +3,16 @@
 It is a Unix socket with mode 0600 in the configuration directory. A request is one JSON line, ``{"do": name,
 "with": {...}}``. The response is any number of ``{"progress": …}`` lines followed by one ``{"exit": n,
 "result": …}`` or ``{"error": …}`` line.
+
+If the request has ``"output": field``, that argument is the path of a file that the client writes. Its
+content precedes the last line, as ``{"file": size}`` and that many bytes.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import socket
 import struct
 from collections.abc import AsyncIterator
@@ -18,10 +22,12 @@ from typing import Any
 import orjson
 
 from medmost import failures
+from medmost.domain.errors import MedmostError
 from medmost.files.access import to_file_error
+from medmost.files.tempdir import PrivateDirectory
 from medmost.operations.progress import Operate
 from medmost.store.history.journal import CLI_UID
-from medmost.terminal.control_client import LINE_LIMIT, SOCKET, message_line, short_socket_path
+from medmost.terminal.control_client import CHUNK_BYTES, LINE_LIMIT, SOCKET, message_line, short_socket_path
 
 GRACE_SECONDS = 2.0
 """The grace period for commands at shutdown. A command that takes longer is canceled and must be rerun."""
@@ -93,10 +99,45 @@ async def _respond(request: dict[str, Any], writer: asyncio.StreamWriter, operat
         send({"progress": [what, done, total]})
 
     try:
-        code, result = await operate(str(request["do"]), dict(request.get("with", {})), progress)
+        async with _redirect_output(dict(request.get("with", {})), request.get("output"), writer) as args:
+            code, result = await operate(str(request["do"]), args, progress)
+        if field := request.get("output"):  # the result must name the client's file
+            result = {
+                name: request["with"][field] if value == args[field] else value
+                for name, value in result.items()
+            }
         send({"exit": code, "result": result})
     except Exception as error:
         file_error = to_file_error(error) if isinstance(error, OSError) else None
         failure = file_error or failures.contained(error, "a command failed", operation=request.get("do"))
         send({"error": [failure.code, failure.ru, failure.en]})
     await writer.drain()
+
+
+@contextlib.asynccontextmanager
+async def _redirect_output(
+    args: dict[str, Any], field: str | None, writer: asyncio.StreamWriter
+) -> AsyncIterator[dict[str, Any]]:
+    """Yield the arguments with a temporary path in `field`, and then send that file to the client.
+
+    A file is also sent if the operation fails after writing it, as an erasure can.
+    """
+    if not field:
+        yield args
+        return
+    with PrivateDirectory() as directory:
+        path = Path(directory, Path(args[field]).name)
+        try:
+            yield args | {field: str(path)}
+        except MedmostError:
+            await _send_file(path, writer)
+            raise
+        await _send_file(path, writer)
+
+
+async def _send_file(path: Path, writer: asyncio.StreamWriter) -> None:
+    with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
+        writer.write(message_line({"file": os.fstat(file.fileno()).st_size}))
+        while chunk := await asyncio.to_thread(file.read, CHUNK_BYTES):
+            writer.write(chunk)
+            await writer.drain()

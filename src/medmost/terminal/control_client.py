@@ -10,7 +10,7 @@ import os
 import socket
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 import orjson
 
@@ -19,10 +19,14 @@ from medmost.files.access import reason
 from medmost.operations.progress import Progress
 from medmost.translation import gettext as _
 
+if TYPE_CHECKING:
+    from medmost.files.output import OutputFile
+
 SOCKET = "medmost.sock"
 MAX_SOCKET_PATH_BYTES = 107
 """Maximum length of a Unix socket path on Linux, in bytes."""
 LINE_LIMIT = 64 * 1024 * 1024
+CHUNK_BYTES = 1024 * 1024
 
 
 @contextlib.contextmanager
@@ -63,16 +67,17 @@ def message_line(message: dict[str, Any]) -> bytes:
 
 
 def send_to_server(
-    folder: Path, operation: str, args: dict[str, Any], progress: Progress
+    folder: Path, operation: str, args: dict[str, Any], progress: Progress, output: OutputFile | None = None
 ) -> tuple[int, Any] | None:
     """Execute an operation in the running process and return its exit code and result.
 
-    Return None if no process is listening on the socket.
+    Return None if no process is listening on the socket. If `output` is set, this process receives and writes
+    that file, because a sandboxed service sees another file system and has other permissions.
 
     Raises:
         Fatal: The socket is not accessible, or the process returned an error or exited before responding.
     """
-    request = message_line({"do": operation, "with": args})
+    request = message_line({"do": operation, "with": args, "output": output.field if output else None})
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         try:
             with short_socket_path(folder) as socket_path:
@@ -87,10 +92,26 @@ def send_to_server(
                 message = orjson.loads(line)
                 if "progress" in message:
                     progress(*message["progress"])
+                elif "file" in message and output is not None:
+                    output.write(Path(args[output.field]), _chunks(lines, message["file"]))
                 elif "error" in message:
                     raise Fatal(*message["error"])
                 else:
                     return int(message["exit"]), message["result"]
-    raise Fatal(
+    raise _server_gone()
+
+
+def _chunks(stream: BinaryIO, size: int) -> Iterator[bytes]:
+    """Yield the next `size` bytes. Raise `Fatal` if the stream ends earlier."""
+    while size:
+        chunk = stream.read(min(size, CHUNK_BYTES))
+        if not chunk:
+            raise _server_gone()
+        size -= len(chunk)
+        yield chunk
+
+
+def _server_gone() -> Fatal:
+    return Fatal(
         "MM-RUN-GONE", _("the running medmost stopped before the command finished: run the command again")
     )

@@ -46,8 +46,11 @@ def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
     args = msgspec.to_builtins(request)
     try:
         config = load_command_config(folder)
+        output = request.output_file if request.output_file and args[request.output_file.field] else None
+        if output is not None:
+            output.check(Path(args[output.field]))
         with show_progress(request.operation if request.operation in STEP_TITLES else None) as progress:
-            outcome = send_to_server(config.folder, request.operation, args, progress)
+            outcome = send_to_server(config.folder, request.operation, args, progress, output)
             if outcome is not None:
                 return outcome
             import asyncio  # slow to import and needed only for local execution

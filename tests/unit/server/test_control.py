@@ -10,6 +10,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from medmost.domain.errors import Fatal, MedmostError
+from medmost.files.output import OutputFile
 from medmost.operations.progress import Progress, no_progress
 from medmost.server import control_socket
 from medmost.server.control_socket import serve_control
@@ -106,3 +107,30 @@ async def test_oversized_request_or_response_raises_an_error(
         for args in ({"length": 1000}, {"length": 1, "rows": "x" * 1000}):
             with pytest.raises(Fatal, match="MM-CLI-SIZE"):
                 await send_command(tmp_path, "list", args, no_progress)
+
+
+@pytest.mark.parametrize("fails", [False, True])
+async def test_output_file_is_written_by_the_client(tmp_path: Path, fails: bool) -> None:
+    target, content = tmp_path / "act.txt", b"\n{}" * control_client.CHUNK_BYTES
+    written: list[Path] = []
+
+    async def handler(_: str, args: dict[str, Any], __: Progress) -> tuple[int, Any]:
+        written.append(Path(args["file"]))
+        written[0].write_bytes(content)
+        if fails:
+            raise Fatal("MM-KEY-READONLY", "ключ", "key")
+        return 0, {"act": args["file"], "id": 1}
+
+    output = OutputFile("file", "MM-ERASE-ACT", existing="reject")
+    arguments = (tmp_path, "erase", {"file": str(target)}, no_progress, output)
+    async with serve_control(tmp_path, handler):
+        sending = asyncio.to_thread(control_client.send_to_server, *arguments)
+        if fails:
+            with pytest.raises(Fatal, match="MM-KEY-READONLY"):
+                await sending
+        else:
+            assert await sending == (0, {"act": str(target), "id": 1})
+    assert target.read_bytes() == content
+    assert target.stat().st_mode & 0o777 == 0o600
+    assert written[0].name == target.name
+    assert not written[0].parent.exists()

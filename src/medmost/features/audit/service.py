@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection
 from pathlib import Path
 from typing import Any
@@ -69,7 +70,7 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditRes
     ]
     if target is not None:
         trend = await app.database.read(lambda tx: runs.newest(tx, "audit", limit=TREND_RUNS))
-        write_report(report, target, titles, lang, trend[::-1])
+        await asyncio.to_thread(write_report, report, target, titles, lang, trend[::-1])
         result["report"] = target.name
     return msgspec.convert(result, AuditResult)
 

@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 from msgspec import UNSET, Meta, Struct, UnsetType
 
 from medmost.domain.record import Fields
+from medmost.files.output import OutputFile
 from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
@@ -126,6 +127,8 @@ class ListCorrections(Request[Corrections]):
 
     `limit` is the number of comparisons to check. Those that now match are omitted.
     """
+
+    output_file = OutputFile("file", "MM-ENTRY-FILE", existing="replace")
 
     kind: str | None = None
     organization: str | None = None

@@ -6,6 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from medmost.files.output import OutputFile
 from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
@@ -28,9 +29,11 @@ class ErasedPerson(Struct):
 class ErasePerson(WriteOperation[ErasedPerson]):
     """Erase a patient's data
 
-    `file` is the path for the erasure certificate. It defaults to a file in the `acts` subdirectory of the
-    configuration directory. `reason` is printed on the certificate.
+    The erasure certificate is retained in the `acts` subdirectory of the configuration directory. `file` is
+    the path for another copy. `reason` is printed on the certificate.
     """
+
+    output_file = OutputFile("file", "MM-ERASE-ACT", existing="reject")
 
     policy: str
     file: str = ""

@@ -54,20 +54,12 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
     key_file = app.context.cipher.patient_key_file
     if key_file is not None:
         await asyncio.to_thread(key_file.check_writable)
-    file = Path(request.file) if request.file else _certificate_path(app, certificate.id)
-    try:
-        if not request.file:
-            make_directory(file.parent, 0o700)
-        _write(file, render_certificate(certificate), os.O_EXCL)
-    except OSError as error:
-        message = reason(file, error)
-        raise Fatal(
-            "MM-ERASE-ACT", _("the certificate could not be written: {reason}").format(reason=message)
-        ) from error
+    files = [_certificate_path(app, certificate.id), *([Path(request.file)] if request.file else [])]
+    _create_certificates(files, render_certificate(certificate))
     try:
         entry, erased = await app.database.write(lambda tx: _erase(tx, app, certificate, actor))
     except MedmostError:
-        os.unlink(file)  # noqa: PTH108  # nothing was erased; blocking here delays no other work
+        _delete(files)  # nothing was erased
         raise
     await app.database.make_durable(erased)
     # A read also removes the keys from the key file.
@@ -76,12 +68,13 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
         f"{DIGEST_CACHE_FILE}*"
     ):  # these cache policy digests and only speed up audits
         notes.unlink(missing_ok=True)
-    _write(file, f"{entry}\n", os.O_APPEND)
+    for file in files:
+        _write(file, f"{entry}\n", os.O_APPEND)
     if key_file is not None and key_file.unsaved is not None:
         raise key_file.unsaved
     before = certificate.open_copies.isoformat(timespec="minutes") if certificate.open_copies else None
     return ErasedPerson(
-        str(file), certificate.id, certificate.records, certificate.clear_from.date().isoformat(), before
+        str(files[-1]), certificate.id, certificate.records, certificate.clear_from.date().isoformat(), before
     )
 
 
@@ -106,6 +99,24 @@ async def show_erasure_certificate(app: App, request: ShowErasureCertificate) ->
 
 def _certificate_path(app: App, number: str) -> Path:
     return app.config.folder / "acts" / f"{number}.txt"
+
+
+def _create_certificates(files: list[Path], text: str) -> None:
+    """Write the retained certificate, which is the first file, and its copies. Write all or none."""
+    for index, file in enumerate(files):
+        try:
+            if index == 0:
+                make_directory(file.parent, 0o700)
+            _write(file, text, os.O_EXCL)
+        except OSError as error:
+            _delete(files[:index])
+            message = _("the certificate could not be written: {reason}").format(reason=reason(file, error))
+            raise Fatal("MM-ERASE-ACT", message) from error
+
+
+def _delete(files: list[Path]) -> None:
+    for file in files:
+        file.unlink()
 
 
 def _build_certificate(tx: Transaction, app: App, number: str, actor: str) -> ErasureCertificate:

@@ -6,6 +6,7 @@ from typing import Any
 
 from msgspec import Struct
 
+from medmost.files.output import OutputFile
 from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
@@ -54,6 +55,8 @@ class WriteJournal(WriteOperation[ExportedJournal]):
 
     `file` must be an absolute path. If `month` (YYYY-MM, in UTC) is given, only that month is archived.
     """
+
+    output_file = OutputFile("file", "MM-CLI-FILE", existing="replace")
 
     file: str
     month: str = ""

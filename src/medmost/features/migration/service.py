@@ -108,7 +108,7 @@ async def _run_plan(app: App, kinds: list[str], request: Migrate, progress: Prog
         run.report = msgspec.to_builtins(result)
     if target is not None:
         titles = {name: mapping.kind for name, mapping in app.context.mappings.items()}
-        write_plan(plan, target, titles, request.lang)
+        await asyncio.to_thread(write_plan, plan, target, titles, request.lang)
         result.report = target.name
     return result
 

@@ -9,10 +9,12 @@ from msgspec import UNSET, Struct, UnsetType
 from medmost.domain.record import Side
 from medmost.features.audit.schemas import AuditFinding, KindCounts, Scope, VerifiedSlice
 from medmost.features.status.schemas import SyncResult, is_in_sync
+from medmost.files.output import OutputFile
 from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 Lang = Literal["ru", "en"]
+_REPORT_FILE = OutputFile("report", "MM-AUDIT-REPORT", existing="overwrite")
 
 
 class RepairSummary(Struct, kw_only=True):
@@ -73,6 +75,8 @@ class AuditNow(WriteOperation[AuditResult]):
     queued run that this request executes. `scope` selects an audit in slices instead.
     """
 
+    output_file = _REPORT_FILE
+
     kind: str | None = None
     repair: bool = False
     report: str | None = None
@@ -115,6 +119,8 @@ class ComparedPeriods(Struct):
 @operation("audit.period", Right.REPORTS)
 class ShowPeriod(Request[ComparedPeriods]):
     """Compare the audits of recent days with those of the preceding period"""
+
+    output_file = _REPORT_FILE
 
     days: int = 30
     report: str | None = None
@@ -222,6 +228,8 @@ class Migrate(WriteOperation[MigrationResult | PlannedMigration]):
     `dry_run` only reports the planned changes. `compare` runs an audit at the end. `run` is the ID of the
     queued run that this request executes.
     """
+
+    output_file = _REPORT_FILE
 
     kind: str | None = None
     dry_run: bool = False

@@ -1465,11 +1465,11 @@ database:
         - Проверьте номер.
     MM-ERASE-ACT:
       en:
-        - The erasure certificate cannot be written. Nothing was erased.
-        - Specify a new file in a directory that medmost can write to.
+        - The erasure certificate cannot be written. Nothing was erased, unless the `acts` directory has a new certificate.
+        - Specify a new file in a directory that you can write to. The service must be able to write to `acts`.
       ru:
-        - Не удалось записать акт об уничтожении. Данные не уничтожены.
-        - Укажите новый файл в каталоге, доступном medmost для записи.
+        - Не удалось записать акт об уничтожении. Данные не уничтожены, если в каталоге `acts` не появился новый акт.
+        - Укажите новый файл в каталоге, доступном вам для записи. Службе нужна запись в `acts`.
     MM-RUN-GONE:
       en:
         - The running process stopped while executing the command.

@@ -204,6 +204,7 @@ async def test_erased_patient_is_in_no_database_or_backup(tmp_path: Path) -> Non
     )
     assert NAMES[BORIS] not in text
     assert certificate.stat().st_mode & 0o777 == 0o600
+    assert [file.read_text(encoding="utf-8") for file in (tmp_path / "acts").iterdir()] == [text]
 
 
 async def test_old_backups_do_not_restore_an_erased_patient(tmp_path: Path) -> None:

@@ -48,7 +48,7 @@ def confirm(tx: Transaction, files: RecoveryFiles, server: str) -> Verdict:
     closed = _stamps(tx, CLOSED)
     active_since = max(stored.values()) - ACTIVE_SECONDS
     active = {key: at for key, at in stored.items() if at >= active_since and closed.get(key) != at}
-    own = {(stamp.site, stamp.writer): stamp.at for stamp in files.stamps()}
+    own: dict[tuple[str, ...], float] = {(stamp.site, stamp.writer): stamp.at for stamp in files.stamps()}
     if any(own.get(key, 0.0) < at - ACTIVE_SECONDS for key, at in active.items() if key[0] == files.site):
         return "unproven"  # a file could not be written, or an old copy has overwritten it
     settings.set_setting(tx, CONFIRMED + files.site, server)

@@ -3,7 +3,9 @@ SHELL := /bin/bash
 # Prefer the distribution's optimized Python. An unoptimized build earlier on PATH is about 20% slower.
 PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2> /dev/null \
 	&& echo /usr/bin/python3 || echo python3)
-BIN := .venv/bin
+# After `make production`, .venv is the live build, so the other targets use an environment of their own.
+VENV := $(if $(findstring /.releases/,$(realpath .venv)),build/venv,.venv)
+BIN := $(VENV)/bin
 ARGS ?=
 # The tests start medmost hundreds of times, so always cache bytecode.
 unexport PYTHONDONTWRITEBYTECODE
@@ -15,7 +17,7 @@ install = $(BIN)/uv pip install --quiet --python $(BIN)/python $(1) || $(PIP) $(
 SECTIONS := Common Installation Stress-tests Benchmarks Maintenance Aliases
 Common := demo test test-full check docs production help
 Installation := setup setup-dev system services clean
-Stress-tests := simulate booking chaos chaos-remd fhir migration malformed mutants test-rollback
+Stress-tests := simulate booking chaos chaos-remd fhir migration malformed mutants test-rollback test-deploy
 Benchmarks := bench bench-peers city performance
 Maintenance := translations pictures lock audit-deps release
 Aliases := weaknesses former register
@@ -27,26 +29,26 @@ help: ## list the targets
 	@$(foreach section,$(SECTIONS),echo '$(subst -, ,$(section)):'; for target in $($(section)); do \
 		printf '  %-15s' $$target; sed -n "s/^$$target:.*## //p" Makefile; done;)
 
-setup: .venv/.runtime ## create the virtual environment with the runtime dependencies
+setup: $(VENV)/.runtime ## create the virtual environment with the runtime dependencies
 	@$(BIN)/python hatch_build.py
 production: ## install medmost without the simulator and point .venv at it, for a server; ARGS=--rollback
 	$(PYTHON) tools/install.py $(ARGS)
-setup-dev: .venv/.dev ## like setup, plus the dependencies for tests and checks
+setup-dev: $(VENV)/.dev ## like setup, plus the dependencies for tests and checks
 	@$(BIN)/python hatch_build.py
 
-.venv/bin/python:
-	$(PYTHON) -m venv .venv
+$(VENV)/bin/python:
+	$(PYTHON) -m venv $(VENV)
 
-.venv/bin/uv: requirements/installer.txt | .venv/bin/python
+$(VENV)/bin/uv: requirements/installer.txt | $(VENV)/bin/python
 	$(PIP) --require-hashes -r requirements/installer.txt
 	touch $@
 
-.venv/.runtime: requirements/base.txt pyproject.toml | .venv/bin/uv
+$(VENV)/.runtime: requirements/base.txt pyproject.toml | $(VENV)/bin/uv
 	$(call install,--require-hashes -r requirements/base.txt)
 	$(call install,--no-deps --no-build-isolation --editable .)
 	touch $@
 
-.venv/.dev: requirements/dev.txt .venv/.runtime
+$(VENV)/.dev: requirements/dev.txt $(VENV)/.runtime
 	$(call install,--require-hashes -r requirements/dev.txt)
 	touch $@
 
@@ -104,7 +106,7 @@ city: setup-dev ## migrate, audit and load a generated city on PostgreSQL; ARGS=
 performance: setup-dev ## measure and update the tables of the Performance page; ARGS="--only copy unchanged --rounds 3 --minutes 40"
 	$(BIN)/python -m benchmarks.performance $(ARGS)
 
-chaos: setup-dev ## repeatedly kill several workers that use PostgreSQL and each broker; ARGS="--broker NAME --seconds S --seed N", --alone, --faults, --maintenance
+chaos: setup-dev ## repeatedly kill several workers that use PostgreSQL and each broker; ARGS="--broker NAME --seconds S --seed N", --alone, --faults, --maintenance, --replicated
 	$(if $(filter --maintenance,$(ARGS)),$(MAKE) $(FORMER)/medmost)
 	MEDMOST_FORMER=$(FORMER) PYTHONPATH=tests $(BIN)/python -m chaos $(ARGS)
 
@@ -140,6 +142,9 @@ $(FORMER)/medmost:
 test-rollback: setup-dev $(FORMER)/medmost ## test that the previous release still works with its database after an upgrade is rolled back
 	MEDMOST_FULL=1 MEDMOST_FORMER=$(FORMER) $(BIN)/python -m pytest tests/e2e/cli/test_previous_release.py $(ARGS)
 
+test-deploy: setup-dev ## follow the manual with real systemd and Docker in a disposable Debian tree (as root); ARGS="systemd" or "compose"
+	PYTHONPATH=tests $(BIN)/python -m deployment --previous $(RELEASED) $(ARGS)
+
 test-full: setup-dev $(FORMER)/medmost ## run all tests; ARGS="--suite rest" omits those of `make test`
 	MEDMOST_FORMER=$(FORMER) $(PYTEST) -n $(JOBS) --suite all $(ARGS)
 
@@ -163,4 +168,4 @@ former: test-rollback ## same as test-rollback
 register: chaos-remd ## same as chaos-remd, with --kills, --patients and --seed
 
 clean: ## delete the virtual environment and all build output
-	rm -rf .venv site build dist
+	rm -rf $(VENV) site build dist

@@ -4,7 +4,7 @@
 FROM python:3.11-slim-bookworm AS base
 RUN apt-get update && apt-get install --yes --no-install-recommends openssl libengine-gost-openssl \
     && rm -rf /var/lib/apt/lists/*
-RUN useradd --system --create-home --uid 10001 medmost
+RUN useradd --system --create-home --uid 10001 medmost && install -d -o medmost -m 700 /etc/medmost
 ENV MEDMOST_CONFIG=/etc/medmost PYTHONUNBUFFERED=1
 ENTRYPOINT ["medmost"]
 CMD ["run"]

@@ -5,11 +5,13 @@
 #   docker compose -f deploy/compose.yaml up -d --scale deliver=4
 #
 # First copy deploy/example.env to deploy/.env, fill it in, and create the configuration (`medmost init`) in MEDMOST_FOLDER.
+# To rehearse with fictional patients, add compose.simulator.yaml.
 name: medmost
 
 x-medmost: &medmost
   image: ${MEDMOST_IMAGE:-medmost:0.4.0} # a new release has a new tag, so the old image remains for a rollback
-  restart: unless-stopped
+  restart: unless-stopped # a frozen process exits by itself
+  init: true # forwards signals and reaps the processes of secret and signing commands
   stop_grace_period: 60s # in-flight requests are completed
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import argparse
 import fcntl
+import os
+import pwd
 import shutil
 import subprocess
 import sys
@@ -19,6 +21,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 RETAINED_BUILDS = 3
+SERVICE_USER = "medmost"
 
 
 def build(root: Path, target: Path) -> None:
@@ -48,6 +51,8 @@ def build(root: Path, target: Path) -> None:
     subprocess.run([target / "bin/python", "-m", "compileall", "-qq", target / "lib"], check=False)
     run(target / "bin/python", "-c", "import medmost.server.worker")
     run(target / "bin/medmost", "--version")
+    make_accessible(target)
+    _check_as_service_user(target)
 
 
 def install(root: Path, build_into: Callable[[Path, Path], None] = build) -> None:
@@ -62,6 +67,31 @@ def install(root: Path, build_into: Callable[[Path, Path], None] = build) -> Non
     for old in sorted(target.parent.glob("build-*"))[:-RETAINED_BUILDS]:
         if old not in in_use:
             shutil.rmtree(old)
+
+
+def make_accessible(target: Path) -> None:
+    """Let all users run the build, whatever the umask was now or when uv cached the packages."""
+    subprocess.run(["chmod", "a+rx", target.parent], check=True)
+    subprocess.run(["chmod", "-R", "a+rX", target], check=True)
+
+
+def _check_as_service_user(target: Path) -> None:
+    """Exit if the service's user exists and cannot run the build."""
+    try:
+        user = pwd.getpwnam(SERVICE_USER)
+    except KeyError:
+        return
+    if os.geteuid() != 0:
+        return
+    command = [target / "bin/medmost", "--version"]
+    groups = os.getgrouplist(SERVICE_USER, user.pw_gid)
+    try:
+        subprocess.run(command, cwd="/", user=user.pw_uid, group=user.pw_gid, extra_groups=groups, check=True)
+    except (OSError, subprocess.CalledProcessError):
+        sys.exit(
+            f"The user {SERVICE_USER} cannot run {command[0]}. Give it access to the parent directories and "
+            f"to {sys.executable}, which a strict umask may have denied. The installation is unchanged."
+        )
 
 
 def roll_back(root: Path) -> None:
@@ -107,7 +137,10 @@ def main() -> None:
                 install(ROOT)
         except subprocess.CalledProcessError as error:
             sys.exit(f"The build failed with exit code {error.returncode}. The installation is unchanged.")
-    sys.stdout.write(f".venv now points to {(ROOT / '.venv').resolve()}. Restart the service to use it.\n")
+    sys.stdout.write(
+        f".venv now points to {(ROOT / '.venv').resolve()}.\n"
+        "Install the systemd unit of the same release, and restart the service.\n"
+    )
 
 
 if __name__ == "__main__":

@@ -68,6 +68,7 @@ def test_container_rejects_an_empty_password(service: str, variable: str) -> Non
 def test_unit_is_hardened(unit: Path) -> None:
     lines = unit.read_text(encoding="utf-8").splitlines()
     assert {"RestartPreventExitStatus=2", "ReadWritePaths=-/mnt/audit"} <= set(lines)
+    assert {"Type=notify", "WatchdogSec=90", "WatchdogSignal=SIGKILL"} <= set(lines)
     if shutil.which("systemd-analyze") is None:
         pytest.skip("systemd is not installed")
     run("systemd-analyze", "security", "--offline=true", "--threshold=20", unit)
@@ -100,3 +101,24 @@ def test_failed_upgrade_changes_nothing_and_a_successful_one_can_be_rolled_back(
         assert program.read_text() == "new"
         install.roll_back(tmp_path)
         assert program.read_text() == "old"
+
+
+def test_build_made_under_a_strict_umask_is_accessible_to_all_users(tmp_path: Path) -> None:
+    target = tmp_path / ".releases/build"
+    run(
+        "sh", "-c", 'umask 077; mkdir -p "$0"; touch "$0/module" "$0/program"; chmod u+x "$0/program"', target
+    )
+    install.make_accessible(target)
+    paths = (target.parent, target, target / "program", target / "module")
+    assert [path.stat().st_mode & 0o777 for path in paths] == [0o755, 0o755, 0o755, 0o644]
+
+
+def test_other_targets_do_not_touch_the_live_build(tmp_path: Path) -> None:
+    (tmp_path / ".releases/build").mkdir(parents=True)
+    (tmp_path / ".venv").symlink_to(".releases/build")
+    for name in ("Makefile", "requirements", "pyproject.toml"):
+        (tmp_path / name).symlink_to(ROOT / name)
+    make = ["make", "--dry-run", "demo", "setup-dev", "clean"]
+    commands = subprocess.run(make, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
+    assert "build/venv/bin/python -m medmost_demo" in commands
+    assert ".venv" not in commands

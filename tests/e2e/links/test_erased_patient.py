@@ -73,7 +73,8 @@ class DataLocations:
         }
         for name, directory in folders.items():
             for file in filter(Path.is_file, directory.rglob("*")):
-                if file.suffix in OFFSETS:
+                is_certificate = file.parent == self.settings / "acts"  # it must name the patient
+                if file.suffix in OFFSETS or is_certificate:
                     continue
                 with suppress(FileNotFoundError):  # a running broker may delete files
                     text = file.read_bytes()

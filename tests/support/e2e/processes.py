@@ -327,6 +327,8 @@ async def simulator_process(
             yield systems
             logs = [log for log in folder.glob("*.log") if not log.name.startswith("stand")]
             leaks = await asyncio.to_thread(known.found_under, config, *logs)
+            for certificate in config.glob("acts/*.txt"):  # an erasure certificate must name the patient
+                leaks.pop(certificate.name, None)
             assert not leaks, f"medmost has stored personal data in plain text: {leaks}"
             leftovers = await asyncio.to_thread(traces_after_erasure, config, people)
             assert not leftovers, f"data of an erased person remains: {leftovers}"

@@ -100,11 +100,16 @@ def link(after: int | None) -> dict[str, str]:
     ],
     ids=["header", "address", "number and a flag", "empty word"],
 )
-async def test_every_page_is_read(keywords: dict[str, Any], respond: Any) -> None:
+@pytest.mark.parametrize(("stable", "requests"), [(True, 4), (False, 7)])
+async def test_every_page_is_read(
+    keywords: dict[str, Any], respond: Any, stable: bool, requests: int
+) -> None:
+    """These links are offsets and there is no total, so each boundary is verified unless they are stable."""
     lister = ListServer(respond)
+    keywords = keywords | {"pages": keywords["pages"] | {"stable": stable}}
     latest_versions, last = await read_all(connected(lister, **keywords).changes("policy", None))
     assert len(latest_versions) == len(RECORDS)
-    assert len(lister.requests) == 4
+    assert len(lister.requests) == requests
     assert set(last.cursor) == {"since"}
 
 

@@ -16,7 +16,7 @@ list:
   ask: {updatedSince: "{since}", pageSize: "{size}"}
   next: {pageToken: "{token}", pageSize: "{size}"}
   items: items
-  pages: {by: token, at: nextPageToken}
+  pages: {by: token, at: nextPageToken, stable: true}
   clock: serverTime
 
 read: {missing: [404]}

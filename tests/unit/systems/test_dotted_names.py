@@ -47,7 +47,7 @@ def response(body) -> SystemResponse:
 def test_both_decoders_find_the_same_value(case, keyword) -> None:
     path, doc = case
     reader = header_reader(version=path, pages={"by": "link", keyword: path})
-    page, __, (header,) = reader.page(response(doc | {"items": [doc]}))
+    page, __, (header,), __ = reader.page(response(doc | {"items": [doc]}))
     assert (path_reader(path)(doc), path_reader(path)(page), reader.reader_at(path)(header)) == ("7",) * 3
 
 

@@ -130,7 +130,10 @@ class Poller:
             total.live = total.live + result.live
             total.new = total.new + result.new
             total.error, total.lease_lost = result.error, result.lease_lost
-            failures = 1 if result.read else failures + 1
+            # An incomplete list returns the same records in every attempt, which is no progress.
+            is_incomplete = result.error is not None and result.error.code == "MM-SYS-PAGE"
+            has_progressed = result.new if is_incomplete else result.read
+            failures = 1 if has_progressed else failures + 1
             delay_seconds = _retry_delay(result.error, failures)
             if delay_seconds is None:
                 return total

@@ -29,8 +29,10 @@ from medmost.systems.http.limits import Operation
 from medmost.systems.http.urls import query, segment
 from medmost.translation import gettext as _
 
-_ID = re.compile(r"([^/?]+)(?:/_history/[^/?]*)?(?:\?.*)?$")
-"""The ID at the end of a URL, optionally followed by a version."""
+_ID = re.compile(r"([^/?]+)(?:/_history/[^/?]*)?/?$")
+"""The ID at the end of a URL, optionally followed by a version or a slash."""
+_KEY = re.compile(r"\w+\((?:\w+=)?(?:guid)?'?([^'()]+)'?\)")
+"""An ID in parentheses after the name of its collection, as in `Patients(17)`."""
 NO_CONTENT, HTTP_ERRORS = 204, 400
 HEADER = "header "
 """The prefix of a path that refers to a response header."""
@@ -61,8 +63,7 @@ class RequestBuilder:
         self._list_depth = _depth_of(system.list.items) + 1 + _depth_of(system.list.record)
         skip = system.list.skip
         self._skipped = sign_reader(skip) if skip is not None else None
-        pages = system.list.pages
-        paths = (pages.at, pages.total, pages.size, pages.count, pages.more, system.list.clock)
+        paths = (*system.list.pages.paths, system.list.clock, system.tombstones and system.tombstones.next)
         self._headers = [path for path in paths if isinstance(path, str) and path.startswith(HEADER)]
 
     # Single records
@@ -164,23 +165,22 @@ class RequestBuilder:
         parameters: Body | None = None,
         values: Values | None = None,
         ref: str | None = None,
-        path: str | None = None,
+        link: str | None = None,
         defined_by: str = "list",
     ) -> SystemResponse:
         """Request a list. GET sends the parameters in the URL, and other methods send them in the body.
 
-        `path` is the complete path and query, if the system provided it.
+        `link` is the URL of a page, if the system provided it.
         """
         route = self._route(at, kind)
-        body = None
-        if path is None:
-            known = self._known(kind, values or {})
-            path = route if ref is None else route.replace("{id}", segment(ref))
-            path = _filled_path(path, known)
-            if method == "GET":
-                path += query(filled_all(parameters or {}, known))
-            else:
-                body = self._encoded(filled_body(parameters or {}, known))
+        body, known = None, self._known(kind, values or {})
+        path = _filled_path(route if ref is None else route.replace("{id}", segment(ref)), known)
+        if link is not None:
+            path = self._linked_path(path, link)
+        elif method == "GET":
+            path += query(filled_all(parameters or {}, known))
+        else:
+            body = self._encoded(filled_body(parameters or {}, known))
         return await self._read(method, route, path, until, body, defined_by=(kind, defined_by))
 
     async def find_by_key(
@@ -262,11 +262,19 @@ class RequestBuilder:
     def with_headers(self, page: Doc, response: SystemResponse) -> Doc:
         """Return the page with the headers that the definition refers to added as members."""
         for path in self._headers:
-            page = {**page, path: response.headers.get(path.removeprefix(HEADER))}
+            if (value := _header(response.headers, path.removeprefix(HEADER))) is not None:
+                page = {**page, path: value}
         return page
 
     def rows(self, kind: str, page: Doc, items: str, record: str | None) -> list[Any]:
         """Return the records of a page. Raises Transient MM-SYS-PAGE if it has no record list."""
+        rows = self.items(kind, page, items, record)
+        if self._skipped is not None:
+            rows = [row for row in rows if not self._skipped(row)]
+        return rows if record is None else [path_reader(record)(row) for row in rows]
+
+    def items(self, kind: str, page: Doc, items: str, record: str | None) -> list[Any]:
+        """Return the items of a page, including those that are not records."""
         found_nothing = page.get(ROOT_PATH) == []
         rows = page.get(ROOT_PATH) if items == ROOT_PATH or found_nothing else self._reader(kind, items)(page)
         if isinstance(rows, dict):  # rows indexed by key, or a single row
@@ -279,9 +287,7 @@ class RequestBuilder:
             raise invalid_response_error(
                 self.side, _("the page has no list of records at `{path}` (list.items)").format(path=items)
             )
-        if self._skipped is not None:
-            rows = [row for row in rows if not self._skipped(row)]
-        return rows if record is None else [path_reader(record)(row) for row in rows]
+        return rows
 
     def search_results(self, kind: str, page: Doc, items: str | None) -> list[Any]:
         """Return the search results as a list, whether the response has many records, one or none."""
@@ -303,14 +309,23 @@ class RequestBuilder:
             raise invalid_response_error(self.side, _("a URL in the response points to another host"))
         return path
 
+    def _linked_path(self, list_path: str, link: str) -> str:
+        """Return the path of a link in a list. `?page=2` and `Patients?skip=9` are relative to the list."""
+        directory, __, name = list_path.rpartition("/")
+        if link.startswith("?"):
+            return list_path + link
+        return f"{directory}/{link}" if link.startswith(f"{name}?") else self.relative_path(link)
+
     def ref_in(self, address: Any) -> str:
         """Return the record ID at the end of a URL. A bare ID is also accepted."""
-        if isinstance(address, int) or (isinstance(address, str) and "/" not in address and address):
+        if isinstance(address, int):
             return str(address)
-        found = _ID.search(self.relative_path(address))
+        if isinstance(address, str) and "/" not in address and address:
+            return _without_collection(address)
+        found = _ID.search(self.relative_path(address).partition("?")[0])
         if found is None:
             raise invalid_response_error(self.side, _("a URL in the response contains no record ID"))
-        return unquote(found[1])
+        return _without_collection(unquote(found[1]))
 
     def _encoded(self, body: Any) -> bytes:
         """Encode a body as JSON or as a form, depending on what the system accepts."""
@@ -329,6 +344,18 @@ class RequestBuilder:
 
     def _reader(self, kind: str, path: str) -> Any:
         return path_reader(path.replace("{collection}", self._names[kind]))
+
+
+def _without_collection(text: str) -> str:
+    key = _KEY.fullmatch(text)
+    return text if key is None else key[1]
+
+
+def _header(headers: Mapping[str, str], name: str) -> str | None:
+    """Return the value of a header. The lines of a `Link` header form one list (RFC 8288)."""
+    if name.lower() != "link":
+        return headers.get(name)
+    return ", ".join(value for key, value in headers.items() if key.lower() == "link") or None
 
 
 def _depth_of(path: str | None) -> int:

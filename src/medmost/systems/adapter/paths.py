@@ -58,6 +58,15 @@ def keys_in(doc: Any, path: str) -> Keys:
     return next(present, keys_at(path))
 
 
+def has_path(doc: Any, path: str) -> bool:
+    """Return whether a document has a member at a path, even if its value is null."""
+    for *parents, last in spellings(path):
+        section = path_writer.value_at(doc, tuple(parents))
+        if isinstance(section, dict) and (last if isinstance(last, str) else last[0]) in section:
+            return True
+    return False
+
+
 @cache
 def path_reader(path: str) -> Callable[[Any], Any]:
     """Return a function that reads a path from a document, or returns None if it is missing."""

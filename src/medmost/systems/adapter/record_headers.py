@@ -42,7 +42,7 @@ class RecordHeaderReader:
         config, pages, deleted = system.list, system.list.pages, system.record.deleted
         self._items, self._record = config.items, config.record
         named = [self._items] if self._record is None else [self._items, self._record]
-        page_members = _members_in(pages.at, pages.total, pages.size, pages.count, pages.more, config.clock)
+        page_members = _members_in(*pages.paths, config.clock)
         # The rows and their records stay undecoded, so no other path may lead into them.
         self._supported = (
             config.rows == "whole"
@@ -68,15 +68,18 @@ class RecordHeaderReader:
         attributes = {member: self._names[member] for member in members_of(path)}
         return lambda head: read({member: getattr(head, name) for member, name in attributes.items()})
 
-    def page(self, response: SystemResponse) -> tuple[Doc, list[msgspec.Raw], list[Any]] | None:
-        """Return the page metadata, the raw records and their headers, or None if the page is unsupported."""
+    def page(self, response: SystemResponse) -> tuple[Doc, list[msgspec.Raw], list[Any], int] | None:
+        """Return the page metadata, the raw records, their headers and the number of skipped items.
+
+        Return None if the page is unsupported.
+        """
         if not self._supported or response.status != 200:
             return None
         try:
             page = self._page(response.json())
             rows = page.pop(self._items)
             records = rows if self._record is None else self._records(rows, self._record)
-            return page, records, [*map(self._head, records)]
+            return page, records, [*map(self._head, records)], len(rows) - len(records)
         except (msgspec.MsgspecError, KeyError, RecursionError, UnicodeError):
             return None
 
@@ -89,7 +92,7 @@ class RecordHeaderReader:
         return [raw for raw, entry in zip(records, envelopes, strict=True) if not self._skipped(entry)]
 
 
-def _members_in(*settings: Sign | int | None) -> set[str]:
+def _members_in(*settings: Sign | None) -> set[str]:
     """Return the top-level members that these paths and conditions read."""
     paths = [setting for setting in settings if isinstance(setting, str)]
     paths += [path for setting in settings if isinstance(setting, dict) for path in setting]

@@ -36,6 +36,11 @@ Body = dict[str, Any]
 """A request template. A string that is a single placeholder preserves the type of its value."""
 PATIENT_PLACEHOLDERS = ("patient_id", "policy_number")
 """The ID of the patient's policy record in the system, and the policy number."""
+USUAL_TOTALS = (
+    *("@odata.count", "totalCount", "total_count", "totalItems", "totalElements", "page.totalElements"),
+    *("meta.total", "meta.pagination.total", "header X-Total-Count", "total", "count"),
+)
+"""The paths at which common frameworks report the length of a list."""
 MetadataKey = Literal["id", "version", "origin"]
 
 
@@ -148,6 +153,22 @@ class Pages(FileSection, frozen=True):
     more: Sign | None = None  # true if another page follows
     count: FieldPath | None = None  # the number of pages
     first: Literal[0, 1] = 0  # the index of the first page or row
+    # A token or link keeps its position if earlier rows change, and only the last page has none.
+    stable: bool = False
+
+    @property
+    def total_paths(self) -> tuple[str, ...]:
+        """The path of the total or, if the file declares no reliable end, the paths at which to try."""
+        if self.total is not None:
+            return (self.total,)
+        return () if self.stable or self.by == "border" else USUAL_TOTALS
+
+    @property
+    def paths(self) -> list[str]:
+        """The paths that are read in a page."""
+        more = self.more if isinstance(self.more, dict) else (self.more,)
+        paths = (self.at, *self.total_paths, self.size, self.count, *more)
+        return [path for path in paths if isinstance(path, str)]
 
 
 class ListRequest(FileSection, frozen=True):

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from datetime import datetime
+from typing import Any
 
 import msgspec
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Observation
-from medmost.systems.adapter.paging.guards import halved
+from medmost.systems.adapter.paging.guards import halved, incomplete_list_error
 from medmost.systems.adapter.paging.lists import ListPage, PageReader, TimedRow, page_of
 from medmost.systems.adapter.paging.offset_scan import Fetch, ListResponse, ScanPosition, walk
+from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.contract import Cursor, Page
 
@@ -83,10 +85,12 @@ class TimestampPaginator:
                 "size": size,
             }
             list_page = await lists.page(kind, config.ask, values, lists.end())
+            if config.pages.by == "whole":
+                list_page = await self._whole(kind, list_page, values)
             if config.order == "changed" and config.pages.by != "whole":
                 rows = lists.timed(list_page.rows)
-                if (step := lists.form.precision) is not None:  # a page can start only at such a boundary
-                    rows = [(row[0] - (row[0] - BEGINNING) % step, *row[1:]) for row in rows]
+                if lists.form.precision is not None:  # a page can start only at such a boundary
+                    rows = [(lists.truncated(row[0]), *row[1:]) for row in rows]
             else:
                 rows = [
                     (since or BEGINNING, ref, version, observation)
@@ -98,23 +102,37 @@ class TimestampPaginator:
 
         return fetch
 
+    async def _whole(self, kind: str, page: ListPage, values: dict[str, Any]) -> ListPage:
+        """Return the complete list of a system without pages. `{size}` is doubled while it cuts the list."""
+        lists, size = self._lists, values["size"]
+        is_limited = "size" in names_in_body(lists.definition.ask)
+        while is_limited and size == len(page.rows) + page.skipped != page.total:
+            size *= 2
+            page = await lists.page(kind, lists.definition.ask, values | {"size": size}, lists.end())
+        if lists.has_next(page):
+            raise incomplete_list_error(lists.side, len(page.rows), page.total)
+        if values["since"] is None and page.total is None:
+            lists.check_likely_total(page)
+        return page
+
     def _listing(self, list_page: ListPage, rows: list[TimedRow], page: int, size: int) -> ListResponse:
         """Return the page with its effective size, because some systems return fewer rows than requested."""
         lists, pages = self._lists, self._lists.definition.pages
-        total, count, page_size = (
-            lists.number(path, list_page.body) for path in (pages.total, pages.count, pages.size)
-        )
-        more: bool | None = False if pages.by == "whole" else None
-        if count is not None:
+        count, page_size = (lists.number(path, list_page.body) for path in (pages.count, pages.size))
+        total, listed = list_page.total, len(rows) + list_page.skipped
+        more = False if pages.by == "whole" else lists.has_next(list_page)
+        if count is not None and pages.by != "whole":
             more = page + 1 < count
-        elif lists.more is not None:
-            more = bool(lists.more(list_page.body))
         full = size
         if page_size is not None and 0 < page_size < size:
             full = page_size
-        elif pages.size is None and 0 < len(rows) < size and (more or (total or 0) > page * size + len(rows)):
-            full = len(rows)
-        return ListResponse(rows, full, total, list_page.time, more)
+        elif page_size is None and 0 < listed < size and (more or (total or 0) > page * size + listed):
+            full = listed
+        if more is None and list_page.skipped and listed >= full:
+            more = True
+        may_be_capped = listed < size and (more, total, page_size) == (None, None, None)
+        total = None if total is None else total - list_page.skipped
+        return ListResponse(rows, full, total, list_page.time, more, may_be_capped)
 
     def _cursor(self, position: ScanPosition, number: int, deletes: datetime | None) -> Cursor:
         text = self._lists.form.text

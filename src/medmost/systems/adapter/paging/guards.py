@@ -1,12 +1,27 @@
-"""Limits that apply to every kind of pagination: the size of a page and the number of empty pages."""
+"""Limits and errors that apply to every kind of pagination."""
 
 from __future__ import annotations
 
-from medmost.domain.errors import MedmostError
+from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.limits import MAX_EMPTY_PAGES
 from medmost.domain.record import Side
 from medmost.systems.error_mapping import RESPONSE_TOO_LARGE, invalid_response_error
 from medmost.translation import gettext as _
+
+MAX_RESTARTS = 100
+"""The maximum number of restarts in one scan. More restarts mean that the list never stabilizes."""
+
+
+def unstable_list_error(side: Side) -> Transient:
+    return invalid_response_error(side, _("the list keeps changing while it is read"))
+
+
+def incomplete_list_error(side: Side, rows: int, total: int | None) -> Transient:
+    """Return the error for a list that ended too early."""
+    message = _("the list ended after {count} records, but it has more: check `list.pages`")
+    if total is not None:
+        message = _("the list ended after {count} of {total} records: check `list.pages`")
+    return invalid_response_error(side, message.format(count=rows, total=total))
 
 
 def halved(size: int, error: MedmostError) -> int | None:

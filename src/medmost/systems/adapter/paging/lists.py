@@ -14,8 +14,10 @@ from medmost.domain.record import Doc, ListedVersions, Observation, epoch_ms
 from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.definition.language import ROOT_PATH, Body, SystemFile
 from medmost.systems.adapter.id_lookups import NamedRecords
+from medmost.systems.adapter.paging.guards import incomplete_list_error
+from medmost.systems.adapter.paging.links import next_link
 from medmost.systems.adapter.paging.tombstones import TombstoneReader
-from medmost.systems.adapter.paths import path_reader, sign_reader
+from medmost.systems.adapter.paths import has_path, path_reader, sign_reader
 from medmost.systems.adapter.record import RecordForm, Row
 from medmost.systems.adapter.record_headers import KNOWN, RecordHeaderReader, decoded
 from medmost.systems.adapter.references import ReferenceExpander
@@ -36,11 +38,9 @@ class ListPage(msgspec.Struct, frozen=True):
     rows: list[Row]
     body: Doc
     time: datetime  # the server time
-
-    @property
-    def records(self) -> list[Observation | None]:
-        """The record of each row, or None if this version is already stored."""
-        return [row[3] for row in self.rows]
+    skipped: int = 0  # the number of items that match `list.skip`
+    total: int | None = None  # the value at `pages.total`
+    likely_total: int | None = None  # the same or, without that setting, a value at one of `USUAL_TOTALS`
 
 
 class PageReader:
@@ -66,7 +66,6 @@ class PageReader:
         size = system.list.pages.size
         self.page_size = size if isinstance(size, int) else settings.page_size
         self.overlap = timedelta(seconds=settings.overlap)
-        self.within = requests.relative_path
         self.tombstones = (
             None
             if system.tombstones is None
@@ -81,31 +80,37 @@ class PageReader:
         self._read = read
         self._time = path_reader(system.list.clock) if system.list.clock is not None else None
         more = system.list.pages.more
-        self.more = sign_reader(more) if more is not None else None
+        self._more = sign_reader(more) if more is not None else None
+        self._per_patient = system.lists_per_patient
 
     def end(self) -> float:
         """Return the deadline for a page that is requested now."""
         return self.clock.monotonic() + self._seconds
 
     async def page(
-        self, kind: str, parameters: Body, values: Mapping[str, Any], until: float, *, path: str | None = None
+        self, kind: str, parameters: Body, values: Mapping[str, Any], until: float, *, link: str | None = None
     ) -> ListPage:
-        """Fetch one page. `path` is the page's path, if the system provided it."""
+        """Fetch one page. `link` is the page's URL, if the system provided it."""
         requests, config = self._requests, self.definition
         if config.since is not None and values.get("since") is None:
             values = {**values, "since": self.form.write(BEGINNING)}
         response = await requests.search(
-            kind, until, at=config.at, method=config.method, parameters=parameters, values=values, path=path
+            kind, until, at=config.at, method=config.method, parameters=parameters, values=values, link=link
         )
         known = KNOWN.get()
         page = None if known is None else self._header_reader.page(response)
         if known is not None and page is not None:
-            body, records, headers = page
+            body, records, headers, skipped = page
             body = requests.with_headers(body, response)
             listed = await self._read_new(kind, records, headers, known, until)
         else:
             body = requests.page_of(response)
             rows = requests.rows(kind, body, config.items, config.record)
+            skipped = (
+                0
+                if config.skip is None
+                else len(requests.items(kind, body, config.items, config.record)) - len(rows)
+            )
             if config.rows == "whole":
                 listed = _rows_of(await self._observations(kind, rows, until))
             else:
@@ -115,7 +120,10 @@ class PageReader:
         except (TypeError, ValueError):
             raise self._missing_time_error() from None
         self.remote_clock.observe(server_time)
-        return ListPage(listed, body, server_time)
+        totals = (self.number(path, body) for path in config.pages.total_paths)
+        likely_total = next((total for total in totals if total is not None), None)
+        total = likely_total if config.pages.total is not None else None
+        return ListPage(listed, body, server_time, skipped, total, likely_total)
 
     async def _observations(self, kind: str, rows: list[Any], until: float) -> list[Observation]:
         if self._references.enabled:
@@ -170,7 +178,45 @@ class PageReader:
     def has_more(self, body: Doc, rows: int) -> bool:
         """Return whether the response indicates more results than it contains."""
         total = self.number(self.definition.pages.total, body)
-        return (total is not None and total > rows) or bool(self.more is not None and self.more(body))
+        return (total is not None and total > rows) or bool(self._more is not None and self._more(body))
+
+    def has_next(self, page: ListPage) -> bool | None:
+        """Evaluate `pages.more`. Return None if it is not defined or the page has none of its members."""
+        sign = self.definition.pages.more
+        if sign is None or self._more is None:
+            return None
+        paths = [sign] if isinstance(sign, str) else sign
+        if any(has_path(page.body, path) for path in paths):
+            return bool(self._more(page.body))
+        return None
+
+    def next_token(self, page: ListPage) -> str | None:
+        """Return the token or URL of the next page, or None if the page has none."""
+        pages, has_next = self.definition.pages, self.has_next(page)
+        token = path_reader(pages.at or "")(page.body)
+        if isinstance(token, str) and pages.by == "link":
+            token = next_link(token)
+        if token in (None, "") and has_next:
+            raise incomplete_list_error(self.side, len(page.rows), page.total)
+        # A missing flag may be false or have a wrong path, so only an empty page then ends the list.
+        is_unflagged = has_next is None and self._more is not None and not page.rows
+        if token in (None, "") or has_next is False or is_unflagged:
+            return None
+        if token.__class__ not in (str, int):
+            raise invalid_response_error(self.side, _("the response repeats a previous page token"))
+        return str(token)
+
+    def check_likely_total(self, page: ListPage) -> None:
+        """Raise Transient MM-SYS-PAGE if the only page of an unfiltered list evidently omits records."""
+        at, listed = self.definition.pages.at, len(page.rows) + page.skipped
+        states_end = at is not None and has_path(page.body, at)
+        if not self._per_patient and not states_end and 0 < listed < (page.likely_total or 0):
+            raise incomplete_list_error(self.side, listed, page.likely_total)
+
+    def truncated(self, at: datetime) -> datetime:
+        """Return a time at the precision of the system's queries."""
+        step = self.form.precision
+        return at if step is None else at - (at - BEGINNING) % step
 
     def number(self, path: str | int | None, body: Doc) -> int | None:
         """Return a pagination number from the response, or the constant that the definition specifies."""

@@ -23,12 +23,10 @@ import msgspec
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
-from medmost.systems.adapter.paging.guards import halved
+from medmost.systems.adapter.paging.guards import MAX_RESTARTS, halved, unstable_list_error
 from medmost.systems.error_mapping import invalid_response_error, may_be_rejection
 from medmost.translation import gettext as _
 
-MAX_RESTARTS = 100
-"""The maximum number of restarts in one scan. More restarts mean that the list never stabilizes."""
 PAGES_BEFORE_GROWTH = 8
 """The number of consecutive pages after which a reduced page size is doubled."""
 
@@ -41,6 +39,7 @@ class ListResponse(msgspec.Struct, frozen=True):
     total: int | None
     time: datetime  # the server time
     more: bool | None = None  # whether a page follows; None if only a short page marks the end
+    may_be_capped: bool = False  # nothing shows that the server has applied the requested size
 
     @property
     def ends(self) -> bool:
@@ -77,13 +76,19 @@ async def walk(
     full_size, pages_read = size, 0
     already_yielded: set[tuple[str, int]] = set()
     restarts = 0
-    page_rejected = False
+    page_rejected = is_size_known = False
+    listing: ListResponse | None = None
     while True:
         # Page numbers are relative to this size.
         page_size = min(position.size or size, size) if position.page else size
         try:
-            listing = await fetch(position.border, position.page, page_size)
+            listing = await _page_at(fetch, position, page_size, listing)
             position_valid = not position.page or await _is_position_valid(fetch, position, listing.size)
+            is_doubtful = listing.may_be_capped and not (is_size_known or position.page)
+            if is_doubtful and await _is_capped(fetch, position, listing):
+                size = full_size = len(listing.rows)
+                listing = msgspec.structs.replace(listing, size=size, more=True)
+            is_size_known = is_size_known or not position.page
         except MedmostError as error:
             if smaller := halved(page_size, error):
                 size, pages_read = smaller, 0
@@ -95,7 +100,7 @@ async def walk(
         if not position_valid:
             restarts += 1
             if restarts > MAX_RESTARTS:
-                raise invalid_response_error(side, _("the list keeps changing while it is read"))
+                raise unstable_list_error(side)
             position = msgspec.structs.replace(position, page=0, row=None)
             continue
         _check(listing, position, side)
@@ -111,6 +116,45 @@ async def walk(
         position, pages_read = after, pages_read + 1
         if pages_read % PAGES_BEFORE_GROWTH == 0:
             size = min(2 * size, full_size)
+
+
+async def _page_at(
+    fetch: Fetch, position: ScanPosition, size: int, previous: ListResponse | None
+) -> ListResponse:
+    """Fetch a page. Some systems reject the page after a full last page, so the total stands in for it."""
+    try:
+        return await fetch(position.border, position.page, size)
+    except MedmostError as error:
+        is_past_end = previous is not None and position.page and previous.total == position.page * size
+        if previous is None or not is_past_end or not may_be_rejection(error):
+            raise
+        return ListResponse([], size, previous.total, previous.time)
+
+
+async def _is_capped(fetch: Fetch, position: ScanPosition, listing: ListResponse) -> bool:
+    """Return whether rows follow a short first page, because the server limits the size of its pages."""
+    rows = listing.rows
+    if not rows:
+        return False
+    listed = [row[1] for row in rows]
+
+    async def ids_at(since: datetime | None, page: int, size: int) -> list[str]:
+        try:
+            return [row[1] for row in (await fetch(since, page, size)).rows]
+        except MedmostError as error:
+            if not may_be_rejection(error):
+                raise
+            return []
+
+    if rows[0][0] != rows[-1][0]:
+        return not {*await ids_at(rows[-1][0], 0, listing.size)} <= {*listed}
+    if len(rows) < 3:
+        return not {*await ids_at(position.border, 1, len(rows))} <= {*listed}
+    # At the end of a list, this page has only the last row, unless the system ignores the parameters.
+    following = await ids_at(position.border, 1, len(rows) - 1)
+    if following:
+        return following not in (listed[-1:], listed)
+    return not {*await ids_at(position.border, 0, listing.size)} <= {*listed}  # the rows may have shifted
 
 
 async def _is_position_valid(fetch: Fetch, position: ScanPosition, size: int) -> bool:
@@ -144,5 +188,6 @@ def _check(listing: ListResponse, position: ScanPosition, side: Side) -> None:
             side, _("the response is an empty page but indicates that there are more pages")
         )
     rows_read = position.page * listing.size + len(stamps)
-    if listing.total is not None and len(stamps) < listing.size and listing.total > rows_read:
+    is_short = listing.ends or len(stamps) < listing.size
+    if listing.total is not None and is_short and listing.total > rows_read:
         raise invalid_response_error(side, _("the page has fewer records than the reported total implies"))

@@ -11,6 +11,7 @@ from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.definition import language
 from medmost.systems.adapter.paging.guards import EmptyPages
+from medmost.systems.adapter.paging.links import next_link
 from medmost.systems.adapter.paths import holds, path_reader
 from medmost.systems.adapter.record import LAST_VERSION, RecordForm
 from medmost.systems.adapter.templates import names_in_body
@@ -85,7 +86,7 @@ class TombstoneReader:
                 method=config.method,
                 parameters=config.ask,
                 values=values,
-                path=path,
+                link=path,
                 ref=ref,
             )
             body = requests.page_of(response)
@@ -112,7 +113,7 @@ class TombstoneReader:
 
     def _next(self, body: Doc) -> str | None:
         link = path_reader(self._config.next)(body) if self._config.next is not None else None
-        return None if link is None else self._requests.relative_path(link)
+        return next_link(str(link)) if link else None
 
     def _tombstone(self, kind: str, row: Any) -> Observation:
         ref = self._requests.ref_in(path_reader(self._config.id)(row))

@@ -29,7 +29,12 @@ ALIASES = {
     "quarantined": "sync/rereads/quarantine",
     "hand_over": "sync/matching/reassignment",
     "reassigning": "domain/reassignment",
-    "way": "sync/*/*",
+    "commit": "sync/commit",
+    "held_rereads": "sync/rereads/held_records",
+    "renumbered": "sync/pairs/owners",
+    "review_reasons": "domain/reasons",
+    "waits": "sync/waits/postpone",
+    "way": "sync/**/*",
 }
 MIN_SCORE = 0.9
 SUPPORT_DIRECTORIES = ("tests", "tools")

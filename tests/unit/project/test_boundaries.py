@@ -1,10 +1,12 @@
-"""The type check rejects a feature that derives a fact of the engine for itself."""
+"""The boundaries between modules that the import contracts cannot express."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
+from graphlib import TopologicalSorter
 
+import grimp
 import pytest
 
 from support.paths import ROOT
@@ -33,3 +35,12 @@ def test_feature_may_not_use_flags_or_call_merge(tmp_path):
     lines = [line for line in result.stdout.splitlines() if ": error:" in line]
     assert [int(line.split(":")[1]) for line in lines] == [9, 10, 11, 12], result.stdout
     assert all("[engine-boundary]" in line for line in lines)
+
+
+def test_modules_form_no_import_cycle():
+    """Imports inside functions and under `TYPE_CHECKING` count too."""
+    graph = grimp.build_graph("medmost", cache_dir=None)
+    TopologicalSorter(
+        {name: graph.find_modules_directly_imported_by(name) for name in graph.modules}
+    ).prepare()
+    assert graph.direct_import_exists(importer="medmost.app", imported="medmost.features.documents.drafts")

@@ -48,7 +48,8 @@ RUSSIAN_DATA = {
     "values that are exchanged with the systems": """
         features/booking/book features/booking/channel features/documents/remd/callbacks
         features/insurance/client systems/fhir/datatypes systems/fhir/normalize/observations
-        systems/fhir/normalize/report systems/fhir/normalize/immunization
+        systems/fhir/normalize/vocabulary systems/fhir/normalize/context systems/fhir/normalize/categories
+        domain/marks systems/fhir/normalize/report systems/fhir/normalize/immunization
     """,
     "documents in Russian, and texts that show both languages at once": """
         config/defaults features/access/forms features/access/registration features/erasure/certificate

@@ -200,6 +200,9 @@ def read(collection: str, body: Body, side: int) -> tuple[tuple[Any, ...], tuple
 
 
 # ---------------------------------------------------------------- system snapshots
+CORRECTION_MARK = re.compile(r"\AРезультат (исправлен|дополнен) [\d.]{10} \d\d:\d\d(\n|\Z)")
+
+
 class Snapshot:
     """The records, accepted writes and planted differences that one simulated system exports."""
 
@@ -211,6 +214,9 @@ class Snapshot:
             name: {str(record["id"]): record for record in self._get(f"/stand/export/{name}")}
             for name in COLLECTIONS
         }
+        for result in self.records["results"].values():
+            if conclusion := result.get("Заключение"):  # medmost marks a corrected result in the first line
+                result["Заключение"] = CORRECTION_MARK.sub("", conclusion) or None
 
     def _get(self, path: str) -> list[Body]:
         with urllib.request.urlopen(self._url + path, timeout=60) as response:  # noqa: S310  # the simulator's URL

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from typing import Any
 from unicodedata import normalize
 
+from support.corrections import without_correction_mark
+
 Doc = dict[str, Any]
 BOTH = ("gosuslugi", "emias")
 OTHER = {"gosuslugi": "emias", "emias": "gosuslugi"}
@@ -147,7 +149,7 @@ def get(doc: Doc, path: str) -> Any:
     value: Any = doc
     for step in path.split("."):
         value = value.get(step) if isinstance(value, dict) else None
-    return value
+    return without_correction_mark(value) if path == "Заключение" else value
 
 
 def put(doc: Doc, path: str, value: Any) -> Doc:

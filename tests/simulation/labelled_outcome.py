@@ -11,6 +11,7 @@ from typing import Any
 
 from simulation.documents import BOTH, slot_of, status_of
 from simulation.system_model import Doc, SystemModel
+from support.corrections import without_correction_mark
 
 LABEL = {
     "visits": {"gosuslugi": "Врач", "emias": "doctorFio"},
@@ -32,7 +33,9 @@ def records_by_label(systems: dict[str, SystemModel], collection: str) -> dict[s
 
 def content_of(collection: str, side: str, doc: Doc) -> tuple[Any, ...]:
     return (
-        (slot_of(side, doc)[3], status_of(side, doc)) if collection == "visits" else (doc[CONCLUSION[side]],)
+        (slot_of(side, doc)[3], status_of(side, doc))
+        if collection == "visits"
+        else (without_correction_mark(doc[CONCLUSION[side]]),)
     )
 
 

@@ -12,6 +12,7 @@ import msgspec
 
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Field, Kind
+from medmost.domain.marks import without_marks
 from medmost.domain.record import Fields, Observation, Reading, SideState, Summary
 from medmost.domain.states import Presence
 
@@ -64,6 +65,7 @@ def _is_cancelled(kind: Kind, fields: Fields) -> bool:
 
 
 def _digest(kind: Kind, fields: Fields) -> bytes:
+    fields = without_marks(kind, fields)
     values = {
         field.name: field.comparable(fields.get(field.name)) for field in kind.fields if _matters(kind, field)
     }

@@ -15,6 +15,7 @@ _DEDICATED_MESSAGES: Final = {
     "a time of the calendar": "time",
     "a supported status": "status",
     "a supported attachment": "attachment",
+    "one patient": "group",
     "a readable item": "item",
     "a supported value": "value",
 }
@@ -25,6 +26,7 @@ FIELD_ERROR_LABELS: Final = Choices(
     {
         "status": Label("a record with this status cannot be published"),
         "attachment": Label("the content is only in an attachment that cannot be delivered"),
+        "group": Label("medmost cannot show a group appointment; the record needs no correction"),
         "item": Label("this part of the record is missing or cannot be read"),
         "value": Label("the value is missing or cannot be interpreted safely"),
         "date": Label("there is no such date"),

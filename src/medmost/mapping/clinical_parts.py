@@ -108,6 +108,8 @@ def _expected_at(path: str) -> str:
     """Describe the content that a connector needs at a path that it could not interpret."""
     if path.endswith("status"):
         return "a supported status"
+    if path.startswith("participant[") and path.endswith(".actor"):
+        return "one patient"
     if path.startswith(("presentedForm", "media")):
         return "a supported attachment"
     return "a readable item" if path.endswith("]") else "a supported value"

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
@@ -33,6 +34,8 @@ DOCTOR = "08765430300"
 CHANNELS = {"result": "remd", "vaccination": "remd"}
 NEWEST = {"result": ("186", "174"), "vaccination": ("170",)}
 """The editions that most tests configure. With `editions={}`, medmost chooses from the dictionaries."""
+DRAFTS: WeakKeyDictionary[Any, DraftBuilder] = WeakKeyDictionary()
+"""The document builder of each engine."""
 
 
 @asynccontextmanager
@@ -56,6 +59,7 @@ async def clinic(
     options: dict[str, Any] = {"channels": CHANNELS, "clock": clock or ManualClock(), "patient_keys": True}
     async with memory_env(folder, systems=systems, **options) as env:
         drafts = DraftBuilder(env.context, EDITIONS, editions)
+        DRAFTS[env.engine] = drafts
         signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
         registration = (
             Registration(env.context, env.database, drafts.dictionary_cache, remd, apply_result)
@@ -111,7 +115,9 @@ async def signature(folder: Path, file: bytes, snils: str = DOCTOR) -> bytes:
 
 
 async def sign(env: MemoryEnv, document: StoredDocument, detached_signature: bytes) -> StoredDocument | None:
-    return await signing_queue.sign(env.database, env.context, document, detached_signature, "anna")
+    return await signing_queue.sign(
+        env.database, env.context, document, detached_signature, "anna", drafts=DRAFTS[env.engine]
+    )
 
 
 async def sign_all(env: MemoryEnv, folder: Path) -> None:

@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 
+from support.corrections import without_correction_mark
 from support.e2e.assert_in_sync import duplicate_writes, wait_until_in_sync
 from support.e2e.every_fault import cancel_double_bookings
 from support.e2e.processes import (
@@ -210,7 +211,7 @@ async def lost_changes(systems: Systems, user_edits: list[TrackedChange]) -> tup
             lost += [f"{item.value} is not at {system}" for system in outdated]
         else:
             matches = [body for body in results if body.get("Номер документа") == item.key]
-            if [body.get("Заключение") for body in matches] != [item.value]:
+            if [without_correction_mark(body.get("Заключение")) for body in matches] != [item.value]:
                 lost.append(f"{item.key} is at Gosuslugi {len(matches)} times")
     return followed, lost
 

@@ -17,6 +17,7 @@ import orjson
 
 from medmost.domain.horizon import Horizon, end_of_life
 from medmost.domain.kinds import Field, Kind, Owner, Style
+from medmost.domain.marks import without_marks
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
 
 DIGEST_BYTES = 8
@@ -117,6 +118,7 @@ class Digester:
     def digests(self, fields: Fields, key: int | None = None) -> str:
         """Return the concatenated digests of all synchronized fields. An empty field has all zeros."""
         salt, parts = (key if key is not None and self._salted else 0).to_bytes(DIGEST_BYTES), []
+        fields = without_marks(self.kind, fields)
         for name, normalize, secret in self._fields:
             value = normalize(fields.get(name))
             parts.append(bytes(DIGEST_BYTES) if value is None else _digest(secret + salt + value))
@@ -124,6 +126,7 @@ class Digester:
 
     def differing(self, a: Fields, b: Fields) -> list[str]:
         """Return the names of the fields in which two records differ."""
+        a, b = without_marks(self.kind, a), without_marks(self.kind, b)
         return [
             name for name, normalize, _ in self._fields if normalize(a.get(name)) != normalize(b.get(name))
         ]

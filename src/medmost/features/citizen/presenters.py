@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from medmost.domain import marks
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW, moscow_time
 from medmost.features.citizen.choices import (
@@ -34,6 +35,7 @@ from medmost.store.records.links import StoredLink
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 
 _ISO_DATE: Final = re.compile(r"\d{4}-\d\d-\d\d(T|$)")
+_DAY: Final = re.compile(r"\d\d\.\d\d\.\d{4}")
 _INTERNAL_FIELDS: Final = ("doctor_snils", "doctor_post", "schedule_id")
 _INTERNAL_COLUMNS: Final = ("id", "origin", "status_id", "final")
 """Fields and history columns that mean nothing to a reader. The JSON export includes them."""
@@ -120,11 +122,20 @@ def record_of(record: SentRecord, lang: Lang, titles: Titles) -> SentRecordView:
         kind=_kind(record.kind, lang, titles),
         when=_when(record.when, lang),
         what=record.what,
-        remark=FIELD_VALUE_LABELS[lang].get(f"{record.kind}_status_{record.fields.get('status')}", ""),
+        remark=_remark(record, lang),
         state=record.state,
         label=RECORD_STATE_LABELS[lang][record.state],
         sent=moscow_time(record.sent_at, lang) if record.sent_at else "",
     )
+
+
+def _remark(record: SentRecord, lang: Lang) -> str:
+    parts = [FIELD_VALUE_LABELS[lang].get(f"{record.kind}_status_{record.fields.get('status')}", "")]
+    if record.kind == marks.RESULT and marks.is_critical(record.fields):
+        parts.append(CitizenLabel("contains a critical value").text(lang))
+    if record.kind == marks.RESULT and (day := _DAY.search(marks.correction_of(record.fields))):
+        parts.append(CitizenLabel("changed by the clinic on {date}").text(lang).format(date=day[0]))
+    return ", ".join(filter(None, parts))
 
 
 class MissingReasonView(msgspec.Struct, frozen=True, kw_only=True):

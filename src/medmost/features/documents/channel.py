@@ -13,7 +13,7 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from functools import partial
 
-from medmost.domain.errors import Refused, Stale, Transient
+from medmost.domain.errors import Fatal, Refused, Stale, Transient
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.states import DocumentState
 from medmost.domain.wait_reasons import WaitReason
@@ -240,9 +240,20 @@ class RemdChannel:
         signature = await request_doctor_signature(self._doctor_command, contents.file, contents.doctor)
         if signature is None:
             return Unready(WaitReason.SIGNATURE, SIGNATURE_POLL_SECONDS)
-        signed = await signing_queue.sign(
-            self._database, self._context, document, signature, "doctor_command", gost_only=self._gost_only
-        )
+        try:
+            signed = await signing_queue.sign(
+                self._database,
+                self._context,
+                document,
+                signature,
+                "doctor_command",
+                drafts=self._drafts,
+                gost_only=self._gost_only,
+            )
+        except Fatal as error:
+            if error.code != "MM-DOC-CHANGED":
+                raise
+            signed = None
         return signed or Unready(WaitReason.SIGNATURE, 1.0)  # the next attempt generates a new file
 
     def _check_certificate(self) -> None:

@@ -219,10 +219,18 @@ async def sign_document(app: App, request: SignDocument) -> Signed:
     if document is None or request.signer not in (None, document.contents.doctor):
         raise document_changed_error(request.id)
     gost_only = app.config.environment.name == "production"
-    signed = await sign(
-        app.database, app.context, document, request.signature, request.actor, gost_only=gost_only
-    )
-    app.wakeup.notify("deliver.gosuslugi")
+    try:
+        signed = await sign(
+            app.database,
+            app.context,
+            document,
+            request.signature,
+            request.actor,
+            drafts=app.drafts,
+            gost_only=gost_only,
+        )
+    finally:  # a discarded file is generated again
+        app.wakeup.notify("deliver.gosuslugi")
     if signed is None:
         raise invalid_signature(
             _(

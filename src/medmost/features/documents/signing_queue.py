@@ -15,10 +15,10 @@ from uuid import UUID
 
 import msgspec
 
-from medmost.domain.errors import Fatal
+from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Doc, Fields, Side
 from medmost.domain.states import DocumentState
-from medmost.features.documents.cda.parse import creation_time
+from medmost.features.documents.cda.parse import creation_time, without_contacts
 from medmost.features.documents.cda.times import parse_timestamp
 from medmost.features.documents.drafts import Draft, DraftBuilder, missing_data_error
 from medmost.features.documents.signatures import Signature, validate_signature
@@ -119,7 +119,8 @@ def _unchanged_draft(
     """Return the draft that reproduces a stored file, or None if the contents have changed.
 
     A file contains its creation time, so it must be rendered with the same time to be compared. A file whose
-    signature РЭМД rejected is not reused: it has to be signed again, possibly with a newer certificate.
+    signature РЭМД rejected is not reused: it has to be signed again, possibly with a newer certificate. A
+    file that is waiting retains the contact details of its date, so that their change costs no signature.
     """
     for document in reversed(stored):
         if document.state is DocumentState.REFUSED and document.contents.by_doctor is None:
@@ -127,7 +128,29 @@ def _unchanged_draft(
         draft = drafts.build(tx, row, document.version, fields, document.made_at)
         if draft.body == document.contents.file:
             return draft
+        is_comparable = document.state in UNSENT and not draft.problems
+        if is_comparable and without_contacts(draft.body) == without_contacts(document.contents.file):
+            return msgspec.structs.replace(draft, body=document.contents.file)
     return None
+
+
+def _is_current(
+    tx: Transaction, context: Context, drafts: DraftBuilder, row: PairRow, document: StoredDocument
+) -> bool:
+    """Return whether the next delivery would send this file. It also contains data of other records."""
+    source = row.pair.emias
+    if source.current is None:
+        return False
+    omitted = {gap.field for gap in source.gaps if gap.reason != "missing"}
+    values = {name: value for name, value in source.current.items() if name not in omitted}
+    doc = context.mappings[document.kind].write(Side.GOSUSLUGI, values, row.pair.gosuslugi.doc)
+    try:
+        return (
+            _unchanged_draft(tx, drafts, row, fields_to_send(context, document.kind, doc), [document])
+            is not None
+        )
+    except Refused:
+        return False
 
 
 def fields_to_send(context: Context, kind: str, doc: Doc) -> Fields:
@@ -159,6 +182,7 @@ async def sign(
     uploaded: bytes,
     actor: str,
     *,
+    drafts: DraftBuilder,
     gost_only: bool = False,
 ) -> StoredDocument | None:
     """Validate and store the doctor's signature, and make the waiting delivery due.
@@ -170,16 +194,40 @@ async def sign(
     Raises:
         Refused MM-DOC-SIGNATURE: The signature is not from this doctor, does not cover this file, or its
             certificate is not valid now.
-        Fatal MM-DOC-CHANGED: The file is already signed, or the record has changed.
+        Fatal MM-DOC-CHANGED: The file is already signed, or the data that it contains has changed.
     """
     if document.state is not DocumentState.UNSIGNED:
         raise document_changed_error(document.id)
     file, doctor = document.contents.file, document.contents.doctor
     signature = await asyncio.to_thread(validate_signature, uploaded, file, doctor, gost_only=gost_only)
     signature.check_valid_at(context.clock.now())
+    if await database.write(partial(_discard_if_outdated, context=context, drafts=drafts, id_=document.id)):
+        message = _(
+            "the signature was not accepted: document {id} is outdated, because the details of the patient "
+            "or the clinic have changed. A new file is being generated; sign that one"
+        )
+        raise Fatal("MM-DOC-CHANGED", message.format(id=document.id))
     return await database.write(
         partial(_store_signature, context=context, document=document, signature=signature, actor=actor)
     )
+
+
+def _discard_if_outdated(tx: Transaction, context: Context, drafts: DraftBuilder, id_: int) -> bool:
+    """Replace an unsigned file whose record is unchanged, but whose other data has changed."""
+    document = documents.by_id(tx, context.cipher, id_)
+    if document is None or document.state is not DocumentState.UNSIGNED:
+        return False
+    work = UnitOfWork(tx, context, "document.again")
+    work.load([document.pair])
+    row = work.rows.get(document.pair)
+    if row is None or row.pair.emias.version != document.made_from:
+        return False
+    if _is_current(tx, context, drafts, row, document):
+        return False
+    documents.delete(tx, [document.id])
+    replan(work, row)
+    finish(work, again=1)
+    return True
 
 
 def _store_signature(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from medmost.features.patients.schemas import Explanation
-from medmost.features.tasks.causes import CAUSES
+from medmost.features.tasks.causes import CAUSES, GROUP_VISIT_ADVICE
 from medmost.i18n.labels import Choices, Label
 
 _CONSENT: Final = Label("The citizen can consent on Gosuslugi, or on paper through a consent officer.")
@@ -15,6 +15,7 @@ _COPY: Final = Label("The citizen can request the record at the clinic.")
 _EXPLANATIONS: Final = {
     **{name: (cause.label, cause.advice) for name, cause in CAUSES.items()},
     "invalid": (CAUSES["invalid"].label, _CORRECTION),
+    "group_visit": (Label("a group appointment"), GROUP_VISIT_ADVICE),
     "refused": (CAUSES["refused"].label, _CORRECTION),
     "conflict": (CAUSES["conflict"].label, Label("An operator decides on the record's page.")),
     "never_linked": (Label("the policy has never been linked"), _CONSENT),

@@ -157,6 +157,16 @@ CAUSES: Final = {
     ),
 }
 """By code, the most urgent first."""
+GROUP_VISIT_ADVICE: Final = Label(
+    "The record is correct, but medmost cannot show a group appointment. The clinic informs the participants."
+)
+
+
+def is_group_visit(detail: str) -> bool:
+    """Return whether the detail of a cause names this limit of medmost, which no correction can remove."""
+    return detail.endswith(" group")
+
+
 CAUSE_LABELS: Final = Choices({name: cause.label for name, cause in CAUSES.items()})
 CAUSE_ADVICE: Final = Choices({name: cause.advice for name, cause in CAUSES.items()})
 SEVERITY_LABELS: Final = Choices(

@@ -16,7 +16,14 @@ from medmost.domain.errors import Fatal
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.common.views import kinds_of, record_names
 from medmost.features.pairs.schemas import ListClinics
-from medmost.features.tasks.causes import CAUSE_ADVICE, CAUSE_LABELS, CAUSES, SEVERITY_LABELS
+from medmost.features.tasks.causes import (
+    CAUSE_ADVICE,
+    CAUSE_LABELS,
+    CAUSES,
+    GROUP_VISIT_ADVICE,
+    SEVERITY_LABELS,
+    is_group_visit,
+)
 from medmost.features.tasks.schemas import (
     MAX_NOTE_LENGTH,
     ListTaskRefs,
@@ -34,6 +41,8 @@ from medmost.web.rendering import render_screen
 _LABELS: Final[dict[str, Any]] = {
     "cause_labels": CAUSE_LABELS,
     "cause_advice": CAUSE_ADVICE,
+    "group_visit_advice": GROUP_VISIT_ADVICE,
+    "is_group_visit": is_group_visit,
     "severity_labels": SEVERITY_LABELS,
 }
 

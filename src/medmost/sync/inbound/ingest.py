@@ -29,6 +29,7 @@ from medmost.sync.double_entry import compare
 from medmost.sync.drift import schema_drift
 from medmost.sync.drift.held_fields import apply_field_holds
 from medmost.sync.identity.filing import file_record
+from medmost.sync.inbound import marking
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
 from medmost.sync.inbound.repair import reset_if_content_changed
 from medmost.sync.inbound.unstored_versions import is_linked_booking, update_summary
@@ -312,7 +313,9 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     row.pair.requested = row.pair.requested or record.requested
     readable = consent_of(work, record.patient_index or row.patient_index, row.pair) is Consent.GIVEN
     is_newer = observation.version > state.version
-    if work.action == REPAIR:
+    if work.action == REPAIR and not marking.needs_no_repair(
+        work.context.kind(row.pair.kind), row.pair, record
+    ):
         reset_if_content_changed(row.pair, record)
     other_patient = patient.refers_to_other_patient(work, row, record)
     if Hold.QUARANTINED in row.pair.holds and work.context.kind(observation.kind).personal:
@@ -375,11 +378,12 @@ def _store_version(
     old_presence = state.presence
     pending_write = state.sent
     was_known = state.version >= 0
+    is_rewording = marking.is_rewording(kind, row.pair, record)
     changed = apply_version(
         row.pair,
         kind,
         observation,
-        record.reading if readable else None,
+        marking.marked_reading(kind, row.pair, record, work.now) if readable else None,
         in_flight=work.is_in_flight(row.pair.id, observation.side),
     )
     row.pair.side(observation.side).mismatched = False
@@ -390,7 +394,12 @@ def _store_version(
     if observation.gone and row.pair.hold == Hold.QUARANTINED and not state.must_recreate:
         end_quarantine(row.pair, observation.side, known=was_known)
     _count_for_brakes(
-        work, row, observation, old_fields=old_fields, old_presence=old_presence, pending_write=pending_write
+        work,
+        row,
+        observation,
+        old_fields=None if is_rewording else old_fields,
+        old_presence=old_presence,
+        pending_write=pending_write,
     )
     row.observed_at[observation.side.value] = work.now
     if observation.gone and old_presence == Presence.HERE:

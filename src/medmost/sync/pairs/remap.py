@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from medmost.domain import pairing
 from medmost.domain.kinds import Kind
+from medmost.domain.marks import with_previous_marks
 from medmost.domain.record import BOTH, Fields, Pair, Problem, Reading, Side, SideState
 from medmost.domain.states import PairState, Presence
 from medmost.mapping.compiler import KindMapping
@@ -140,9 +141,10 @@ def _remap_side(state: SideState, side: Side, mapping: KindMapping, apply_holds:
     if doc is None or state.presence != Presence.HERE:
         return _stored(state)
     reading = apply_holds(side, mapping.read(side, doc))
-    return _Mapped(
-        None if reading.problems else reading.fields, reading.problems, reading.gaps, reading.restricted
-    )
+    fields = reading.fields
+    if side is Side.EMIAS:
+        fields = with_previous_marks(mapping.kind, state.current, fields)
+    return _Mapped(None if reading.problems else fields, reading.problems, reading.gaps, reading.restricted)
 
 
 def _update_baseline(

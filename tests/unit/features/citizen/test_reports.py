@@ -40,6 +40,7 @@ from medmost.store.channels.citizen_reports import Topic
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.store.schema.upgrade import REVISION_LOCK_CLASS
 from medmost.sync.engine.recovery import check_for_rollback, recover
+from support.corrections import without_correction_mark
 from support.documents import clinic as remd
 from support.fakes import fer_hub
 from support.fakes.remd import Register
@@ -139,7 +140,9 @@ async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejecte
 
     await scenario.decide(id_, confirmed=False)
     assert [item.state for item in await scenario.records()] == ["both"]
-    assert [fields["conclusion"] for fields in records(env, G, "result")] == ["Второе"]
+    assert [without_correction_mark(fields["conclusion"]) for fields in records(env, G, "result")] == [
+        "Второе"
+    ]
     (outcome,) = await scenario.pages.reports(scenario.anna)
     assert (outcome.report.state, outcome.report.contents.reply) == ("rejected", "Проверено")
     assert await scenario.pages.reports(session_of(env, BORIS)) == []

@@ -18,7 +18,18 @@ from medmost.features.documents.remd import blocked_organizations
 from medmost.features.documents.visibility import visibility_warnings
 from medmost.store.records import pairs
 from medmost.systems.signing.signer import Ecdsa, make_signer
-from support.documents.clinic import DOCTOR, G, clinic, deliver, record, sign, sign_all, signature, waiting
+from support.documents.clinic import (
+    DOCTOR,
+    DRAFTS,
+    G,
+    clinic,
+    deliver,
+    record,
+    sign,
+    sign_all,
+    signature,
+    waiting,
+)
 from support.documents.samples import EDITIONS
 from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv
@@ -147,7 +158,9 @@ async def test_expired_certificate_and_foreign_algorithm_are_rejected(tmp_path: 
             await sign(env, document, expired)
         ecdsa = await signature(tmp_path, document.contents.file)
         with pytest.raises(Refused, match=r"GOST|ГОСТ"):
-            await signing_queue.sign(env.database, env.context, document, ecdsa, "anna", gost_only=True)
+            await signing_queue.sign(
+                env.database, env.context, document, ecdsa, "anna", drafts=DRAFTS[env.engine], gost_only=True
+            )
         assert await waiting(env) == [document]
 
 

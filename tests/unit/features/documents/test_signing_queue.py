@@ -49,6 +49,48 @@ async def test_document_waits_indefinitely_for_the_doctors_signature(tmp_path: P
         validate_signature(signed.contents.by_organization, document.contents.file, None)
 
 
+@pytest.mark.parametrize("is_changed_after_signing", [False, True])
+@pytest.mark.parametrize("phone", ["+79165550142", None])
+async def test_signature_survives_a_change_of_contact_details(
+    tmp_path: Path, is_changed_after_signing: bool, phone: str | None
+) -> None:
+    async with clinic(tmp_path) as env:
+        (policy,) = env.emias.refs("policy")
+        env.emias.edit("policy", policy, phone="+79165550100")
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        (document,) = await waiting(env)
+        assert b"9165550100" in document.contents.file
+        signed = await signature(tmp_path, document.contents.file)
+        if is_changed_after_signing:
+            await sign(env, document, signed)
+        env.emias.edit("policy", policy, phone=phone)
+        await env.engine.poll_once()
+        if not is_changed_after_signing:
+            await sign(env, document, signed)
+        await deliver(env)
+        (stored,) = await env.database.read(
+            lambda tx: documents.of_pair(tx, env.context.cipher, document.pair)
+        )
+        assert (stored.id, stored.state) == (document.id, DocumentState.SIGNED)
+        assert stored.contents.by_organization is not None
+
+
+async def test_upload_reports_that_the_patients_name_has_changed(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as env:
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        (old,) = await waiting(env)
+        env.emias.edit("policy", env.emias.refs("policy")[0], lastName="Новикова")
+        await env.engine.poll_once()
+        with pytest.raises(Fatal, match="is outdated"):
+            await sign(env, old, await signature(tmp_path, old.contents.file))
+        await deliver(env)
+        (new,) = await waiting(env)
+        assert "Новикова" in new.contents.file.decode()
+        assert await sign(env, new, await signature(tmp_path, new.contents.file))
+
+
 async def test_record_change_removes_the_old_file_from_the_queue(tmp_path: Path) -> None:
     async with clinic(tmp_path) as env:
         ref = env.emias.put("result", record("result"))

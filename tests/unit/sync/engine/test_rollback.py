@@ -26,6 +26,7 @@ from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.console.conflicts import listed_conflicts
+from support.corrections import without_correction_mark
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.patients import (
     ANNA,
@@ -320,7 +321,7 @@ async def deliver_without_polling(env: MemoryEnv, side: Side) -> None:
 
 
 def conclusions(env: MemoryEnv) -> list[str]:
-    return [fields["conclusion"] for fields in records(env, G, "result")]
+    return [without_correction_mark(fields["conclusion"]) for fields in records(env, G, "result")]
 
 
 async def test_corrected_result_is_not_reverted_before_its_source_is_read_again(machine: Machine) -> None:

@@ -19,6 +19,7 @@ from medmost.sync.inbound.ingest import WEBHOOK, ingest_list_page, ingest_mapped
 from medmost.sync.inbound.repair import RepairTask, repair_pairs
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.corrections import without_correction_mark
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.patients import (
     ANNA,
@@ -127,7 +128,9 @@ async def test_edits_that_reuse_a_version_are_propagated(env: MemoryEnv, lost_ed
     env.emias.put("result", result(ANNA, "lab", conclusion="отрицательно"), analysis)
     env.emias.put("visit", visit(E, ANNA, 9, "cancelled", comment=None), booking)
     await env.synchronize()
-    assert [fields["conclusion"] for fields in records(env, G, "result")] == ["отрицательно"]
+    assert [without_correction_mark(fields["conclusion"]) for fields in records(env, G, "result")] == [
+        "отрицательно"
+    ]
     assert visits(env, G) == [(ANNA, 9, "cancelled")]
     assert [fields["comment"] for fields in records(env, E, "visit")] == ["натощак"]
     assert [finding for finding in await env.database.read(drift.active) if finding.risk == "breaking"] == []
@@ -180,7 +183,9 @@ async def test_delayed_response_from_before_restore_is_ignored(env: MemoryEnv) -
     await env.synchronize()
     await env.database.write(lambda tx: ingest_mapped(tx, env.context, [delayed], action=WEBHOOK))
     await env.synchronize()
-    assert [fields["conclusion"] for fields in records(env, G, "result")] == ["после"]
+    assert [without_correction_mark(fields["conclusion"]) for fields in records(env, G, "result")] == [
+        "после"
+    ]
 
 
 @pytest.mark.parametrize("change", ["upgraded row", "new time", "clock skew"])

@@ -13,6 +13,7 @@ from medmost.store.channels.citizen_reports import Topic
 from medmost.store.controls import brakes, stages
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link
+from support.corrections import without_correction_mark
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA
 from support.memory.faults import rejection
 from support.memory.patients import document, records, result, visit, visits
@@ -79,7 +80,7 @@ async def test_held_correction_withdraws_the_copy_until_it_can_be_delivered(clin
         await clinic.sync()
     else:
         await (clinic.confirm() if cause == "suspended" else clinic.link(FIRST, proven=True))
-    assert [fields["conclusion"] for fields in shown(clinic)] == ["исправлено"]
+    assert [without_correction_mark(fields["conclusion"]) for fields in shown(clinic)] == ["исправлено"]
 
 
 async def test_pause_also_stops_a_retraction(clinic, card):
@@ -132,7 +133,7 @@ async def test_copy_that_could_not_be_withdrawn_receives_the_next_correction(cli
     clinic.env.gosuslugi.reject_writes("result", times=1)
     await change_result(clinic, conclusion="отклонено")
     await change_result(clinic, conclusion="исправлено")
-    assert [fields["conclusion"] for fields in shown(clinic)] == ["исправлено"]
+    assert [without_correction_mark(fields["conclusion"]) for fields in shown(clinic)] == ["исправлено"]
     assert clinic.env.gosuslugi.calls["delete"] == 1
 
 

@@ -54,7 +54,7 @@ VALUES: list[tuple[Resource, tuple[str, str | None] | None]] = [
         {"valuePeriod": {"start": "2026-03-01", "end": "2026-03-02T21:00:00Z"}},
         ("с 01.03.2026 по 03.03.2026 00:00", None),
     ),
-    ({"valueCodeableConcept": coded("260373001", "http://snomed.info/sct")}, None),
+    ({"valueCodeableConcept": coded("3092008", "http://snomed.info/sct")}, None),
     (
         {"valueSampledData": {"origin": {"value": 0}, "period": 1, "dimensions": 1, "data": "1 2"}},
         (None, None),

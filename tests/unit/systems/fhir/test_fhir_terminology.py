@@ -79,7 +79,7 @@ async def clinic(tmp_path: Path) -> AsyncIterator[Clinic]:
         (
             {"interpretation": [coded("LL", f"urn:oid:{NSI}99.2.257")]},
             {"flag": "low"},
-            "Гемоглобин: критически низкое значение",
+            "Внимание, критическое значение: Гемоглобин 141 г/л\nГемоглобин: критически низкое значение",
         ),
     ],
 )

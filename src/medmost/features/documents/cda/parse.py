@@ -71,6 +71,13 @@ def without_creation_time(file: bytes) -> bytes:
     return bytes(etree.tostring(root))
 
 
+def without_contacts(file: bytes) -> bytes:
+    """Return a document without phone numbers, email addresses and postal addresses, for comparing files."""
+    root = _parse(file)
+    etree.strip_elements(root, "{*}telecom", "{*}addr")
+    return bytes(etree.tostring(root, method="c14n2", strip_text=True))
+
+
 def organization_and_patient(file: bytes) -> tuple[str, str]:
     """Return the organization's OID and the patient's СНИЛС (11 digits) from a document file."""
     root = _parse(file)

@@ -74,7 +74,7 @@ def _add_restrictions(record: Normalized, resource: Doc, graph: Graph) -> None:
         add_other_owners(record, resource, graph)
     sources = [resource, *record.parts, *record.quoted]
     if type_ == "DiagnosticReport" and (codes := service_codes(sources)):
-        record.doc[ADDED] = {"codes": codes}
+        record.doc.setdefault(ADDED, {})["codes"] = codes
     if level := confidentiality(sources):
         label = {"url": CONFIDENTIALITY, "valueCode": level}
         record.doc["extension"] = [label, *elements(record.doc, "extension")]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import re
+from urllib.parse import parse_qsl
 
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import element, elements, string
@@ -11,6 +12,11 @@ from medmost.systems.fhir.graph import Graph
 
 _CHARSET = re.compile(r"charset=\"?([\w-]+)", re.IGNORECASE)
 _API_PATH = re.compile(r"/(Binary|DocumentReference|Media|DiagnosticReport)[/?]")
+_SIGNING_PARAMETER = re.compile(
+    r"(.*[-_])?(sig|signature|hmac|exp|expires?|expiry|expiration|expires?[-_]?(at|in)|access_token|hdnts)",
+    re.IGNORECASE,
+)
+_JSON_WEB_TOKEN = re.compile(r"eyJ[\w-]+\.eyJ[\w-]+\.")
 
 
 def read_attachments(doc: Doc, graph: Graph, *, has_content: bool) -> tuple[list[str], bool]:
@@ -22,7 +28,7 @@ def read_attachments(doc: Doc, graph: Graph, *, has_content: bool) -> tuple[list
     for form in forms:
         url = string(form, "url")
         is_api = url.startswith(tuple(f"{base}/" for base in graph.bases)) or _API_PATH.search(url)
-        if url and (is_api or not url.startswith(("https://", "http://"))):
+        if url and (is_api or _is_signed(url) or not url.startswith(("https://", "http://"))):
             form["url"] = ""
     forms.sort(key=lambda form: not form.get("url"))
     texts = [_take_text(form) for form in forms]
@@ -31,6 +37,12 @@ def read_attachments(doc: Doc, graph: Graph, *, has_content: bool) -> tuple[list
     is_only_narrative = narrative not in (None, "empty") and not (has_content or forms)
     is_partial = not all(unlinked) or bool(doc.get("media")) or narrative == "additional"
     return texts, is_partial or is_only_narrative
+
+
+def _is_signed(url: str) -> bool:
+    """Return whether a URL contains a temporary credential, as the download links of object storages do."""
+    names = (name for name, _ in parse_qsl(url.partition("?")[2], keep_blank_values=True))
+    return any(map(_SIGNING_PARAMETER.fullmatch, names)) or _JSON_WEB_TOKEN.search(url) is not None
 
 
 def _take_text(form: Doc) -> str:

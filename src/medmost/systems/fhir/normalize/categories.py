@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from medmost.domain.record import Doc
-from medmost.systems.fhir.datatypes import codes, element, elements
+from medmost.systems.fhir.datatypes import codes, element, elements, label
 from medmost.systems.fhir.terminology import LOINC, NSI, STUDIES, TESTS, system_name
 
 _SECTIONS = {
@@ -35,6 +35,8 @@ _CATEGORIES["", "laboratory"] = "LAB"
 _DICTIONARIES = dict.fromkeys((TESTS, f"{NSI}11.1117", f"{NSI}11.1437"), "LAB")
 _DICTIONARIES |= dict.fromkeys((STUDIES, f"{NSI}11.1472"), "DIAG")
 """The dictionaries in which every code has the same category."""
+_NAMES = {"LAB": "Лабораторное исследование", "DIAG": "Диагностическое исследование"}
+_GENERAL_CODES = frozenset({"LAB", "laboratory", "DIAG"})
 _NOTES = {(LOINC, code) for code in ("34117-2", "51847-2", "11506-3", "11488-4", "18842-5")}
 """History, assessment, progress, consultation and discharge notes."""
 
@@ -57,6 +59,14 @@ def is_clinical_note(report: Doc) -> bool:
     """Return whether a report is a doctor's note, which is not the result of a test or a study."""
     has_results = report.get("result") or report.get("specimen") or report.get("imagingStudy")
     return not (has_results or categories(report) or _NOTES.isdisjoint(_codes(report)))
+
+
+def category_name(doc: Doc) -> str:
+    """Return the name of a classified report's most specific category, or "" if it has none."""
+    concepts = elements(doc, "category")
+    specific = (c for c in concepts if _GENERAL_CODES.isdisjoint(code for _, code in codes(c)))
+    general = (_NAMES.get(code, "") for concept in concepts[:1] for _, code in codes(concept))
+    return next(filter(None, (*map(label, specific), *general)), "")
 
 
 def set_category(doc: Doc, observations: list[Doc]) -> None:

@@ -10,6 +10,7 @@ import re
 from dataclasses import dataclass, field
 from typing import Any
 
+from medmost.domain.marks import CRITICAL
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import (
     UnreadableError,
@@ -26,53 +27,20 @@ from medmost.systems.fhir.datatypes import (
     string,
     unit_of,
 )
+from medmost.systems.fhir.normalize import vocabulary
+from medmost.systems.fhir.normalize.vocabulary import FINDINGS, INTERPRETATION_SYSTEM
 from medmost.systems.fhir.terminology import TESTS, Terminology, code_in, with_code_first
 
 AT_THE_CLINIC = "полный результат можно получить в медицинской организации"
-_INTERPRETATION_SYSTEM = re.compile(
-    r"|.*hl7\.org/.*(interpretation|0078)|.*(\.113883\.(5\.83|12\.78)|\.13\.13\.(99\.2\.257|11\.1381))",
-    re.IGNORECASE,
-)
-"""No system, HL7's systems, and the ministry's dictionaries that use the same codes."""
 _FLAG_WORDS = {
     "N": "^(normal|норм|в норме)",
     "L": "low|низк|ниж",
     "H": "high|высок|выш",
     "A": "abnormal|отклон|патол",
 }
-_FLAGS = {"N": "N", "A": "A", "AA": "A"} | dict.fromkeys(("L", "LL", "LU", "<"), "L")
-_FLAGS |= dict.fromkeys(("H", "HH", "HU", ">"), "H")
-_FINDINGS = {
-    "AA": "критическое отклонение",
-    "LL": "критически низкое значение",
-    "HH": "критически высокое значение",
-    "POS": "положительно",
-    "NEG": "отрицательно",
-    "DET": "обнаружено",
-    "ND": "не обнаружено",
-    "IND": "неопределённый результат",
-    "E": "сомнительный результат",
-    "RR": "реакция положительная",
-    "WR": "реакция слабоположительная",
-    "NR": "реакция отрицательная",
-    "S": "чувствителен",
-    "SDD": "чувствителен в зависимости от дозы",
-    "I": "промежуточная чувствительность",
-    "R": "устойчив",
-    "NS": "нечувствителен",
-    "IE": "недостаточно данных",
-    "CAR": "носительство",
-    "B": "улучшение",
-    "W": "ухудшение",
-    "U": "значимое повышение",
-    "D": "значимое снижение",
-    "EX": "вне порога",
-    "HX": "выше порога",
-    "LX": "ниже порога",
-    "EXP": "ожидаемый результат",
-    "UNE": "неожиданный результат",
-}
-"""Interpretations that the flag cannot express. "Positive", for example, is not always abnormal."""
+_FLAGS = {"N": "N", "A": "A", "AA": "A"} | dict.fromkeys(("L", "LL", "LU"), "L")
+_FLAGS |= dict.fromkeys(("H", "HH", "HU"), "H")
+_OFF_SCALE = ("<", ">")
 _STATUS_REMARKS = {
     "registered": "результат ещё не готов",
     "preliminary": "предварительное значение",
@@ -85,13 +53,29 @@ _STATUS_REMARKS = {
 _CONSUMED = ("component", "hasMember", "dataAbsentReason", "referenceRange", "interpretation", "contained")
 
 
-@dataclass
+@dataclass(frozen=True)
+class Specimen:
+    name: str = ""
+    collected_at: str = ""
+
+
+@dataclass(eq=False)
 class ResultRow:
     doc: Doc
     name: str
     value: str = ""
-    panel: str = ""  # the name of the panel, which is shown if two rows have the same name
     remarks: list[str] = field(default_factory=list)
+    own_name: str = ""  # the name before any context was added to it
+    parent: ResultRow | None = None  # the panel, or the Observation of a component
+    is_component: bool = False
+    specimen: Specimen | None = None
+    id: str = ""
+    derived_from: tuple[str, ...] = ()  # the IDs of other rows
+
+    @property
+    def ancestors(self) -> list[ResultRow]:
+        """The groups that contain this row, the closest first."""
+        return [] if self.parent is None else [self.parent, *self.parent.ancestors]
 
 
 def row_of(
@@ -115,8 +99,8 @@ def row_of(
         _read_ranges(row, observation, path)
         _read_interpretations(row, observation, path)
     if reason := element(observation, "dataAbsentReason"):
-        explanation = label(reason) or ", ".join(code for _, code in codes(reason))
-        row.remarks.append(f"значение не получено ({explanation})")
+        has_result = bool(is_group or row.value or "interpretation" in observation)
+        row.remarks += filter(None, [_absence_remark(reason, has_result=has_result)])
     row.remarks += filter(None, (string(note, "text") for note in elements(observation, "note")))
     is_empty = not (row.value or row.remarks or "interpretation" in doc)
     if not name and not (is_empty and is_group):  # a heading needs no name
@@ -129,7 +113,31 @@ def row_of(
         row.remarks.append(_STATUS_REMARKS[status])
     if site := label(element(observation, "bodySite")):
         row.name = f"{name} ({site})"
+    row.own_name = row.name
+    row.remarks = [
+        remark for remark in dict.fromkeys(row.remarks) if remark != row.value or _is_critical(remark)
+    ]
     return row
+
+
+def _is_critical(remark: str) -> bool:
+    return remark.startswith(CRITICAL)
+
+
+def critical_remark(row: ResultRow) -> str:
+    return next((FINDINGS[code] for code in ("LL", "HH", "AA") if FINDINGS[code] in row.remarks), "")
+
+
+def _absence_remark(reason: Doc, *, has_result: bool) -> str:
+    """Explain why a row has no value, unless its result consists of an interpretation or of members."""
+    standard, text = vocabulary.absence_reason(reason), label(reason)
+    if standard == vocabulary.NO_VALUE_EXPECTED and has_result:
+        return ""
+    if standard and not vocabulary.is_russian(text):
+        own = string(reason, "text")
+        repeats_code = own.casefold().replace(" ", "-") in (code.casefold() for _, code in codes(reason))
+        return f"{standard} ({own})" if own and not repeats_code else standard
+    return f"значение не получено ({text or ', '.join(code for _, code in codes(reason))})"
 
 
 def value_text(observation: Doc, path: str) -> tuple[str, str]:
@@ -144,7 +152,8 @@ def value_text(observation: Doc, path: str) -> tuple[str, str]:
             case "valueQuantity", dict():
                 return amount_text(value, path), unit_of(value)
             case "valueCodeableConcept", dict():
-                return required_label(value, path), ""
+                translated = "" if label(value) else vocabulary.answer(value)
+                return translated or required_label(value, path), ""
             case ("valueString" | "valueTime", str()) | ("valueInteger", int()):
                 return str(value).strip(), ""
             case "valueBoolean", bool():
@@ -178,6 +187,11 @@ def _read_value(row: ResultRow, observation: Doc, path: str) -> None:
         return
     if members == ["valueQuantity"] and "value" not in element(observation, "valueQuantity"):
         return
+    concept = element(observation, "valueCodeableConcept")
+    absence = vocabulary.absence_reason(concept, needs_system=True)
+    row.remarks += filter(None, [absence or vocabulary.answer(concept)])
+    if absence and not label(concept):
+        return
     row.value, unit = value_text(observation, path)
     quantity = copied(element(observation, "valueQuantity"))
     if quantity and not quantity.pop("comparator", None):
@@ -198,8 +212,7 @@ def _read_ranges(row: ResultRow, observation: Doc, path: str) -> None:
         if age := range_text(element(entry, "age"), f"{here}.age"):
             conditions.append(f"возраст {age}")
         if not _is_normal_range(entry):
-            concept = entry["type"]
-            conditions.insert(0, label(concept) or ", ".join(code for _, code in codes(concept)))
+            conditions.insert(0, vocabulary.range_type(entry["type"]))
         comparable = bool(bounds) and all(_is_comparable(bound, row) for bound in bounds.values())
         if comparable and normal == [entry] and not conditions:
             row.doc["referenceRange"] = [copied(entry)]
@@ -237,14 +250,18 @@ def _read_interpretations(row: ResultRow, observation: Doc, path: str) -> None:
         standard = [
             code
             for system, code in codes(concept)
-            if _INTERPRETATION_SYSTEM.fullmatch(system) or _is_confirmed_by_text(code, label(concept))
+            if INTERPRETATION_SYSTEM.fullmatch(system)
+            or _is_confirmed_by_text(code, label(concept))
+            or (code in _OFF_SCALE and row.value.startswith(code))
         ]
-        standard.sort(key=lambda code: code not in ("LL", "HH", "AA"))
-        code = next((code for code in standard if code in _FLAGS or code in _FINDINGS), "")
-        if code in _FINDINGS:
-            row.remarks.append(_FINDINGS[code])
+        standard.sort(key=lambda code: (code not in ("LL", "HH", "AA"), code in _OFF_SCALE))
+        code = next((code for code in standard if code in _FLAGS or code in FINDINGS), "")
+        if code in FINDINGS:
+            row.remarks.append(FINDINGS[code])
         if code in _FLAGS:
             flags[_FLAGS[code]] = {"coding": [{"code": _FLAGS[code]}]}
+        elif not code and (answer := vocabulary.answer(concept)):
+            row.remarks.append(answer)
         elif not code and not label(concept) and (local := codes(concept)):
             flags[local[0][1]] = copied(concept)  # the mapping's dictionary decides, and may hold the record
         elif not code:

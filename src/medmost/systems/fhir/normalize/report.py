@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-from collections import Counter
+import hashlib
 from collections.abc import Callable
 
+import orjson
+
+from medmost.domain.marks import critical_name, headline
 from medmost.domain.record import Doc
+from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import (
     UnreadableError,
+    codes,
     copied,
     date_text,
     descendants,
@@ -22,17 +27,26 @@ from medmost.systems.fhir.datatypes import (
 from medmost.systems.fhir.graph import Graph, Lookup, Normalized
 from medmost.systems.fhir.identifiers import current_identifier, put_first, value_of
 from medmost.systems.fhir.normalize.attachments import read_attachments
-from medmost.systems.fhir.normalize.categories import is_clinical_note, set_category
-from medmost.systems.fhir.normalize.observations import AT_THE_CLINIC, ResultRow, row_of
+from medmost.systems.fhir.normalize.categories import category_name, is_clinical_note, set_category
+from medmost.systems.fhir.normalize.context import add_context, earliest_time, effective, read_specimen
+from medmost.systems.fhir.normalize.observations import (
+    AT_THE_CLINIC,
+    ResultRow,
+    Specimen,
+    critical_remark,
+    row_of,
+)
 from medmost.systems.fhir.normalize.owners import MAX_PANEL_DEPTH
 from medmost.systems.fhir.normalize.participants import clinic_of, describe_doctor, device_name, set_extension
 from medmost.systems.fhir.normalize.references import identify
+from medmost.systems.fhir.normalize.vocabulary import absence_reason, answer
 from medmost.systems.fhir.terminology import SERVICES, STUDIES, TESTS, Terminology, code_in, with_code_first
 
 DOCUMENT = "urn:medmost:document"
 _STATUSES = dict.fromkeys(("amended", "corrected", "appended"), "final")
 _STATUSES |= dict.fromkeys(("registered", "partial"), "preliminary")
 _CORRECTIONS = {"amended": "исправлен", "corrected": "исправлен", "appended": "дополнен"}
+_FINDING_MEMBERS = ("code", "interpretation", "referenceRange", "note", "dataAbsentReason", "bodySite")
 
 
 def diagnostic_report(
@@ -49,21 +63,56 @@ def diagnostic_report(
     collector = _Collector(record, graph, omits)
     rows = collector.rows()
     observations = [entry for entry in collector.observations if entry.get("status") != "entered-in-error"]
+    specimens = [read_specimen(entry, doc, record, graph) for entry in elements(doc, "specimen")]
     set_category(doc, observations)
     _set_service(doc, graph.terms)
     _set_equipment(doc, observations, graph)
     performers = _set_performers(doc, graph)
-    doc["contained"] = [row.doc | {"code": row.doc["code"] | {"text": row.name}} for row in rows]
-    findings = [label(concept) for concept in elements(doc, "conclusionCode")]
+    taken_at = effective(doc) or earliest_time(rows, specimens)
+    context = add_context(rows, specimens, string(doc["code"], "text"), taken_at)
+    doc["contained"] = [row.doc | {"code": row.doc["code"] | {"text": _marked_name(row)}} for row in rows]
+    findings = [label(concept) or answer(concept) for concept in elements(doc, "conclusionCode")]
     doc.pop("conclusionCode", None)
     lines = [string(doc, "conclusion"), *findings]
     texts, is_incomplete = read_attachments(doc, graph, has_content=bool(rows) or any(lines))
+    if not record.unread:
+        named = [*specimens, *(row.specimen for row in rows)]
+        doc[ADDED] = {"findings": _digest([*lines, *texts], observations, named)}
     lines += [*texts, *(f"{row.name}: {'; '.join(row.remarks)}" for row in rows if row.remarks)]
     if is_incomplete or not all(findings):
         lines.append(f"Часть сведений здесь не показана: {AT_THE_CLINIC}")
-    lines = [_correction(doc | {"status": status}, observations), *lines, *_set_times(doc), *performers]
+    headlines = [
+        headline(row.name, row.value, string(element(row.doc, "valueQuantity"), "unit"))
+        for row in rows
+        if critical_remark(row)
+    ]
+    correction = _correction(doc | {"status": status}, observations)
+    lines = [*headlines, correction, *context, *lines, *_set_times(doc, taken_at), *performers]
     if any(lines):
         doc["conclusion"] = "\n".join(dict.fromkeys(filter(None, lines)))
+
+
+def _marked_name(row: ResultRow) -> str:
+    return critical_name(row.name, remark) if (remark := critical_remark(row)) else row.name
+
+
+def _digest(texts: list[str], observations: list[Doc], specimens: list[Specimen | None]) -> str:
+    """Return a digest of the findings as the source states them, which no wording of ours affects."""
+    stated = [
+        {
+            name: (codes(member) or label(member)) if name == "code" else member
+            for name, member in part.items()
+            if name in _FINDING_MEMBERS or (name.startswith("value") and name != "valueAttachment")
+        }
+        | {"is_canceled": observation.get("status") == "cancelled"}
+        for observation in observations
+        for part in (observation, *elements(observation, "component"))
+    ]
+    names = {specimen.name for specimen in specimens if specimen}
+    encoded = sorted(
+        orjson.dumps(item, option=orjson.OPT_SORT_KEYS) for item in (*texts, *names, *stated) if item
+    )
+    return hashlib.blake2b(b"\n".join(encoded), digest_size=12).hexdigest()
 
 
 def _correction(report: Doc, observations: list[Doc]) -> str:
@@ -97,7 +146,6 @@ class _Collector:
             is_observation = resource.get("resourceType", "Observation") == "Observation"
             if is_observation and f"#{resource.get('id')}" not in references:
                 self._add(resource, report, f"contained[{index}]", None, 0)
-        self._disambiguate()
         return self._rows
 
     def _visit(self, reference: Doc, container: Doc, path: str, parent: ResultRow | None, depth: int) -> None:
@@ -144,17 +192,17 @@ class _Collector:
         components, members = elements(observation, "component"), elements(observation, "hasMember")
         is_group = bool(components or members)
         row = row_of(observation, path, status, terms, is_group=is_group)
-        if parent is not None and parent.value:  # such as an organism and its susceptibility tests
-            row.name = f"{parent.value}: {row.name}"
-        elif parent is not None:
-            row.panel = parent.name
+        row.parent, row.id = parent, string(observation, "id")
+        row.derived_from = tuple(map(self._id_of, elements(observation, "derivedFrom")))
+        if specimen := element(observation, "specimen"):
+            row.specimen = read_specimen(specimen, container, self._record, self._graph)
         if not is_group or row.value or row.remarks or "interpretation" in row.doc:
             self._rows.append(row)
         else:  # a heading has no row, but the mapping must still see any unknown members
             self._record.unread += [f"{path}.{name}" for name in ("focus",) if name in observation]
         for index, component in enumerate(components):
             part = row_of(component, f"{path}.component[{index}]", status, terms)
-            part.name = part.name if row.name in ("", part.name) else f"{row.name}: {part.name}"
+            part.parent, part.is_component = row, True
             self._rows.append(part)
         for index, member in enumerate(members):
             self._visit(member, container, f"{path}.hasMember[{index}]", row, depth + 1)
@@ -170,29 +218,13 @@ class _Collector:
         if value_of(element(subject, "identifier")) != value_of(element(expected, "identifier")):
             raise UnreadableError(f"{path}.subject")
 
-    def _disambiguate(self) -> None:
-        """Add the panel, and then the time, to the names of rows that would otherwise look the same."""
-        names = Counter(row.name for row in self._rows)
-        for row in self._rows:
-            if names[row.name] > 1 and row.panel:
-                row.name = f"{row.panel}: {row.name}"
-        times: dict[str, set[str]] = {}
-        for row in self._rows:
-            times.setdefault(row.name, set()).add(_effective(row.doc))
-        for row in self._rows:
-            if len(times[row.name]) > 1 and _effective(row.doc):
-                row.name = f"{row.name} ({date_text(_effective(row.doc))})"
+    def _id_of(self, reference: Doc) -> str:
+        target = self._graph.target(reference)
+        return target.id if target else string(reference, "reference").removeprefix("#")
 
 
-def _effective(resource: Doc) -> str:
-    period = element(resource, "effectivePeriod")
-    moment = string(resource, "effectiveDateTime") or string(resource, "effectiveInstant")
-    return moment or string(period, "start") or string(period, "end")
-
-
-def _set_times(doc: Doc) -> list[str]:
+def _set_times(doc: Doc, taken: str) -> list[str]:
     """Set `effectiveDateTime`. Gosuslugi has no partial dates, so return such a date as a line of text."""
-    taken = _effective(doc)
     doc.pop("effectivePeriod", None)
     doc.pop("effectiveDateTime", None)
     if taken and not is_partial(taken):
@@ -208,6 +240,8 @@ def _set_service(doc: Doc, terms: Terminology) -> None:
     service = code_in(concept, SERVICES) or code_in(concept, "")
     service = service or terms.attribute(concept, STUDIES, "NMU") or terms.attribute(concept, TESTS, "NMU")
     title = label(concept) or terms.name(STUDIES, study) or terms.name(TESTS, terms.code(concept, TESTS))
+    if absence_reason(concept, needs_system=True) or not any(map(str.isalnum, title)):
+        title = category_name(doc)
     doc["code"] = with_code_first(concept, "" if ";" in service else service) | (
         {"text": title} if title else {}
     )

@@ -1,0 +1,186 @@
+"""Attach to each row what is needed to read its value: the organism, headings, specimen and date.
+
+Context that all rows share is stated once, as a line of the conclusion. The rest is added to the rows' names.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable
+from datetime import date
+
+from medmost.domain.marks import SPECIMEN, mentions
+from medmost.domain.record import Doc
+from medmost.systems.fhir.datatypes import date_text, day_of, element, instant, is_partial, label, string
+from medmost.systems.fhir.graph import Graph, Normalized
+from medmost.systems.fhir.normalize.observations import ResultRow, Specimen
+from medmost.systems.fhir.normalize.vocabulary import SUSCEPTIBILITIES, specimen_type
+
+_ASKS_FOR_ORGANISM = re.compile(
+    r"identifi|culture|organism|isolate|pathogen|посев|микроорганизм|возбудител|изолят|культур|идентифи",
+    re.IGNORECASE,
+)
+_AMOUNT = re.compile(
+    r"^\W*\d|^\W+$|\b(growth|detected|positive|present|cfu|рост|кое|да)\b|обнаруж|выдел|положительн",
+    re.IGNORECASE,
+)
+_SUSCEPTIBILITY_NAME = re.compile(r"susceptib|antibiogram|\bMIC\b|чувствительност|\bМПК\b", re.IGNORECASE)
+
+
+def effective(resource: Doc) -> str:
+    period = element(resource, "effectivePeriod")
+    moment = string(resource, "effectiveDateTime") or string(resource, "effectiveInstant")
+    return moment or string(period, "start") or string(period, "end")
+
+
+def read_specimen(reference: Doc, container: Doc, record: Normalized, graph: Graph) -> Specimen:
+    specimen = graph.resolve(reference, container, "Specimen") or {}
+    record.quoted += [specimen] if specimen else []
+    collection = graph.terms.named(element(specimen, "collection"))
+    name = specimen_type(graph.terms.named(element(specimen, "type"))) or string(reference, "display")
+    site = label(element(collection, "bodySite"))
+    collected_at = string(collection, "collectedDateTime") or string(
+        element(collection, "collectedPeriod"), "start"
+    )
+    return Specimen(", ".join(filter(None, (name, "" if mentions(name, site) else site))), collected_at)
+
+
+def earliest_time(rows: list[ResultRow], specimens: list[Specimen]) -> str:
+    """Return the date for a report that has none: that of its specimens, or else of its Observations."""
+    collected = [specimen.collected_at for specimen in (*specimens, *map(_specimen, rows))]
+    times = [text for text in collected if _is_date(text)] or [text for text in map(_time, rows) if text]
+    return min(times, key=lambda text: (day_of(text), date_text(text)), default="")
+
+
+def add_context(rows: list[ResultRow], specimens: list[Specimen], title: str, taken_at: str) -> list[str]:
+    """Complete the names of a report's rows, and return the lines that apply to all of them."""
+    lines = _add_headings(rows, title)
+    lines += _add_specimens(rows, specimens, title)
+    return lines + _add_dates(rows, taken_at)
+
+
+def _add_headings(rows: list[ResultRow], title: str) -> list[str]:
+    paths = [_path(row, rows) for row in rows]
+    shared = []
+    while paths and all(path and path[0] == paths[0][0] and not path[0][1] for path in paths):
+        shared.append(paths[0][0][0])
+        paths = [path[1:] for path in paths]
+    # A heading below an organism, such as "Susceptibility panel", is needed only to tell two rows apart.
+    short = [
+        _join(
+            [
+                *(
+                    text
+                    for n, (text, is_subject) in enumerate(path)
+                    if is_subject or not _has_subject(path[:n])
+                ),
+                row.name,
+            ]
+        )
+        for row, path in zip(rows, paths, strict=True)
+    ]
+    counts = Counter(short)
+    for row, path, name in zip(rows, paths, short, strict=True):
+        row.name = name if counts[name] == 1 else _join([*(text for text, _ in path), row.name])
+    headings = [text for text in dict.fromkeys(shared) if not mentions(title, text)]
+    return [f"Раздел: {_join(headings)}"] if headings else []
+
+
+def _has_subject(path: list[tuple[str, bool]]) -> bool:
+    return any(is_subject for _, is_subject in path)
+
+
+def _join(parts: Iterable[str]) -> str:
+    return ": ".join(dict.fromkeys(filter(None, parts)))
+
+
+def _path(row: ResultRow, rows: list[ResultRow]) -> list[tuple[str, bool]]:
+    """Return the texts that precede a row's name. The flag marks a subject, which is never omitted."""
+    path = []
+    for group in reversed(row.ancestors):
+        is_subject = bool(group.value) or (row.is_component and group is row.parent)
+        path.append((_subject(group) if group.value else group.own_name, is_subject))
+    is_attributed = any(group.value for group in row.ancestors)
+    if not is_attributed and _is_susceptibility(row) and (organism := _organism_of(row, rows)):
+        path.append((_subject(organism), True))
+    return [(text, is_subject) for text, is_subject in path if text]
+
+
+def _subject(row: ResultRow) -> str:
+    """Return what a group with a value is about. An organism can be in its name or in its value."""
+    if "valueQuantity" in row.doc and row.doc["valueQuantity"].get("value") is not None:
+        return row.own_name
+    if _AMOUNT.search(row.value):
+        return row.own_name
+    return row.value if _ASKS_FOR_ORGANISM.search(row.own_name) else f"{row.own_name} ({row.value})"
+
+
+def _is_susceptibility(row: ResultRow) -> bool:
+    names = (entry.own_name for entry in (row, *row.ancestors))
+    has_finding = not SUSCEPTIBILITIES.isdisjoint((row.value.casefold(), *row.remarks))
+    return has_finding or row.value in ("S", "I", "R") or any(map(_SUSCEPTIBILITY_NAME.search, names))
+
+
+def _organism_of(row: ResultRow, rows: list[ResultRow]) -> ResultRow | None:
+    """Return the row that a susceptibility is derived from, or the only organism in its closest panel."""
+    others = [other for other in rows if other is not row and other.value]
+    for entry in (row, *row.ancestors):
+        if len(sources := [other for other in others if other.id and other.id in entry.derived_from]) == 1:
+            return sources[0]
+    if _is_organism(row):
+        return None
+    for group in row.ancestors:
+        if organisms := [other for other in others if other.parent is group and _is_organism(other)]:
+            return organisms[0] if len(organisms) == 1 else None
+    return None
+
+
+def _is_organism(row: ResultRow) -> bool:
+    is_finding = not SUSCEPTIBILITIES.isdisjoint((row.value.casefold(), *row.remarks))
+    return len(row.value) > 3 and not is_finding and _subject(row) == row.value
+
+
+def _specimen(row: ResultRow) -> Specimen:
+    return next((entry.specimen for entry in (row, *row.ancestors) if entry.specimen), Specimen())
+
+
+def _add_specimens(rows: list[ResultRow], specimens: list[Specimen], title: str) -> list[str]:
+    listed = list(dict.fromkeys(specimen.name for specimen in specimens if specimen.name))
+    default = listed[0] if len(listed) == 1 else ""
+    names = [_specimen(row).name or default for row in rows]
+    if len(set(names)) > 1:
+        for row, name in zip(rows, names, strict=True):
+            row.name += "" if mentions(row.name, name) else f" ({name})"
+        common = [name for name in listed if name not in names]
+    else:
+        common = names[:1] if any(names) else listed
+    common = [name for name in common if not mentions(title, name)]
+    return [SPECIMEN + "; ".join(common)] if common else []
+
+
+def _time(row: ResultRow) -> str:
+    times = [*(effective(entry.doc) for entry in (row, *row.ancestors)), _specimen(row).collected_at]
+    return next(filter(_is_date, times), "")
+
+
+def _is_date(text: str) -> bool:
+    try:
+        return is_partial(text) or instant(text) is not None or text == date.fromisoformat(text).isoformat()
+    except ValueError:
+        return False
+
+
+def _add_dates(rows: list[ResultRow], taken_at: str) -> list[str]:
+    """Add the day if the rows are from several days, and the time if only that tells two rows apart."""
+    days = {day_of(_time(row) or taken_at) for row in rows} - {""}
+    times: dict[str, set[str]] = {}
+    for row in rows:
+        times.setdefault(row.name, set()).add(_time(row))
+    for row in rows:
+        if _time(row) and len(times[row.name]) > 1:
+            row.name += f" ({date_text(_time(row))})"
+        elif _time(row) and len(days) > 1:
+            row.name += f" ({date_text(day_of(_time(row)))})"
+    is_other_day = len(days) == 1 and days != {day_of(taken_at)}
+    return [f"Дата исследования: {date_text(days.pop())}"] if is_other_day else []

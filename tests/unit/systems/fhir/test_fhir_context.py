@@ -1,0 +1,151 @@
+"""A value reaches the citizen with its organism, heading, specimen and date, and in plain Russian."""
+
+from __future__ import annotations
+
+import pytest
+
+from medmost.systems.fhir.terminology import LOINC, SNOMED
+from support.memory.fhir import Resource
+from support.memory.fhir_clinic import Clinic, coded, observation, patient, ref, report
+
+FLAGS = "http://terminology.hl7.org/CodeSystem/v3-ObservationInterpretation"
+ABSENT = "http://terminology.hl7.org/CodeSystem/data-absent-reason"
+RESISTANT = {"interpretation": [coded("R", FLAGS)]}
+MONDAY, TUESDAY = "2026-11-02T08:00:00+03:00", "2026-11-03T09:30:00+03:00"
+
+
+def row(id_: str, name: str, *members: str, **more) -> Resource:
+    links = {"hasMember": [ref(f"#{member}") for member in members]} if members else {}
+    value = {} if members or more.keys() & {"component", "interpretation"} else {"valueInteger": 1}
+    value = {} if any(key.startswith(("value", "data")) for key in more) else value
+    return observation(id_, code={"text": name}, **links | value | more)
+
+
+def specimen(id_: str, name: str, **more) -> Resource:
+    return {"resourceType": "Specimen", "id": id_, "type": {"text": name}} | more
+
+
+async def read(*contained: Resource, **members) -> dict:
+    """Return the fields of a report that includes every Observation that is in no panel."""
+    inner = {link["reference"] for entry in contained for link in entry.get("hasMember", ())}
+    top = [f"#{entry['id']}" for entry in contained if entry["resourceType"] == "Observation"]
+    resource = report(*(link for link in top if link not in inner), contained=list(contained), **members)
+    fields = await Clinic(patient(), resource).fields("result", "r")
+    return fields | {"names": [entry["name"] for entry in fields["observations"]]}
+
+
+@pytest.mark.parametrize(
+    ("isolate", "expected"),
+    [
+        ([row("i", "E. coli", "d", valueQuantity={"value": 100000, "unit": "КОЕ/мл"})], "E. coli"),
+        ([row("i", "E. coli", "d", valueString="10^5 КОЕ/мл")], "E. coli"),
+        ([row("i", "E. coli, посев", "d", valueCodeableConcept={"text": "Heavy growth"})], "E. coli, посев"),
+        ([row("i", "E. coli", "d", valueString="много")], "E. coli (много)"),
+        ([row("i", "E. coli", "d")], "E. coli"),
+        ([row("i", "Микроорганизм", "p", valueString="E. coli"), row("p", "Панель", "d")], "E. coli"),
+        ([row("i", "Рост", "o", "d"), row("o", "Возбудитель", valueString="E. coli")], "Рост: E. coli"),
+        (
+            [row("i", "Рост", "d", component=[{"code": {"text": "Organism"}, "valueString": "E. coli"}])],
+            "Рост: E. coli",
+        ),
+        ([row("i", "Находка", valueString="E. coli")], "Находка (E. coli)"),
+    ],
+)
+async def test_susceptibility_names_its_organism(isolate: list[Resource], expected: str) -> None:
+    drug = row("d", "Ампициллин", derivedFrom=[ref("#i")], **RESISTANT)
+    fields = await read(*isolate, drug, row("x", "Лейкоциты"))
+    assert f"{expected}: Ампициллин" in fields["names"]
+    assert f"{expected}: Ампициллин: устойчив" in fields["conclusion"].splitlines()
+
+
+async def test_susceptibilities_in_components_name_their_organism() -> None:
+    drug = {"code": {"text": "Ампициллин"}, **RESISTANT}
+    fields = await read(row("i", "Изолят", valueString="E. coli", component=[drug]))
+    assert fields["names"] == ["Изолят", "E. coli: Ампициллин"]
+
+
+async def test_context_of_the_whole_report_is_stated_once() -> None:
+    urine = specimen("u", "Моча", collection={"collectedDateTime": MONDAY})
+    values = [row(id_, id_, specimen=ref("#u"), effectiveDateTime=TUESDAY) for id_ in "ab"]
+    fields = await read(urine, row("h", "Биохимия", "a", "b"), *values, code={"text": "Мочевина"})
+    assert (fields["names"], fields["taken_at"]) == (["a", "b"], MONDAY)
+    assert fields["conclusion"] == "Раздел: Биохимия\nБиоматериал: Моча\nДата исследования: 03.11.2026"
+    fields = await read(urine, *values, code={"text": "Анализ мочи"}, effectiveDateTime=TUESDAY)
+    assert fields["conclusion"] is None
+
+
+async def test_rows_name_the_context_in_which_they_differ() -> None:
+    fluid = specimen("f", "", type=coded("258450006", SNOMED))
+    fields = await read(
+        *(specimen("u", "Моча"), fluid),
+        *(row("1", "Моча", "2", specimen=ref("#u"), effectiveDateTime=MONDAY), row("2", "Осадок", "3")),
+        *(row("3", "Эритроциты"), row("4", "Эритроциты", specimen=ref("#f"), effectiveDateTime=TUESDAY)),
+        code=coded("x", LOINC),
+    )
+    assert fields["names"] == [
+        "Моча: Осадок: Эритроциты (02.11.2026)",
+        "Эритроциты (спинномозговая жидкость) (03.11.2026)",
+    ]
+    assert (fields["title"], fields["taken_at"]) == ("Лабораторное исследование", MONDAY)
+
+
+async def test_malformed_date_of_a_row_does_not_hold_its_report() -> None:
+    assert (await read(row("a", "Калий", effectiveDateTime="2026-02-30")))["taken_at"] is None
+
+
+@pytest.mark.parametrize(
+    ("members", "value", "flag", "remark"),
+    [
+        ({"valueString": "<3", "interpretation": [coded("<", FLAGS)]}, "<3", None, "ниже предела измерения"),
+        (
+            {"valueString": ">9", "interpretation": [coded(">", "urn:x")]},
+            ">9",
+            None,
+            "выше предела измерения",
+        ),
+        (
+            {"valueCodeableConcept": coded("S", FLAGS), "interpretation": [coded("S")]},
+            "чувствителен",
+            None,
+            None,
+        ),
+        ({"valueCodeableConcept": coded("260415000", SNOMED)}, "не обнаружено", None, None),
+        ({"valueCodeableConcept": coded("LA6576-8", LOINC)}, "положительно", None, None),
+        ({"valueCodeableConcept": {"text": "Negative"}}, "Negative", None, "отрицательно"),
+        (
+            {"valueCodeableConcept": coded("10828004", SNOMED) | {"text": "См. бланк"}},
+            "См. бланк",
+            None,
+            None,
+        ),
+        ({"valueCodeableConcept": coded("masked", ABSENT)}, None, None, "значение скрыто"),
+        ({"dataAbsentReason": coded("not-performed", ABSENT)}, None, None, "исследование не выполнено"),
+        (
+            {"dataAbsentReason": coded("not-applicable"), "interpretation": [coded("POS")]},
+            None,
+            None,
+            "положительно",
+        ),
+    ],
+)
+async def test_standard_codes_read_as_russian(members: Resource, value, flag, remark) -> None:
+    fields = await read(row("a", "Тест", **members))
+    assert (fields["observations"][0]["value"], fields["observations"][0]["flag"]) == (value, flag)
+    assert fields["conclusion"] == (remark and f"Тест: {remark}")
+
+
+@pytest.mark.parametrize(
+    ("query", "is_public"),
+    [
+        ("Expires=1&Key-Pair-Id=K&Signature=s", False),
+        ("X-Amz-Expires=3600&X-Amz-Signature=s", False),
+        ("sv=2024&se=2026-11-02&sig=s", False),
+        ("t=eyJhbGciOiJ9.eyJleHAiOjF9.s", False),
+        ("order=17&design=print", True),
+    ],
+)
+async def test_signed_link_is_replaced_by_a_referral(query: str, is_public: bool) -> None:
+    url = f"https://files.example/17?{query}"
+    fields = await read(presentedForm=[{"contentType": "application/pdf", "url": url}])
+    assert fields["document_url"] == (url if is_public else None)
+    assert ("в медицинской организации" in (fields["conclusion"] or "")) != is_public

@@ -16,7 +16,7 @@ import pytest
 import pytest_asyncio
 from tools.ports import free_port
 
-from contract.queue_harness import TOPIC, QueueHarness, open_queue
+from contract.queue_harness import SYNC_TIMEOUT_SECONDS, TOPIC, QueueHarness, open_queue
 from medmost.domain.errors import Fatal, Transient
 from medmost.queue.contract import decode_message, encode_messages
 from medmost.queue.kafka import Kafka
@@ -33,6 +33,8 @@ from support.e2e.processes import (
     simulator_process,
     wait_until_ready,
 )
+from support.memory.backlog import add_history, add_organizations, written
+from support.memory.patients import ANNA, register_patients, result
 
 pytestmark = [
     pytest.mark.slow,
@@ -344,3 +346,25 @@ async def test_rabbitmq_uses_the_next_listed_node() -> None:
     await queue.close()
     assert batch is not None
     assert list(batch.refs) == [7]
+
+
+@pytest.mark.parametrize(
+    ("backlog", "count", "limit"),
+    [("history", 1000, 300), ("history", 10_000, 300), ("other kind", 600, 300), ("other kind", 6000, 1000)],
+)
+async def test_new_result_overtakes_a_backlog(
+    pipeline: QueueHarness, backlog: str, count: int, limit: int
+) -> None:
+    """The backlog is in the broker before the result is issued."""
+    env = pipeline.env
+    env.emias.page = 1000
+    await register_patients(env)
+    (add_history if backlog == "history" else add_organizations)(env, count)
+    await env.engine.poll_once()
+    await pipeline.publish_due()
+    env.emias.put("result", result(ANNA, "today"))
+    await env.engine.poll_once()
+    async with pipeline.running(), asyncio.timeout(SYNC_TIMEOUT_SECONDS):
+        while "today" not in (names := written(env)) or len(names) < 2:
+            await asyncio.sleep(0.02)
+    assert names.index("today") <= limit

@@ -18,6 +18,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Pair, PendingDecision, Rejection, Sent, Side, SideState, packed
 from medmost.domain.states import DeliveryState, PairState, Presence
+from medmost.domain.traffic.priorities import lane_of
 from medmost.features.assignments import store as assignments
 from medmost.store import retention, settings
 from medmost.store.backends.postgresql import PostgresqlDatabase
@@ -299,7 +300,10 @@ async def test_process_exit_does_not_count_as_failed_attempt(
         deliveries.save(tx, [due(1)])
         delivery = due(1)
         deliveries.save(
-            tx, deliveries.claim(tx, delivery.side, (delivery.rank, delivery.kind), limit=1, until=9.0)
+            tx,
+            deliveries.claim(
+                tx, delivery.side, lane_of(delivery.rank, delivery.kind, 0.0), limit=1, until=9.0
+            ),
         )
         release(tx)
 
@@ -377,7 +381,7 @@ async def test_counters_track_rows(state: Database) -> None:
 async def test_parents_are_claimed_before_their_children(state: Database) -> None:
     def claimed(tx: Transaction) -> list[int]:
         first = deliveries.query_first_ranks(tx, "emias", ["visit", "policy"])()
-        rows = deliveries.claim(tx, "emias", first[0], limit=10, until=5.0) if first else []
+        rows = deliveries.claim(tx, "emias", lane_of(*first[0], 0.0), limit=10, until=5.0) if first else []
         deliveries.save(tx, rows)
         return [row.pair for row in rows]
 
@@ -435,7 +439,9 @@ async def test_delivery_is_published_each_time_it_becomes_due(
 
 
 async def test_delivery_whose_wait_ended_early_is_claimed_without_the_broker(state: Database) -> None:
-    overdue = partial(broker_marks.overdue_ids, side="emias", kind="policy", now=1000.0, limit=9)
+    overdue = partial(
+        broker_marks.overdue_ids, side="emias", lane=lane_of(0, "policy", 0.0), now=1000.0, limit=9
+    )
     waiting = msgspec.structs.replace(due(1), state=DeliveryState.WAITING, not_before=1060.0, reason="parent")
     recent = msgspec.structs.replace(due(2), not_before=999.0)
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, None), row(2, None)]))
@@ -479,7 +485,7 @@ async def test_claim_sets_lease(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, None)]))
     await state.write(lambda tx: deliveries.save(tx, [due(1)]))
     (delivery,) = await state.write(
-        lambda tx: deliveries.claim(tx, "emias", (0, "policy"), limit=1, until=5.0)
+        lambda tx: deliveries.claim(tx, "emias", lane_of(0, "policy", 0.0), limit=1, until=5.0)
     )
     assert (delivery.state, delivery.lease_until, delivery.attempts) == ("in_flight", 5.0, 1)
 

@@ -22,6 +22,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.crypto.master_key import LocalKey
 from medmost.domain.errors import Fatal, Unusable
 from medmost.domain.record import Pair, SideState
+from medmost.domain.traffic.priorities import lane_of
 from medmost.features.journal import checkpoints
 from medmost.features.journal.checkpoints import Checkpoint
 from medmost.features.keys import rotation
@@ -110,7 +111,7 @@ async def test_delivery_is_claimed_by_only_one_process(
         deliveries.save(tx, [due(id_) for id_ in range(1, 101)])
 
     def claim(tx: Transaction) -> list[int]:
-        rows = deliveries.claim(tx, "emias", (0, "policy"), limit=5, until=9.0)
+        rows = deliveries.claim(tx, "emias", lane_of(0, "policy", 0.0), limit=5, until=9.0)
         deliveries.save(tx, rows)
         return [row.pair for row in rows]
 
@@ -142,7 +143,9 @@ async def test_stale_statistics_do_not_defeat_the_limit(url: str, operation: str
     await database.write(lambda tx: fill(tx, range(2, 51)))
     if operation == "claim":
         count = len(
-            await database.write(lambda tx: deliveries.claim(tx, "emias", (0, "policy"), limit=5, until=9.0))
+            await database.write(
+                lambda tx: deliveries.claim(tx, "emias", lane_of(0, "policy", 0.0), limit=5, until=9.0)
+            )
         )
     else:
         count = await database.write(lambda tx: deliveries.wake(tx, 1.0, limit=5).rowcount)
@@ -166,7 +169,7 @@ async def test_claim_skips_locked_pairs(database_pair: tuple[PostgresqlDatabase,
     working = asyncio.create_task(database_pair[0].write(work_on_first))
     assert await asyncio.to_thread(held.wait, 60)
     claimed = await database_pair[1].write(
-        lambda tx: deliveries.claim(tx, "emias", (0, "policy"), limit=5, until=9.0)
+        lambda tx: deliveries.claim(tx, "emias", lane_of(0, "policy", 0.0), limit=5, until=9.0)
     )
     done.set()
     await working

@@ -7,7 +7,8 @@ affected kind, side or field. A verdict never contains patient data or field val
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from enum import StrEnum
 
 import msgspec
 
@@ -29,6 +30,17 @@ class BrakeVerdict(msgspec.Struct, frozen=True):
 PASSED = BrakeVerdict()
 
 
+class Suspect(StrEnum):
+    """A sort of external change that has a threshold."""
+
+    DELETES = "deletes"
+    CHANGES = "changes"
+
+    def at(self, system: str) -> str:
+        """Return the trigger of the deliveries that such a change in `system` causes."""
+        return f"{system}:{self}"
+
+
 class Limit(msgspec.Struct, frozen=True):
     """A threshold given as a percentage of the known records, clamped between `least` and `most`."""
 
@@ -46,6 +58,8 @@ DELETES = Limit(percent=5, least=20, most=500)
 """Limit for deletions of one kind on one side in one polling cycle."""
 CHANGES = Limit(percent=30, least=200)
 """Limit for changes to known records of a kind on a side in one polling cycle (rule: brakes-count-others)."""
+MAX_SUSPECT_CLINICS = 3
+"""The number of clinics above which an excess counts as spread, so that a stop holds all clinics."""
 MIN_KNOWN_RECORDS = 20
 """Minimum number of known records at which a full listing must contain at least half of them."""
 FLIPS = 3
@@ -68,6 +82,23 @@ def mass_change(changed: int, known: int, limit: Limit = CHANGES) -> BrakeVerdic
     """Stop if too many known records changed in one polling cycle. New records do not count."""
     allowed = limit.of(known)
     return BrakeVerdict("MM-BRAKE-CHANGES", f"changes:{changed}/{allowed}") if changed > allowed else PASSED
+
+
+def suspect_clinics(counts: Mapping[str, int], allowed: int, held: Collection[str] = ()) -> list[str]:
+    """Return the clinics that caused an excess, or an empty list if the stop must hold all clinics.
+
+    A clinic is suspect if it has used more than a third of the limit. The other clinics together must stay
+    within the limit, and must not outweigh the suspects (rule: stops-hold-suspects).
+
+    Args:
+        counts: The number of deletes or changes by clinic. The key is empty for records without a clinic.
+        held: The clinics that the stop already holds.
+    """
+    suspects = {*held, *(clinic for clinic, count in counts.items() if 3 * count > allowed)}
+    others = sum(count for clinic, count in counts.items() if clinic not in suspects)
+    is_concentrated = others <= min(allowed, sum(counts.values()) - others)
+    is_few = len(suspects) <= MAX_SUSPECT_CLINICS and "" not in suspects
+    return sorted(suspects) if is_concentrated and is_few else []
 
 
 def emptied(listed: int, known: int) -> BrakeVerdict:

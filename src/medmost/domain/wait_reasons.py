@@ -40,6 +40,7 @@ class WaitReason(DescribedEnum):
         "drift",
         _("a field is on hold because the system does not return it"),
     )
+    STOP = ("stop", _("a safety stop holds this change"))
     DRAFT = ("draft", _("the system file or a mapping has unconfirmed guesses"))
     UNDO = (
         "undo",

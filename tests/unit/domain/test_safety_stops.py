@@ -150,3 +150,25 @@ def test_fingerprint_ignores_only_line_ending_style() -> None:
     assert brakes.fingerprint("a\r\nb\n") == brakes.fingerprint(b"a\nb\n")
     assert brakes.fingerprint("a\nb\n") != brakes.fingerprint("a\nb")
     assert len(brakes.fingerprint("")) == 32
+
+
+@pytest.mark.parametrize(
+    ("counts", "held", "suspects"),
+    [
+        ({"a": 25}, [], ["a"]),
+        ({"a": 15, "b": 3, "c": 3}, [], ["a"]),
+        ({"a": 9, "b": 8, "c": 7, "d": 2}, [], ["a", "b", "c"]),
+        ({"b": 30}, ["a"], ["a", "b"]),
+        ({"a": 7, "b": 6, "c": 6, "d": 6}, [], []),
+        (dict.fromkeys("abcd", 30), [], []),
+        (dict.fromkeys("abcdefg", 3), [], []),
+        ({"a": 100} | dict.fromkeys("bcdefgh", 3), ["a"], []),
+        ({"": 25}, [], []),
+    ],
+)
+def test_only_a_concentrated_excess_has_suspect_clinics(counts, held, suspects) -> None:
+    assert brakes.suspect_clinics(counts, 20, held) == suspects
+
+
+def test_trigger_names_the_system_and_the_change() -> None:
+    assert brakes.Suspect.DELETES.at("emias") == "emias:deletes"

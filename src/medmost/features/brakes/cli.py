@@ -94,10 +94,20 @@ def print_brakes(rows: list[Brake]) -> None:
         sentences = (
             f"{cause[:1].upper()}{cause[1:]}",
             describe_brake(brake.why, lang()),
+            _describe_scope(brake),
             localized(reason.action),
         )
         text = " ".join(f"{part.rstrip('.')}." for part in sentences if part)
         print_wrapped(f"{brake.id}: ", text)
+
+
+def _describe_scope(brake: Brake) -> str:
+    if brake.holds == "all":
+        return ""
+    if not brake.clinics:
+        return localized(_("Only the suspect changes are held, in all clinics"))
+    message = _("Only the suspect changes are held, in these clinics: {clinics}")
+    return localized(message.format(clinics=", ".join(brake.clinics)))
 
 
 def print_held_changes(brake: HeldChanges) -> None:

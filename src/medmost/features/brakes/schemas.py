@@ -11,7 +11,12 @@ from medmost.operations.rights import Right
 
 
 class Brake(Struct, kw_only=True):
-    """An active brake. If `kind` or `system` is empty, the brake applies to all kinds or systems."""
+    """An active brake. If `kind` or `system` is empty, the brake applies to all kinds or systems.
+
+    Attributes:
+        holds: The writes that are held: all, or only those caused by deletes or changes in `system`.
+        clinics: The OIDs of the clinics whose writes are held. An empty list means all clinics.
+    """
 
     id: int
     code: str
@@ -19,6 +24,8 @@ class Brake(Struct, kw_only=True):
     kind: str
     why: str
     since: str
+    holds: str = "all"
+    clinics: list[str] = []
 
 
 @operation("brakes.list", Right.STATE)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection
+from itertools import islice
 from typing import Any, Final
 
 from msgspec import UNSET, structs
@@ -77,18 +78,18 @@ async def show_brake(app: App, request: ShowBrake) -> HeldChanges:
 
     def read(tx: Transaction) -> HeldChanges:
         (brake,) = _get_active(tx, [request.id])
-        kinds = held_changes.kinds_of(brake, app.context.mappings)
-        selected_kinds = [kind for kind in requested_kinds if kind in kinds]
+        selection = held_changes.held_by(brake, requested_kinds, request.only)
+        all_held = held_changes.held_by(brake, app.context.mappings)
         size = max(1, min(request.limit, MAX_PAGE_SIZE))
-        held = held_changes.page(tx, selected_kinds, request.only, request.after or 0, size + 1)
+        held = held_changes.page(tx, selection, request.after or 0, size + 1)
         pair_ids = list(dict.fromkeys(delivery.pair for delivery in held))
         rows = pairs.by_ids(tx, app.context.cipher, pair_ids[:size])
         work = WorkingSet(tx, app.context)
         (summary,) = [active for active in brakes_status(tx) if active.id == brake.id]
         return HeldChanges(
             **structs.asdict(summary),
-            count=held_changes.count(tx, kinds),
-            deletes=sum(held_changes.count(tx, kinds, "deletes").values()),
+            count=held_changes.count(tx, all_held),
+            deletes=sum(held_changes.count(tx, all_held._replace(which="deletes")).values()),
             open_kinds=brake.open_kinds.split(),
             rows=[
                 _describe_change(app, work, brake, delivery, rows[delivery.pair], values=request.values)
@@ -192,8 +193,9 @@ def _not_held_error(ids: Collection[object]) -> Fatal:
 def _check_held(tx: Transaction, app: App, brake: StoredBrake, request: ReleaseBrakes) -> None:
     if request.kind and not brake.holds(request.kind):
         raise _not_held_error([request.kind])
-    kinds = held_changes.kinds_of(brake, app.context.mappings)
-    held_ids = held_changes.among(tx, kinds, _pair_ids(request.only))
+    held_ids = held_changes.among(
+        tx, held_changes.held_by(brake, app.context.mappings), _pair_ids(request.only)
+    )
     if missing := [id_ for id_ in request.only if id_ not in held_ids]:
         raise _not_held_error(missing[:5])
 
@@ -208,16 +210,16 @@ def _deletions(
     tx: Transaction, app: App, active: Collection[StoredBrake], request: ReleaseBrakes
 ) -> dict[str, str]:
     """Return the kind of each deletion that the request would release, by change ID."""
-    if request.only:
-        kinds = list(app.context.mappings)
-        deletions = held_changes.among(tx, kinds, _pair_ids(request.only), "deletes")
-        return {id_: kind for id_, kind in deletions.items() if id_ in request.only}
-    kinds = [request.kind] if request.kind else _kinds_held(app, active)
-    return held_changes.all_ids(tx, kinds, "deletes", MAX_PROPOSED_DELETIONS)
-
-
-def _kinds_held(app: App, active: Collection[StoredBrake]) -> list[str]:
-    return [kind for kind in app.context.mappings if any(brake.holds(kind) for brake in active)]
+    kinds = [request.kind] if request.kind and not request.only else app.context.mappings
+    deletions: dict[str, str] = {}
+    for brake in active:
+        selection = held_changes.held_by(brake, kinds, "deletes")
+        if request.only:
+            held = held_changes.among(tx, selection, _pair_ids(request.only))
+            deletions |= {id_: kind for id_, kind in held.items() if id_ in request.only}
+        else:
+            deletions |= held_changes.all_ids(tx, selection, MAX_PROPOSED_DELETIONS)
+    return dict(islice(deletions.items(), MAX_PROPOSED_DELETIONS))
 
 
 def _release(

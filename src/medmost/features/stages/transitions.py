@@ -167,7 +167,7 @@ def _change_stage(
     releasable = [
         brake for brake in brakes.active(tx) if brake.kind == kind and brake.code in THRESHOLD_CODES
     ]
-    if not deletes and held_changes.count(tx, [kind], "deletes"):
+    if not deletes and held_changes.count(tx, held_changes.Selection([kind], "deletes")):
         releasable = []
     brake_checks.release(tx, context, releasable, actor)
     for side in BOTH:

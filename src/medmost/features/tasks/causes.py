@@ -65,7 +65,7 @@ CAUSES: Final = {
         CRITICAL,
         "",
         "/brakes",
-        Label("This data type is not synchronized until an operator reviews the stop."),
+        Label("The affected changes are not sent until an operator reviews the stop."),
     ),
     "dead": Cause(
         Label("failed delivery"),

@@ -1,15 +1,17 @@
 """Safety stops (brakes), which block writes until an operator has reviewed them.
 
 A stop applies to one kind or to all kinds. At most one stop is active for each combination of code, system
-and kind.
+and kind. A threshold stop holds only the suspect deliveries of its kind. Every other stop is complete.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
+from medmost.domain.brakes import Suspect
+from medmost.store.records.deliveries import Delivery
 from medmost.store.rows import defer_rows
 from medmost.store.transaction import Deferred, Transaction
 
@@ -23,6 +25,8 @@ class BrakeRow(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         code: The reason for the stop, a key of `i18n.brakes.REASONS`.
         detail: Numbers and codes only. It never contains field values.
+        suspect: The `Suspect` change in `system` whose writes are held. Empty if the stop is complete.
+        clinics: A JSON list of the clinics whose writes are held. An empty list means all clinics.
     """
 
     id: int
@@ -34,9 +38,28 @@ class BrakeRow(msgspec.Struct, frozen=True, kw_only=True):
     released_at: float | None = None
     released_by: str | None = None
     open_kinds: str = ""  # if the stop applies to all kinds: the kinds that an operator has exempted
+    suspect: str = ""
+    clinics: str = "[]"
+
+    @property
+    def trigger(self) -> str:
+        """The trigger of the deliveries that a threshold stop holds."""
+        return Suspect(self.suspect).at(self.system)
+
+    @property
+    def held_clinics(self) -> list[str]:
+        return msgspec.json.decode(self.clinics, type=list[str])
+
+    def suspects(self, delivery: Delivery) -> bool:
+        """Return whether this is a threshold stop that holds a delivery."""
+        if not self.suspect or self.kind != delivery.kind or self.trigger not in delivery.triggers:
+            return False
+        clinics = self.held_clinics
+        is_exempted = str(self.id) in delivery.let_through.split()
+        return not is_exempted and (not clinics or delivery.clinic in clinics)
 
     def holds(self, kind: str) -> bool:
-        """Return whether this stop blocks writes of `kind`."""
+        """Return whether this stop blocks any writes of `kind`."""
         return self.kind == kind or (self.kind == ALL and kind not in self.open_kinds.split())
 
 
@@ -53,6 +76,33 @@ def hold(
         (code, system, kind, detail, at, code, system, kind),
     )
     return result.rowcount == 1
+
+
+def set_scope(
+    tx: Transaction, brake: BrakeRow, suspect: Suspect, clinics: Sequence[str], detail: str
+) -> None:
+    """Set the deliveries that a threshold stop holds."""
+    values = (suspect.value, msgspec.json.encode(clinics).decode(), detail, brake.id)
+    tx.execute("UPDATE brake SET suspect = ?, clinics = ?, detail = ? WHERE id = ?", values)
+
+
+def add_clinic_counts(
+    tx: Transaction, counter: tuple[str, str, str], counts: Mapping[str, int], *, restart: bool
+) -> None:
+    """Add to the counts by clinic of a system, kind and `Suspect`. `restart` deletes the earlier counts."""
+    if restart:
+        tx.execute("DELETE FROM clinic_count WHERE system = ? AND kind = ? AND suspect = ?", counter)
+    tx.executemany(
+        "INSERT INTO clinic_count (system, kind, suspect, clinic, number) VALUES (?,?,?,?,?) "
+        "ON CONFLICT (system, kind, suspect, clinic) "
+        "DO UPDATE SET number = clinic_count.number + excluded.number",
+        [(*counter, *count) for count in sorted(counts.items())],
+    )
+
+
+def clinic_counts(tx: Transaction, counter: tuple[str, str, str]) -> dict[str, int]:
+    query = "SELECT clinic, number FROM clinic_count WHERE system = ? AND kind = ? AND suspect = ?"
+    return dict(tx.execute(query, counter).fetchall())
 
 
 def defer_active(tx: Transaction) -> Deferred[list[BrakeRow]]:

@@ -16,10 +16,6 @@ from medmost.store.transaction import Transaction, query_in
 DELETES: Final = "deletes"
 Which = Literal["all", "deletes", "others"]
 
-_HELD: Final = (
-    "FROM delivery JOIN pair ON pair.id = delivery.pair "
-    "WHERE delivery.state IN ('due', 'waiting') AND delivery.kind IN (?…)"
-)
 _DELETES: Final = (
     "((delivery.side = 'emias' AND pair.e_presence = 'here' AND pair.g_presence = 'gone') OR "
     "(delivery.side = 'gosuslugi' AND pair.g_presence = 'here' AND pair.e_presence = 'gone'))"
@@ -39,51 +35,62 @@ class HeldDelivery(NamedTuple):
     let_through: str
 
 
-def kinds_of(brake: BrakeRow, kinds: Iterable[str]) -> list[str]:
-    """Return the elements of `kinds` that the stop blocks."""
-    return [kind for kind in kinds if brake.holds(kind)]
+class Selection(NamedTuple):
+    """The pending deliveries of some kinds. `brake` limits them to those that this stop holds."""
+
+    kinds: Sequence[str]
+    which: Which = "all"
+    brake: BrakeRow | None = None
+
+    def sql(self) -> tuple[str, list[str]]:
+        """Return the FROM and WHERE clauses, and their parameters."""
+        query = (
+            "FROM delivery JOIN pair ON pair.id = delivery.pair WHERE delivery.state IN ('due', 'waiting') "
+            f"AND delivery.kind IN ({','.join('?' * len(self.kinds)) or 'NULL'}){_FILTERS[self.which]}"
+        )
+        if self.brake is None or not self.brake.suspect:
+            return query, [*self.kinds]
+        clinics = self.brake.held_clinics
+        query += " AND delivery.triggers LIKE ?"
+        query += f" AND delivery.clinic IN ({','.join('?' * len(clinics))})" if clinics else ""
+        return query, [*self.kinds, f"%{self.brake.trigger}%", *clinics]
 
 
-def count(tx: Transaction, kinds: Sequence[str], which: Which = "all") -> dict[str, int]:
-    """Return the number of blocked deliveries by kind, omitting kinds that have none."""
-    query = f"SELECT delivery.kind, COUNT(*) {_HELD}{_FILTERS[which]} GROUP BY delivery.kind"
-    return {kind: int(number) for kind, number in query_in(tx, query, (), kinds)}
+def held_by(brake: BrakeRow, kinds: Iterable[str], which: Which = "all") -> Selection:
+    """Select the deliveries of `kinds` that a stop blocks."""
+    return Selection([kind for kind in kinds if brake.holds(kind)], which, brake)
 
 
-def page(tx: Transaction, kinds: Sequence[str], which: Which, after: int, pairs: int) -> list[HeldDelivery]:
-    """Return the blocked deliveries of the next `pairs` pairs with an ID greater than `after`."""
-    if not kinds:
-        return []
-    placeholders = ",".join("?" * len(kinds))
-    held = _HELD.replace("(?…)", f"({placeholders})") + _FILTERS[which]
+def count(tx: Transaction, selection: Selection) -> dict[str, int]:
+    """Return the number of selected deliveries by kind, omitting kinds that have none."""
+    held, values = selection.sql()
+    rows = tx.execute(f"SELECT delivery.kind, COUNT(*) {held} GROUP BY delivery.kind", values)
+    return {kind: int(number) for kind, number in rows}
+
+
+def page(tx: Transaction, selection: Selection, after: int, pairs: int) -> list[HeldDelivery]:
+    """Return the selected deliveries of the next `pairs` pairs with an ID greater than `after`."""
+    held, values = selection.sql()
     query = (
         f"SELECT delivery.pair, delivery.side, delivery.first_at, delivery.let_through {held} "
         f"AND delivery.pair IN (SELECT DISTINCT delivery.pair {held} AND delivery.pair > ? "
         "ORDER BY delivery.pair LIMIT ?) ORDER BY delivery.pair, delivery.side"
     )
-    return [HeldDelivery(*row) for row in tx.execute(query, (*kinds, *kinds, after, pairs))]
+    return [HeldDelivery(*row) for row in tx.execute(query, (*values, *values, after, pairs))]
 
 
-def all_ids(tx: Transaction, kinds: Sequence[str], which: Which, limit: int) -> dict[str, str]:
-    """Return the kind of each blocked delivery, keyed by its ``pair.side`` ID and ordered by pair."""
-    query = (
-        f"SELECT delivery.pair, delivery.side, delivery.kind {_HELD}{_FILTERS[which]} ORDER BY delivery.pair"
-    )
-    rows = query_in(tx, f"{query} LIMIT {int(limit)}", (), kinds)
-    return {f"{pair}.{side}": kind for pair, side, kind in rows}
+def all_ids(tx: Transaction, selection: Selection, limit: int) -> dict[str, str]:
+    """Return the kind of each selected delivery, keyed by its ``pair.side`` ID and ordered by pair."""
+    held, values = selection.sql()
+    query = f"SELECT delivery.pair, delivery.side, delivery.kind {held} ORDER BY delivery.pair LIMIT ?"
+    return {f"{pair}.{side}": kind for pair, side, kind in tx.execute(query, (*values, limit))}
 
 
-def among(
-    tx: Transaction, kinds: Sequence[str], pairs: Sequence[int], which: Which = "all"
-) -> dict[str, str]:
-    """Return the kind of each blocked delivery of `pairs`, keyed by its ``pair.side`` ID."""
-    query = (
-        "SELECT delivery.pair, delivery.side, delivery.kind FROM delivery "
-        "JOIN pair ON pair.id = delivery.pair "
-        f"WHERE delivery.state IN ('due', 'waiting') AND delivery.pair IN (?…){_FILTERS[which]}"
-    )
-    rows = query_in(tx, query, (), pairs)
-    return {f"{pair}.{side}": kind for pair, side, kind in rows if kind in kinds}
+def among(tx: Transaction, selection: Selection, pairs: Sequence[int]) -> dict[str, str]:
+    """Return the kind of each selected delivery of `pairs`, keyed by its ``pair.side`` ID."""
+    held, values = selection.sql()
+    query = f"SELECT delivery.pair, delivery.side, delivery.kind {held} AND delivery.pair IN (?…)"
+    return {f"{pair}.{side}": kind for pair, side, kind in query_in(tx, query, values, pairs)}
 
 
 def let_through(tx: Transaction, brake: BrakeRow, ids: Iterable[str], *, deletes: bool) -> int:

@@ -31,24 +31,23 @@ class Stages(dict[str, KindStage]):
         return KindStage()
 
     def open_kinds(self, kinds: Iterable[str]) -> dict[str, Stage]:
-        """Return the stage of each kind that may be written: it is not stopped, paused or being remapped."""
-        statuses = {kind: self[kind] for kind in kinds}
+        """Return the stage of each kind that may be written: it is not stopped, paused or being remapped.
+
+        A threshold stop leaves its kind open, because it holds individual deliveries.
+        """
         return {
-            kind: status.stage
-            for kind, status in statuses.items()
-            if status.stage.share and not status.brake and not status.paused and kind not in self.read_again
+            kind: self[kind].stage for kind in kinds if self._is_enabled(kind) and not self._stop_ids(kind)
         }
 
     def stopped_kinds(self, kinds: Iterable[str]) -> dict[str, list[int]]:
-        """Return the IDs of the active stops for each kind that is blocked only by safety stops."""
-        return {
-            kind: [stop.id for stop in self.stops if stop.holds(kind)]
-            for kind in (kinds if self.stops else ())
-            if (status := self[kind]).stage.share
-            and status.brake
-            and not status.paused
-            and kind not in self.read_again
-        }
+        """Return the IDs of the complete stops for each kind that is blocked only by safety stops."""
+        return {kind: ids for kind in kinds if (ids := self._stop_ids(kind)) and self._is_enabled(kind)}
+
+    def _is_enabled(self, kind: str) -> bool:
+        return bool(self[kind].stage.share) and not self[kind].paused and kind not in self.read_again
+
+    def _stop_ids(self, kind: str) -> list[int]:
+        return [stop.id for stop in self.stops if stop.holds(kind) and not stop.suspect]
 
 
 def defer_stages(tx: Transaction) -> Deferred[Stages]:

@@ -8,8 +8,10 @@ greater than the last one", because a transaction that started earlier may commi
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from itertools import product
 
-from medmost.store.records.deliveries import RELAY_SECONDS, Delivery, claim_where
+from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, LAST_RANK, Lane
+from medmost.store.records.deliveries import RELAY_SECONDS, Delivery, claim_where, query_first_ranks
 from medmost.store.transaction import Transaction
 
 OVERDUE_SECONDS = 5.0
@@ -23,22 +25,24 @@ _IS_DUE = "state || '' = 'due'"
 
 
 def mark_published(tx: Transaction, side: str, kinds: Iterable[str], *, now: float, limit: int) -> list[int]:
-    """Mark due deliveries as published and return their pair IDs, parents first.
+    """Mark due deliveries as published and return their pair IDs, with history last.
 
     At most `limit` deliveries for a side are in the broker at a time.
     """
+    names = list(kinds)
+    due = query_first_ranks(tx, side, names)() if names else []
     capacity = limit - count_published(tx, side, now)
+    unmarked = "side = ? AND kind = ? AND rank <= ? AND (relayed_until IS NULL OR relayed_until <= ?)"
+    query = (
+        f"UPDATE delivery SET relayed_until = ? WHERE {_IS_DUE} AND side = ? AND pair IN (SELECT pair "
+        f"FROM delivery WHERE state = 'due' AND {unmarked} ORDER BY rank, pair LIMIT ?) "
+        "AND (relayed_until IS NULL OR relayed_until <= ?) RETURNING rank, pair"
+    )
     marked: list[int] = []
-    for kind in kinds:
-        if capacity <= len(marked):
-            break
-        unmarked = "side = ? AND kind = ? AND (relayed_until IS NULL OR relayed_until <= ?)"
-        query = (
-            f"UPDATE delivery SET relayed_until = ? WHERE {_IS_DUE} AND {unmarked} AND pair IN (SELECT pair "
-            f"FROM delivery WHERE state = 'due' AND {unmarked} ORDER BY rank, pair LIMIT ?) RETURNING pair"
-        )
-        values = (now + RELAY_SECONDS, side, kind, now, side, kind, now, capacity - len(marked))
-        marked += sorted(row[0] for row in tx.execute(query, values).fetchall())
+    for max_rank, (first_rank, kind) in product((FIRST_HISTORY_RANK - 1, LAST_RANK), due):
+        if first_rank <= max_rank and len(marked) < capacity:
+            values = (now + RELAY_SECONDS, side, side, kind, max_rank, now, capacity - len(marked), now)
+            marked += [pair for _, pair in sorted(tx.execute(query, values).fetchall())]
     return marked
 
 
@@ -71,8 +75,8 @@ def has_unpublished(tx: Transaction, side: str, kinds: Iterable[str], now: float
 
 def still_due(
     tx: Transaction, side: str, kinds: Iterable[str], pairs: Sequence[int]
-) -> list[tuple[str, int]]:
-    """Return the kind and ID of each given pair that has a due delivery to `side`, parents first.
+) -> list[tuple[str, int, int]]:
+    """Return the kind, rank and ID of each given pair that has a due delivery to `side`, by rank.
 
     This filters out duplicate and stale broker messages.
     """
@@ -80,25 +84,25 @@ def still_due(
     if not kind_names or not pairs:
         return []
     query = (
-        f"SELECT kind, pair FROM delivery WHERE {_IS_DUE} AND side = ? "
+        f"SELECT kind, rank, pair FROM delivery WHERE {_IS_DUE} AND side = ? "
         f"AND kind IN ({_placeholders(kind_names)}) AND pair IN ({_placeholders(pairs)}) ORDER BY rank, pair"
     )
-    return [(row[0], row[1]) for row in tx.execute(query, (side, *kind_names, *pairs)).fetchall()]
+    return [(row[0], row[1], row[2]) for row in tx.execute(query, (side, *kind_names, *pairs)).fetchall()]
 
 
-def overdue_ids(tx: Transaction, side: str, kind: str, *, now: float, limit: int) -> list[int]:
-    """Return the IDs of pairs of a kind whose delivery has been due for at least `OVERDUE_SECONDS`.
+def overdue_ids(tx: Transaction, side: str, lane: Lane, *, now: float, limit: int) -> list[int]:
+    """Return the IDs of pairs in a lane whose delivery has been due for at least `OVERDUE_SECONDS`.
 
     If a wait ended early, `not_before` is still in the future and the time since then is unknown, so the
     delivery counts as overdue.
     """
-    if not limit:
-        return []
     query = (
-        "SELECT pair FROM delivery WHERE state = 'due' AND side = ? AND kind = ? "
+        "SELECT pair FROM delivery WHERE state = 'due' AND side = ? AND kind = ? AND rank BETWEEN ? AND ? "
         "AND (not_before <= ? OR not_before > ?) ORDER BY rank, pair LIMIT ?"
     )
-    rows = tx.execute(query, (side, kind, now - OVERDUE_SECONDS, now, limit))
+    rows = tx.execute(
+        query, (side, lane.kind, lane.first_rank, lane.last_rank, now - OVERDUE_SECONDS, now, limit)
+    )
     return [row[0] for row in rows.fetchall()]
 
 

@@ -75,6 +75,13 @@ def reset_counters(tx: Transaction, system: str, kind: str) -> None:
     )
 
 
+_WHILE_STOPPED = (
+    "CASE WHEN EXISTS (SELECT 1 FROM brake WHERE released_at IS NULL AND brake.system = cursor.system "
+    "AND brake.kind = cursor.kind AND suspect = '{0}') THEN cursor.{0} ELSE 0 END"
+)
+"""A counter continues while its stop is active, so that the clinics which are not held share one limit."""
+
+
 def start_cycle(tx: Transaction, system: str, kind: str, at: float) -> None:
     """Start a polling cycle and reset its counters, unless it resumes an interrupted cycle.
 
@@ -95,7 +102,8 @@ def start_cycle(tx: Transaction, system: str, kind: str, at: float) -> None:
     tx.execute(
         "INSERT INTO cursor (system, kind, started_at, deletes, changes, older) VALUES (?,?,?,0,0,0) "
         "ON CONFLICT (system, kind) "
-        "DO UPDATE SET started_at = excluded.started_at, deletes = 0, changes = 0, older = 0",
+        "DO UPDATE SET started_at = excluded.started_at, older = 0, "
+        f"deletes = {_WHILE_STOPPED.format('deletes')}, changes = {_WHILE_STOPPED.format('changes')}",
         (system, kind, at),
     )
 

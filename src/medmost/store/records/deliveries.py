@@ -12,6 +12,7 @@ import msgspec
 
 from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState
+from medmost.domain.traffic.priorities import URGENT_RANK, Lane
 from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.transaction import MAX_IN_VALUES, Deferred, Rows, Transaction, is_shared, query_in
@@ -41,15 +42,17 @@ class Delivery(msgspec.Struct):
     reason: str
     correlation: str
     let_through: str = ""  # IDs of the brakes that this delivery may bypass
+    triggers: str = ""  # see `sync.pairs.delivery_labels`
+    clinic: str = ""
 
 
 COLUMNS = (
     "pair, side, kind, rank, state, token, attempts, first_at, not_before, lease_until, reason, "
-    "correlation, let_through"
+    "correlation, let_through, triggers, clinic"
 )
 _ASSIGNMENTS = ", ".join(f"{name} = excluded.{name}" for name in COLUMNS.split(", ")[2:])
 _SAVE = (
-    f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?) "
+    f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) "
     f"ON CONFLICT (pair, side) DO UPDATE SET {_ASSIGNMENTS}, "
     # Only a due row stays marked as published. A claim can postpone a row without saving it as in flight.
     "relayed_until = CASE excluded.state WHEN 'due' THEN delivery.relayed_until END"
@@ -134,6 +137,8 @@ def save(tx: Transaction, rows: Iterable[Delivery]) -> None:
                 row.reason,
                 row.correlation,
                 row.let_through,
+                row.triggers,
+                row.clinic,
             )
             for row in rows
         ],
@@ -222,36 +227,43 @@ def latest(tx: Transaction) -> float:
     return max(float(last_created or 0.0), float(tx.execute(last_wait_query).fetchone()[0] or 0.0))
 
 
-def query_first_ranks(tx: Transaction, side: str, kinds: Iterable[str]) -> Deferred[list[tuple[int, str]]]:
-    """Query the lowest (rank, kind) of each kind's due deliveries to `side`, parents first."""
+def query_first_ranks(
+    tx: Transaction, side: str, kinds: Iterable[str], min_rank: int = URGENT_RANK
+) -> Deferred[list[tuple[int, str]]]:
+    """Query the lowest (rank, kind) from `min_rank` on of each kind's due deliveries to `side`."""
     names = list(kinds)
     subquery = (
-        "SELECT rank, kind FROM delivery WHERE side = ? AND state = 'due' AND kind = ? ORDER BY rank LIMIT 1"
+        "SELECT rank, kind FROM delivery WHERE side = ? AND state = 'due' AND kind = ? AND rank >= ? "
+        "ORDER BY rank LIMIT 1"
     )
     query = " UNION ALL ".join(f"SELECT * FROM ({subquery}) AS k{i}" for i in range(len(names)))
-    rows = tx.execute(query, [value for kind in names for value in (side, kind)])
+    rows = tx.execute(query, [value for kind in names for value in (side, kind, min_rank)])
     return lambda: sorted((rank, kind) for rank, kind in rows)
 
 
 def claim(
     tx: Transaction,
     side: str,
-    first: tuple[int, str],
+    lane: Lane,
     *,
     limit: int,
     until: float,
     stops: Sequence[int] = (),
 ) -> list[Delivery]:
-    """Claim up to `limit` due deliveries to `side` with the rank and kind in `first`. See `claim_where`.
+    """Claim up to `limit` due deliveries to `side` from a lane. See `claim_where`.
 
     `stops` contains the IDs of the brakes that apply to the kind. A delivery is claimed only if an operator
-    has allowed it to bypass all of them.
+    has allowed it to bypass all of them, and it may then be in any lane of the kind.
     """
-    brake_filter = "AND owed.let_through != '' " if stops else ""
-    brake_filter += "AND owed.let_through || ' ' LIKE ? " * len(stops)
-    condition = f"owed.state = 'due' AND owed.side = ? AND owed.rank = ? AND owed.kind = ? {brake_filter}"
-    values = (side, *first, *(f"% {stop} %" for stop in stops), limit)
-    return claim_where(tx, f"{condition}ORDER BY owed.pair LIMIT ?", values, until)
+    values: Sequence[object] = (lane.first_rank, lane.last_rank)
+    selection = "AND owed.rank BETWEEN ? AND ? "
+    if stops:
+        values = [f"% {stop} %" for stop in stops]
+        selection = "AND owed.let_through != '' " + "AND owed.let_through || ' ' LIKE ? " * len(stops)
+    condition = f"owed.state = 'due' AND owed.side = ? AND owed.kind = ? {selection}"
+    return claim_where(
+        tx, f"{condition}ORDER BY owed.rank, owed.pair LIMIT ?", (side, lane.kind, *values, limit), until
+    )
 
 
 _QUALIFIED_COLUMNS = ", ".join(f"owed.{name}" for name in COLUMNS.split(", "))

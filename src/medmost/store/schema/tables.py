@@ -192,7 +192,7 @@ delivery = Table(
     Column("pair", INT64, nullable=False),
     Column("side", String, nullable=False),
     Column("kind", String, nullable=False),
-    Column("rank", INT64, nullable=False),  # parents before children
+    Column("rank", INT64, nullable=False),  # see domain.traffic.priorities
     Column("state", String, nullable=False),  # due, in_flight, waiting, awaiting_answer, dead
     Column("token", INT64, nullable=False, default=0),
     Column("lease_until", Float),
@@ -203,6 +203,8 @@ delivery = Table(
     Column("correlation", String, nullable=False, default=""),
     Column("relayed_until", Float),  # the reference is assumed to be in the broker until then
     Column("let_through", String, nullable=False, server_default=""),  # see store.controls.held_changes
+    Column("triggers", String, nullable=False, server_default=""),  # see sync.pairs.delivery_labels
+    Column("clinic", String, nullable=False, server_default=""),  # set only if there are triggers
     PrimaryKeyConstraint("pair", "side"),
     Index("delivery_first", "first_at"),  # finds the oldest delivery
     # A claim selects a few rows from a backlog of any size, so it must not scan the table.
@@ -311,7 +313,20 @@ brake = Table(
     Column("released_by", String),
     # If the stop applies to all kinds: the kinds that an operator has exempted, separated by spaces.
     Column("open_kinds", String, nullable=False, server_default=""),
+    Column("suspect", String, nullable=False, server_default=""),  # deletes or changes; empty: every write
+    Column("clinics", String, nullable=False, server_default="[]"),  # JSON; empty: all clinics
     Index("brake_standing", "code", "system", "kind", unique=True, **where("released_at is null")),
+)
+
+clinic_count = Table(
+    "clinic_count",  # the counters `deletes` and `changes` of `cursor`, by clinic
+    metadata,
+    Column("system", String, nullable=False),
+    Column("kind", String, nullable=False),
+    Column("suspect", String, nullable=False),
+    Column("clinic", String, nullable=False),
+    Column("number", INT64, nullable=False),
+    PrimaryKeyConstraint("system", "kind", "suspect", "clinic"),
 )
 
 run = Table(

@@ -338,7 +338,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
         ):
             # The version is older than the one stored before this polling cycle started. The system has been
             # rolled back, which counts toward the brakes.
-            work.count_for_brakes(observation.side, observation.kind, older=True)
+            work.older_versions[observation.side, observation.kind] += 1
         work.count(observation.side, observation.kind, "unchanged")
         return False
     if other_patient and awaits_holder_review(work, row, record):
@@ -442,7 +442,7 @@ def _count_for_brakes(
         and not observation.superseded
         and (pending_write is None or pending_write.op != "delete")
     ):
-        work.count_for_brakes(observation.side, observation.kind, delete=True)
+        work.count_delete(row.pair.id, observation.side)
 
 
 def _count_update(
@@ -451,12 +451,9 @@ def _count_update(
     """Count an external update to a known record, at most once per polling cycle."""
     state = row.pair.side(observation.side)
     if old_fields is not None and state.baseline is not None and state.current != old_fields:
-        work.count_for_brakes(
-            observation.side,
-            observation.kind,
-            change=row.observed_at.get(observation.side.value, 0.0)
-            < work.cycle_started_at(observation.side, observation.kind),
-        )
+        observed_at = row.observed_at.get(observation.side.value, 0.0)
+        if observed_at < work.cycle_started_at(observation.side, observation.kind):
+            work.count_change(row.pair.id, observation.side)
 
 
 def _needs_reprocessing(state: SideState, reading: Reading | None, readable: bool) -> bool:

@@ -105,7 +105,7 @@ def reassign_record(work: UnitOfWork, row: PairRow, record: MappedObservation) -
     work.emit_event("reassigned", observation.side.value, observation.kind, CORRECTED)
     work.add_journal_note("incident", f"{CORRECTED} {observation.side.value}")
     if other.presence == Presence.HERE:
-        work.count_for_brakes(observation.side, observation.kind, delete=True)
+        work.count_delete(pair.id, observation.side)
     if kind.source is observation.side.other or _is_unconfirmed_copy(work, row, record):
         correct_row = _create_stray_pair(work, observation.kind, observation.side)
         if kind.source is None and record.reading is not None:  # it has no edits that need a review
@@ -154,7 +154,7 @@ def separate_copy(work: UnitOfWork, row: PairRow) -> PairRow:
     stray.pair.gosuslugi, row.pair.gosuslugi = copy, SideState(incarnation=copy.incarnation)
     row.pair.emias.baseline = None
     work.bind(row.pair.kind, Side.GOSUSLUGI, copy.ref or "", stray.pair.id)
-    work.count_for_brakes(Side.EMIAS, row.pair.kind, delete=True)
+    work.count_delete(stray.pair.id, Side.EMIAS)
     work.emit_event("reassigned", Side.EMIAS.value, row.pair.kind, CORRECTED)
     work.add_journal_note("incident", f"{CORRECTED} {Side.EMIAS.value}")
     return stray

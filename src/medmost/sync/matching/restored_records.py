@@ -288,7 +288,7 @@ def _report(work: UnitOfWork, record: MappedObservation) -> None:
     Records that the restore only reverted have old modification times, so an ordinary poll never lists them.
     """
     side, kind = record.observation.side, record.observation.kind
-    work.count_for_brakes(side, kind, older=True)
+    work.older_versions[side, kind] += 1
     work.add_journal_note("incident", f"{RESTORED} {side.value}")
     if not recently_restored(work, side):
         settings.set_setting(work.tx, rescan_setting(side), str(work.now))

@@ -1,15 +1,15 @@
 """Consume delivery references from a broker and buffer them until a claim has processed them.
 
 A reference is a pair ID that only prompts a claim. The delivery is claimed under a lease, as it is without a
-broker, and the message is acknowledged after the commit. If the broker is unavailable or delays a message,
-due deliveries are claimed directly from the database.
+broker, and the message is acknowledged after the commit. If the broker is unavailable, delays a message or
+supplies less urgent work first, due deliveries are claimed directly from the database.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Collection, Sequence
 
 import msgspec
 import structlog
@@ -23,16 +23,13 @@ from medmost.sleep import sleep_unless_stopped
 from medmost.store.records import broker_marks
 from medmost.store.records.deliveries import Delivery
 from medmost.store.transaction import Transaction
-from medmost.sync.outbound.claim import CapacityFunction, DeliverySelector
+from medmost.sync.outbound.claim import Candidate, ClaimByPairIds, DeliverySelector
 from medmost.sync.pairs.context import Context
 
 log = structlog.get_logger()
 RECEIVE_TIMEOUT_SECONDS = 1.0
 MAX_BUFFERED_REFS = 200
 """The number of buffered references at which consuming pauses, leaving the rest to other consumers."""
-
-
-ClaimByPairIds = Callable[[list[int]], list[Delivery]]
 MIN_RECONNECT_SECONDS = 0.2
 """The minimum delay between two attempts to reach the broker, in seconds."""
 
@@ -84,31 +81,30 @@ class BrokerFeed:
         return ClaimFilter(self._sweep)
 
     def _choose(
-        self, tx: Transaction, kinds: Collection[str], capacity: CapacityFunction, take: ClaimByPairIds
+        self, tx: Transaction, kinds: Collection[str], candidates: Sequence[Candidate], take: ClaimByPairIds
     ) -> list[Delivery]:
-        """Claim the referenced deliveries of one kind, parents first.
+        """Claim the referenced deliveries of the first lane, or let that lane overtake the references.
 
-        References to later kinds and to locked rows stay in the buffer.
+        A broker has no priorities, so the lane's references may be behind any number of others. References to
+        other lanes and to locked rows stay in the buffer.
         """
         due = broker_marks.still_due(tx, self._side.value, kinds, self._requested)
-        due_kinds = list(dict.fromkeys(kind for kind, _ in due))
-        selected_kind = next((kind for kind in due_kinds if capacity(kind, due_kinds)), None)
-        rows = (
-            take([pair for kind, pair in due if kind == selected_kind][: capacity(selected_kind, due_kinds)])
-            if selected_kind
-            else []
-        )
-        self._unclaimed = {pair for _, pair in due} - {row.pair for row in rows}
+        rows: list[Delivery] = []
+        for lane, limit, take_first in candidates if due else ():
+            in_lane = [pair for kind, rank, pair in due if lane.contains(kind, rank)]
+            if rows := take(in_lane[:limit]) if in_lane else take_first():
+                break
+        self._unclaimed = {pair for _, _, pair in due} - {row.pair for row in rows}
         return rows
 
     def _sweep(
-        self, tx: Transaction, kinds: Collection[str], capacity: CapacityFunction, take: ClaimByPairIds
+        self, tx: Transaction, _: Collection[str], candidates: Sequence[Candidate], take: ClaimByPairIds
     ) -> list[Delivery]:
-        """Claim due deliveries that are not in the broker, for the first kind that has free capacity."""
-        limits = {kind: capacity(kind, ()) for kind in kinds}
-        for kind, limit in limits.items():
+        """Claim overdue deliveries from the first lane that has any."""
+        now = self._context.clock.now()
+        for candidate in candidates:
             pair_ids = broker_marks.overdue_ids(
-                tx, self._side.value, kind, now=self._context.clock.now(), limit=limit
+                tx, self._side.value, candidate.lane, now=now, limit=candidate.limit
             )
             if pair_ids:
                 self._last_sweep_at = 0.0  # more may be due, so sweep again without delay

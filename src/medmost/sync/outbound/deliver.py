@@ -16,6 +16,7 @@ from medmost import failures
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Observation, Side
 from medmost.domain.traffic.bulkheads import SlotsSnapshot
+from medmost.domain.traffic.priorities import Rotation
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
 from medmost.store.records import deliveries, pairs, refs
@@ -60,6 +61,7 @@ class Deliverer:
         self.side: Side = system.side
         self.topic = f"deliver.{self.side}"
         self._slots = SendSlots(in_flight)
+        self._rotation = Rotation()
         self._commit_batch_size = in_flight // 2  # enough results to commit without waiting
         self._schema_check = SchemaCheck(system, context.clock.now)
         self._result_topic = f"landed.{self.side}"
@@ -235,6 +237,8 @@ class Deliverer:
                 await self._isolate(results, error)
                 return Claimed([], more=True)
             self._slots.turns.update([*obsolete, *self._taken], claimed.turns)
+            if claimed.lane is not None:
+                self._rotation.record(claimed.lane, claimed.due_lanes)
             if started and self._feed_running:
                 self.wakeup.notify(self.topic)  # the relay must publish them
             # A turn that produced no request leaves its slot free for the next one.
@@ -316,6 +320,7 @@ class Deliverer:
             capacity,
             choose=claim_filter.choose,
             slots=slots,
+            rotation=self._rotation,
             active_tokens=active_tokens,
             on_taken=self._on_taken,
         )

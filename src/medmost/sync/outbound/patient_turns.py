@@ -10,13 +10,22 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
+from typing import NamedTuple
 
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.transaction import Transaction, query_in
 
 
+class Turn(NamedTuple):
+    """A delivery that waits for a free slot of its patient."""
+
+    patient: bytes
+    pair: int
+    is_history: bool
+
+
 class PatientTurns:
-    """A queue of pair IDs for each patient. A pair stays in its queue until a worker has claimed it."""
+    """A queue of pair IDs for each patient, with history last. A pair stays until a worker has claimed it."""
 
     def __init__(self) -> None:
         self._queues: dict[bytes, OrderedDict[int, None]] = {}
@@ -31,15 +40,16 @@ class PatientTurns:
             pair for patient, queue in self._queues.items() for pair in islice(queue, free_slots(patient))
         ]
 
-    def update(self, claimed: Iterable[int], postponed: Iterable[tuple[bytes, int]]) -> None:
+    def update(self, claimed: Iterable[int], postponed: Iterable[Turn]) -> None:
         """Apply a committed claim. `claimed` includes the pairs that it postponed."""
         for pair in claimed:
             if (patient := self._patients.pop(pair, None)) is not None:
                 del self._queues[patient][pair]
                 if not self._queues[patient]:
                     del self._queues[patient]
-        for patient, pair in postponed:
+        for patient, pair, is_history in postponed:
             self._queues.setdefault(patient, OrderedDict())[pair] = None
+            self._queues[patient].move_to_end(pair, last=is_history)
             self._patients[pair] = patient
 
 

@@ -44,6 +44,7 @@ NON_RETRY_REASONS = frozenset(
         "",
         WaitReason.UNREACHABLE,
         WaitReason.STAGE,
+        WaitReason.STOP,
         WaitReason.DRAFT,
         WaitReason.FIRST_READING,
         WaitReason.PARENT,

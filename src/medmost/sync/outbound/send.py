@@ -13,6 +13,7 @@ from medmost.domain.placeholders import RECORD_FAILED
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.restores import compare_times
 from medmost.domain.states import SendResult
+from medmost.domain.traffic.priorities import Priority
 from medmost.domain.traffic.rate_limits import Purpose
 from medmost.sync.drift.schema_check import SchemaCheck, is_outdated
 from medmost.systems.contract import Accepted, System, Unready, Write
@@ -47,6 +48,7 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
     correlation: str
     first_at: float  # when the side became out of date, in UTC seconds
     patient: bytes | None = None  # the blind index of the patient
+    priority: Priority = Priority.CURRENT
     search_first: bool = True  # a create must be preceded by a search (see `create_search`)
     read_first: bool = False  # the record must be read before an update or delete
     modified_ms: int | None = None  # the modification time of the expected version

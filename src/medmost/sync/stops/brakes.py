@@ -7,16 +7,19 @@ outbox.
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
+
 from medmost.domain import brakes as brake_rules
-from medmost.domain.brakes import BrakeVerdict
-from medmost.domain.record import Side
+from medmost.domain.brakes import BrakeVerdict, Suspect
+from medmost.domain.record import BOTH, Side
+from medmost.domain.wait_reasons import WaitReason
 from medmost.store import rollback, settings
 from medmost.store.controls import brakes
 from medmost.store.history import events, journal
-from medmost.store.records import counts, cursors, pairs
+from medmost.store.records import counts, cursors, pairs, wakeups
 from medmost.store.records.cursors import CycleCounters
 from medmost.store.records.pair_queries import count_at_side
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -29,32 +32,59 @@ THRESHOLD_CODES = ("MM-BRAKE-DELETES", "MM-BRAKE-CHANGES", "MM-BRAKE-EMPTY", VER
 
 
 def check_brakes(work: UnitOfWork) -> None:
-    """Add a page's counts to the totals of the polling cycle, and stop the kind if a limit is exceeded.
+    """Add a page's counts to the totals of the polling cycle, and trigger a stop if a limit is exceeded.
 
     Kinds that expire are skipped, because their records are removed automatically.
     """
-    for (side, kind), page_counts in work.brake_counts.items():
-        if not any(page_counts) or work.context.kind(kind).expires:
+    writes, limits = _suspect_writes(work), work.context.limits
+    for side, kind in sorted({*work.older_versions, *((side, kind) for side, kind, _ in writes)}):
+        if work.context.kind(kind).expires:
             continue
-        totals = cursors.add_to_counters(work.tx, side.value, kind, CycleCounters(*page_counts))
-        thresholds = work.context.limits.deletes.least, work.context.limits.changes.least
-        if max(totals.deletes, totals.older) <= thresholds[0] and totals.changes <= thresholds[1]:
-            continue  # below every threshold, so skip the database count
-        pair_count = count_pairs(work.tx, kind)
-        for verdict in _verdicts(work.context, totals, pair_count):
+        deletes, changes = (writes[side, kind, suspect] for suspect in (Suspect.DELETES, Suspect.CHANGES))
+        page = CycleCounters(deletes.total(), changes.total(), work.older_versions[side, kind])
+        totals = cursors.add_to_counters(work.tx, side.value, kind, page)
+        for suspect, by_clinic, total, limit, rule in (
+            (Suspect.DELETES, deletes, totals.deletes, limits.deletes, brake_rules.deletes),
+            (Suspect.CHANGES, changes, totals.changes, limits.changes, brake_rules.mass_change),
+        ):
+            if not by_clinic:
+                continue
+            counter = (side.value, kind, suspect.value)
+            brakes.add_clinic_counts(work.tx, counter, by_clinic, restart=total == by_clinic.total())
+            if total > limit.least:  # otherwise, skip the database count
+                pair_count = count_pairs(work.tx, kind)
+                if (verdict := rule(total, pair_count, limit)).stops:
+                    _hold_suspects(work, verdict, counter, allowed=limit.of(pair_count))
+        if page.older and totals.older > limits.deletes.least:
+            verdict = brake_rules.deletes(totals.older, count_pairs(work.tx, kind), limits.deletes)
             if verdict.stops:
-                hold(work, verdict, side, kind)
+                hold(work, BrakeVerdict(VERSIONS, verdict.why.replace("deletes", "versions")), side, kind)
 
 
-def _verdicts(context: Context, totals: CycleCounters, pair_count: int) -> tuple[BrakeVerdict, ...]:
-    older_versions = brake_rules.deletes(totals.older, pair_count, context.limits.deletes)
-    restored = (
-        BrakeVerdict(VERSIONS, older_versions.why.replace("deletes", "versions"))
-        if older_versions.stops
-        else brake_rules.PASSED
-    )
-    mass_delete = brake_rules.deletes(totals.deletes, pair_count, context.limits.deletes)
-    return mass_delete, brake_rules.mass_change(totals.changes, pair_count, context.limits.changes), restored
+def _suspect_writes(work: UnitOfWork) -> defaultdict[tuple[Side, str, Suspect], Counter[str]]:
+    """Count the external deletes and changes that cause a write, by clinic."""
+    writes: defaultdict[tuple[Side, str, Suspect], Counter[str]] = defaultdict(Counter)
+    for pair, side, suspect in work.suspects:
+        pending = filter(None, (work.delivery(pair, target) for target in BOTH))
+        if delivery := next((item for item in pending if suspect.at(side) in item.triggers), None):
+            writes[side, delivery.kind, suspect][delivery.clinic] += 1
+    return writes
+
+
+def _hold_suspects(
+    work: UnitOfWork, verdict: BrakeVerdict, counter: tuple[str, str, str], allowed: int
+) -> None:
+    """Trigger a threshold stop, or extend it to more clinics (rule: stops-hold-suspects)."""
+    system, kind, suspect = counter
+    is_new = brakes.hold(work.tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=work.now)
+    identity = (verdict.code, system, kind)
+    (stop,) = (stop for stop in brakes.active(work.tx) if (stop.code, stop.system, stop.kind) == identity)
+    if not is_new and not stop.held_clinics:
+        return  # it already holds all clinics
+    clinics = brake_rules.suspect_clinics(brakes.clinic_counts(work.tx, counter), allowed, stop.held_clinics)
+    if is_new or clinics != stop.held_clinics:
+        brakes.set_scope(work.tx, stop, Suspect(suspect), clinics, verdict.why)
+        _report(work, verdict, system, kind)
 
 
 def count_pairs(tx: Transaction, kind: str) -> int:
@@ -66,8 +96,12 @@ def hold(work: UnitOfWork, verdict: BrakeVerdict, side: Side | None, kind: str) 
     """Stop a kind within a unit of work. For a new stop, notify operators and record it in the journal."""
     system = side.value if side is not None else ""
     if brakes.hold(work.tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=work.now):
-        work.emit_event("brake", system, kind, verdict.code)
-        work.journal_fields["brake"] = f"{verdict.code} {system} {kind} {verdict.why}".strip()
+        _report(work, verdict, system, kind)
+
+
+def _report(work: UnitOfWork, verdict: BrakeVerdict, system: str, kind: str) -> None:
+    work.emit_event("brake", system, kind, verdict.code)
+    work.journal_fields["brake"] = f"{verdict.code} {system} {kind} {verdict.why}".strip()
 
 
 def check_unknown_origin(work: UnitOfWork, pair_id: int) -> bool:
@@ -102,6 +136,10 @@ def release(
 ) -> None:
     """Release safety stops after an operator's review, and reset their counters."""
     now = context.clock.now()
+    if any(brake.suspect for brake in held):
+        lock_exclusive(tx)  # a concurrent claim must not postpone a delivery after this
+        for side in BOTH:
+            wakeups.release(tx, side.value, [WaitReason.STOP])
     brakes.release(tx, held, actor, now)
     for brake in held:
         events.add_event(tx, now, "brake-ok", system=brake.system, kind=brake.kind, code=brake.code)

@@ -1,14 +1,14 @@
 """Postpone deliveries after a failure or until their parent records exist (rule: parents-first).
 
-Deliveries are sent in rank order, so a rejection for an unknown parent is rare and means that the parent is
-also waiting. The child then waits for that specific pair, without a time limit, and is resumed when the
-parent arrives.
+A rejection for an unknown parent usually means that the parent is still queued. The child then waits for that
+specific pair, without a time limit, and is resumed when the parent arrives.
 """
 
 from __future__ import annotations
 
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import DeliveryState, Hold, Presence
+from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import deliveries
 from medmost.store.records.deliveries import Delivery
@@ -27,7 +27,7 @@ def pending_parent(work: UnitOfWork, row: PairRow, side: Side) -> int | None:
     """Return the ID of a parent pair that `side` does not have under the referenced key yet, or None.
 
     The parent may be in transit or may need a manual fix. In both cases, its children need no separate
-    attention.
+    attention. The parent's delivery inherits the priority of this pair.
     """
     kind = work.context.kind(row.pair.kind)
     fields = row.pair.side(side.other).current or {}
@@ -40,8 +40,16 @@ def pending_parent(work: UnitOfWork, row: PairRow, side: Side) -> int | None:
             state = candidate.pair.side(side)
             has_old_key = state.current is not None and work.context.key_index(parent, state.current) != key
             if candidate is not row and (state.presence != Presence.HERE or has_old_key):
+                _inherit_priority(work, row, candidate, side)
                 return candidate.pair.id
     return None
+
+
+def _inherit_priority(work: UnitOfWork, child: PairRow, parent: PairRow, side: Side) -> None:
+    """Move a parent out of the history if a current change waits for it."""
+    waiting, needed = work.delivery(child.pair.id, side), work.delivery(parent.pair.id, side)
+    if waiting is not None and needed is not None and waiting.rank < FIRST_HISTORY_RANK:
+        work.promote_delivery(needed, min(waiting.rank, work.context.kind_order(needed.kind)))
 
 
 def _unblocks_others(pair: Pair, side: Side, parent_kinds: set[str]) -> bool:

@@ -152,15 +152,11 @@ async def test_deletes_made_by_medmost_are_not_counted(tmp_path: Path) -> None:
         assert [request.op for request in requests] == ["delete"] * 20
         for request in requests:
             env.gosuslugi.remove("policy", request.ref or "")
-        others = [
-            ref for ref in env.gosuslugi.refs("policy") if ref not in {request.ref for request in requests}
-        ]
-        env.gosuslugi.remove("policy", others[0])
         await env.engine.pollers[G].poll_once("policy")
         counters = await env.database.write(
             lambda tx: cursors.add_to_counters(tx, "gosuslugi", "policy", cursors.CycleCounters(0, 0, 0))
         )
-        assert (counters.deletes, await active_stops(env)) == (1, [])
+        assert (counters.deletes, await active_stops(env)) == (0, [])
 
 
 async def test_repeated_tombstone_is_counted_once(tmp_path: Path) -> None:

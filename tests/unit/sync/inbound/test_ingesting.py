@@ -470,7 +470,7 @@ def test_only_reverted_system_counts_as_restored(
     [
         ("level", [{"Телефон": "+7(910)1111111"}], 1),
         ("level", [{}], 0),  # saved without a change
-        ("level", [{"Дата рождения": "вчера"}, {"Дата рождения": "15.03.1985"}], 1),  # then corrected
+        ("level", [{"Дата рождения": "вчера"}, {"Дата рождения": "15.03.1985"}], 0),  # causes no write
         ("never carried", [{"Телефон": "+7(910)1111111"}], 0),
     ],
 )
@@ -505,19 +505,21 @@ def test_own_writes_are_not_counted(bench: Bench) -> None:
     assert cycle_counters(bench, E).deletes == 1
 
 
-@pytest.mark.parametrize(("own_operation", "deletes"), [("put", 1), ("delete", 0)])
-def test_only_external_deletes_are_counted_once(bench: Bench, own_operation: str, deletes: int) -> None:
-    """A write by medmost is in flight when the tombstone arrives (rule: brakes-count-others)."""
+@pytest.mark.parametrize(("own_operation", "deletes"), [(None, 1), ("put", 0), ("delete", 0)])
+def test_only_external_deletes_are_counted_once(
+    bench: Bench, own_operation: str | None, deletes: int
+) -> None:
+    """A delete that conflicts with an update in flight causes no write (rule: brakes-count-others)."""
     g, e = bench.synced_policy()
     if own_operation == "put":
         bench.edit(G, g, "phone", "+7(910)1111111")
-    else:
+    elif own_operation:
         bench.delete_unreviewed(g)
     bench.poll_policies(G)
     assert [
         request.op
         for request in bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
-    ] == [own_operation]
+    ] == ([own_operation] if own_operation else [])
     for version in (5, 6):
         ingest_record(bench, Observation(side=E, kind="policy", ref=e, version=version, doc=None), "poll")
     assert cycle_counters(bench, E).deletes == deletes

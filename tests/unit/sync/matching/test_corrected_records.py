@@ -216,7 +216,7 @@ def reassign(bench: Bench, record: MappedObservation, change: Callable[[Any], No
     def action(work: UnitOfWork) -> tuple[int, int]:
         change(work.rows[1])
         right = reassign_record(work, work.rows[1], record)
-        return right.pair.id, work.brake_counts.get((record.observation.side, right.pair.kind), [0])[0]
+        return right.pair.id, len(work.suspects)
 
     right, deletes = in_work(bench, action, keep=True)
     rows = {row.pair.id: row.pair for row in bench.rows()}

@@ -34,15 +34,41 @@ async def test_first_create_of_a_one_way_kind_is_not_searched(tmp_path: Path) ->
         assert env.gosuslugi.calls["find"] == 0
 
 
-@pytest.mark.parametrize("kind", ["policy", "visit"])
-async def test_record_that_a_user_entered_after_the_poll_is_adopted(tmp_path: Path, kind: str) -> None:
-    async with memory_env(tmp_path) as env:
+@pytest.mark.parametrize(
+    ("kind", "stage", "days_ago"),
+    [
+        ("policy", "full", None),
+        ("visit", "full", -3),
+        ("visit", "full", 0.5),
+        ("visit", "roll-out:100", 30),  # staff still enter visits in both systems
+    ],
+)
+async def test_record_that_a_user_entered_after_the_poll_is_adopted(
+    tmp_path: Path, kind: str, stage: str, days_ago: float | None
+) -> None:
+    async with memory_env(tmp_path, stage) as env:
+        fields = {} if days_ago is None else visit_times(env, days_ago)
         await env.link(POLICY_NUMBER)
-        env.emias.put(kind, document(kind, E))
+        env.emias.put(kind, document(kind, E, **fields))
         await env.engine.poll_once()
-        env.gosuslugi.put(kind, document(kind, G))
+        env.gosuslugi.put(kind, document(kind, G, **fields))
         await deliver(env)
         assert len(env.gosuslugi.refs(kind)) == 1
+
+
+def visit_times(env: MemoryEnv, days_ago: float) -> dict[str, str]:
+    start = (env.context.clock.now() - days_ago * 86400) // 60 * 60
+    return {"starts_at": iso_time(start), "ends_at": iso_time(start + 600)}
+
+
+@pytest.mark.parametrize("count", [6, 60])
+async def test_past_visits_are_created_without_a_search(tmp_path: Path, count: int) -> None:
+    async with memory_env(tmp_path) as env:
+        await env.link(POLICY_NUMBER)
+        for number in range(count):
+            env.emias.put("visit", document("visit", E, status="fulfilled", **visit_times(env, 2 + number)))
+        await env.synchronize()
+        assert (len(env.gosuslugi.refs("visit")), env.gosuslugi.calls["find"]) == (count, 0)
 
 
 def restore_system(side: Side) -> Callable[[Transaction, float], None]:

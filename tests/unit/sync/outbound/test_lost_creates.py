@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.record import Side
+from medmost.domain.traffic.priorities import lane_of
 from medmost.mapping import load_mappings
 from medmost.store.records import deliveries
 from medmost.store.transaction import Transaction
@@ -102,7 +103,7 @@ async def test_single_run_does_not_wait_for_other_process(tmp_path: Path, clock:
         await env.engine.poll_once()
 
         def claim_elsewhere(tx: Transaction) -> None:
-            first = (env.context.kind_order("organization"), "organization")
+            first = lane_of(env.context.kind_order("organization"), "organization", clock.at)
             deliveries.save(tx, deliveries.claim(tx, "gosuslugi", first, limit=1, until=clock.at + 65.0))
 
         await env.database.write(claim_elsewhere)

@@ -1,0 +1,59 @@
+"""Label the deliveries of a planned pair, so that claims and safety stops can select them without the pair.
+
+A *trigger* names the external change that makes a write necessary, such as `emias:deletes`. A threshold stop
+counts and holds only the deliveries with its trigger (rule: stops-hold-suspects).
+"""
+
+from __future__ import annotations
+
+from medmost.domain.brakes import Suspect
+from medmost.domain.kinds import Kind
+from medmost.domain.merge import changed
+from medmost.domain.reasons import FORBIDDING, Reason
+from medmost.domain.record import BOTH, Pair, Side
+from medmost.domain.states import DeliveryState, Hold, Presence
+from medmost.domain.wait_reasons import WaitReason
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.clinics import clinic_of
+from medmost.sync.pairs.delivery_ranks import rank_of
+from medmost.sync.pairs.planning import Plan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+
+def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
+    """Update the rank, the triggers and the clinic of each delivery of a pair."""
+    pair = row.pair
+    for side in BOTH:
+        if (delivery := work.delivery(pair.id, side)) is None:
+            continue
+        work.promote_delivery(delivery, rank_of(work.context, pair, side, work.now, retracts=plan.retracts))
+        triggers = " ".join(_triggers(pair, work.context.kind(pair.kind), side, plan))
+        clinic = (clinic_of(row) or delivery.clinic) if triggers else ""
+        if (triggers, clinic) != (delivery.triggers, delivery.clinic):
+            delivery.triggers, delivery.clinic = triggers, clinic
+            if delivery.state == DeliveryState.WAITING and delivery.reason == WaitReason.STOP:
+                delivery.state = DeliveryState.DUE  # the stop may no longer apply
+            work.save_delivery(delivery)
+
+
+def _triggers(pair: Pair, kind: Kind, side: Side, plan: Plan) -> list[str]:
+    """Return the triggers of the write to `side`. A first copy, a booking and its rejection have none."""
+    source, target, write = pair.side(side.other), pair.side(side), plan.merged.writes.get(side)
+    reasons = plan.visibility.reasons if plan.retracts and plan.visibility else ()
+    if not FORBIDDING.isdisjoint(reasons):
+        return []  # the copy must be withdrawn even if the suspect change is a mistake
+    if source.presence == Presence.GONE or Hold.REASSIGNED in pair.holds or Reason.OUTDATED in reasons:
+        return [Suspect.DELETES.at(side.other)]
+    if write is None or plan.retracts or source.presence != Presence.HERE:
+        return []
+    if write.op == "create":
+        restores_copy = target.incarnation > 0 and not (kind.is_appointment and side is Side.EMIAS)
+        return [Suspect.DELETES.at(side)] if restores_copy else []
+    # An edit of the target is reverted, but for an appointment this rejects a citizen's request.
+    editors = (side.other,) if kind.is_appointment else BOTH
+    names = write.fields or source.current or {}  # a copy can be deleted in order to create it again
+    return [
+        Suspect.CHANGES.at(editor)
+        for editor in editors
+        if (state := pair.side(editor)).baseline is not None and any(changed(state, name) for name in names)
+    ]

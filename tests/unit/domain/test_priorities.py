@@ -1,0 +1,50 @@
+"""The ranks of deliveries, and the rotation of their lanes."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+
+import pytest
+
+from medmost.domain.traffic.priorities import URGENT_RANK, Priority, Rotation, history_rank, lane_of
+
+NOW, DAY = 1_795_000_000.0, 86400
+
+
+@pytest.mark.parametrize(
+    ("rank", "priority"),
+    [
+        (URGENT_RANK, Priority.URGENT),
+        (0, Priority.CURRENT),
+        (history_rank(NOW), Priority.RECENT_HISTORY),
+        (history_rank(NOW - 90 * DAY), Priority.RECENT_HISTORY),
+        (history_rank(NOW - 91 * DAY), Priority.OLD_HISTORY),
+        (history_rank(-NOW), Priority.OLD_HISTORY),
+    ],
+)
+def test_lane_contains_the_rank_that_starts_it(rank: int, priority: Priority) -> None:
+    lane = lane_of(rank, "result", NOW)
+    assert lane.priority is priority
+    assert lane.contains("result", rank)
+    assert not lane.contains("visit", rank)
+    assert not lane.contains("result", lane.last_rank + 1)
+
+
+def test_urgent_lanes_share_most_claims_and_no_lane_starves() -> None:
+    ranks = {"visit": URGENT_RANK, "result": URGENT_RANK, "slot": 3, "policy": history_rank(0)}
+    lanes, rotation, claims = [lane_of(rank, kind, NOW) for kind, rank in ranks.items()], Rotation(), []
+    for _ in range(100):
+        rotation.record(lane := rotation.order(lanes, defaultdict(set))[0], lanes)
+        claims.append(lane.kind)
+    assert claims[:2] == ["visit", "result"]
+    assert Counter(claims) == {"visit": 40, "result": 40, "slot": 10, "policy": 10}
+
+
+def test_parent_precedes_a_child_that_became_due_with_it_and_then_takes_turns() -> None:
+    lanes = [lane_of(1, "policy", NOW), lane_of(URGENT_RANK, "visit", NOW)]
+    rotation, claims = Rotation(), []
+    rotation.record(lanes[0], lanes[:1])  # the visits have gone without a claim for longer
+    for _ in range(3):
+        rotation.record(lane := rotation.order(lanes, {"visit": {"policy"}, "policy": set()})[0], lanes)
+        claims.append(lane.kind)
+    assert claims == ["policy", "visit", "policy"]

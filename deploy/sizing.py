@@ -39,6 +39,10 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
     "ferzl_days": 30,
     # The number of processes during the first migration, each with its own core and one for the database.
     "migration_processes": 4,
+    # The fraction of visits that are searched before a create: canceled and upcoming ones. Set it to 1 if the
+    # migration runs while staff still enter visits in both systems.
+    "searched_visits": 0.15,
+    "calls_a_searched_create": 1.25,
     # Elapsed milliseconds per policy and per link in the serial steps, if the results do not include them.
     "policy_read_ms": 1,
     "link_import_ms": 2,
@@ -50,8 +54,8 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
 }
 TARGET_UTILIZATION = 0.5
 """The planned utilization of a process. The remaining capacity is for catching up after an outage."""
-SEARCHED_KINDS = ("visit", "request")
-"""The kinds of which every create is preceded by a search. Both systems already have the policies."""
+RECENT_DAYS = 90
+"""The age of the records that a migration reads and delivers first."""
 
 
 class Volume(NamedTuple):
@@ -73,10 +77,15 @@ def measured_costs(path: Path) -> dict[str, float]:
         if step in results
     }
     migrated_share = 1 - results.get("policies", {}).get("records", 0) / migration["pairs"]
+    # The measured migration includes its final audit, which is estimated as a separate step.
+    audit_ms = min(
+        1000 * results["full_audit"]["seconds"] / migration["pairs"], migration["cpu_ms_per_pair"] / 2
+    )
     return serial_steps | {
-        "absorbed_a_second": 1000 * migrated_share / migration["cpu_ms_per_pair"],  # by one process
+        "absorbed_a_second": 1000
+        * migrated_share
+        / (migration["cpu_ms_per_pair"] - audit_ms),  # by one process
         "process_memory_mb": max(migration.get("peak_memory_mb", 0), results["full_audit"]["peak_memory_mb"]),
-        "calls_a_searched_create": migration["calls_per_searched_create"],
         "calls_a_bulk_create": migration["calls_per_bulk_create"],
         "pair_kb": migration["kb_per_synchronized_pair"],
         "unlinked_pair_kb": migration["kb_per_unlinked_pair"],
@@ -113,6 +122,17 @@ def volumes(people: float, assumptions: Mapping[str, float]) -> dict[str, Volume
     }
 
 
+def copy_hours(people: float, assumptions: Mapping[str, float]) -> tuple[float, float]:
+    """Return the process hours and the hours of calls to copy the records within the horizon."""
+    kinds = volumes(people, assumptions)
+    total = Volume(*map(sum, zip(*kinds.values(), strict=True)))
+    searched = kinds["request"].pairs + kinds["visit"].pairs * assumptions["searched_visits"]
+    calls = searched * assumptions["calls_a_searched_create"]
+    calls += (total.pairs - searched - people) * assumptions["calls_a_bulk_create"]  # both have the policies
+    seconds = (total.pairs + total.unlinked_pairs - people) / assumptions["absorbed_a_second"]
+    return seconds / 3600, calls / assumptions["calls_a_minute"] / 60
+
+
 def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, float]:
     """Return the total load and the resources that it requires, keyed by output label."""
     kinds = volumes(people, assumptions)
@@ -125,20 +145,25 @@ def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, f
     processes = max(2, math.ceil(peak / assumptions["delivered_a_second"] / TARGET_UTILIZATION))
     cores = processes + max(2, processes / 2)
 
-    searched = sum(kinds[kind].pairs for kind in SEARCHED_KINDS)
-    calls = searched * assumptions["calls_a_searched_create"]
-    calls += (total.pairs - searched - kinds["policy"].pairs) * assumptions["calls_a_bulk_create"]
-    hours_of_calls = calls / assumptions["calls_a_minute"] / 60
-    hours_of_cpu = (total.pairs + total.unlinked_pairs - people) / assumptions["absorbed_a_second"] / 3600
-    hours_of_copying = max(hours_of_calls, hours_of_cpu / assumptions["migration_processes"])
+    # Every list is downloaded in full, even with a horizon, because it cannot be filtered by a record's date.
+    history = volumes(people, {**assumptions, "horizon_days": 0}).values()
+    listed = sum(2 * volume.pairs + volume.unlinked_pairs for volume in history)
+    skipped = (
+        sum(volume.pairs + volume.unlinked_pairs for volume in history) - total.pairs - total.unlinked_pairs
+    )
+    workers = assumptions["migration_processes"]
+    hours_of_cpu, hours_of_calls = copy_hours(people, assumptions)
+    hours_of_cpu += skipped * assumptions["audit_ms_a_record"] / 3.6e6  # listed and mapped, but not stored
+    hours_of_copying = max(hours_of_calls, hours_of_cpu / workers)
+    recent_days = min(RECENT_DAYS, assumptions["horizon_days"] or RECENT_DAYS)
+    recent_cpu, recent_calls = copy_hours(people, {**assumptions, "horizon_days": recent_days})
+    audited = 2 * total.pairs + total.unlinked_pairs + skipped
+    hours_of_audit = audited * assumptions["nightly_audit_ms_a_record"] / 3.6e6 / workers
     hours_of_policies = people * assumptions["policy_read_ms"] / 3.6e6
     # The import holds the global lock, so more processes do not shorten it. Records are copied after it.
     hours_of_import = people * assumptions["linked"] * assumptions["link_import_ms"] / 3.6e6
     memory_mb = max(processes, assumptions["migration_processes"]) * assumptions["process_memory_mb"]
 
-    # A full audit downloads even the records beyond the horizon, because lists cannot be filtered by date.
-    history = volumes(people, {**assumptions, "horizon_days": 0}).values()
-    listed = sum(2 * volume.pairs + volume.unlinked_pairs for volume in history)
     nightly = (2 * total.pairs + total.unlinked_pairs) / assumptions["audit_rotation_days"]
     nightly += 2 * total.changes + total.unlinked_changes
     return {
@@ -155,13 +180,17 @@ def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, f
         * 60
         * assumptions["calls_a_change"]
         / assumptions["calls_a_minute"],
-        "first migration, hours": hours_of_policies + hours_of_import + hours_of_copying,
+        "first migration, hours": hours_of_policies + hours_of_import + hours_of_copying + hours_of_audit,
+        "until the last 90 days are visible, hours": hours_of_policies
+        + hours_of_import
+        + max(recent_calls, recent_cpu / workers),
         "reading policies in one process, hours": hours_of_policies,
         "link import in one process, hours": hours_of_import,
         "cores during the migration, database included": 2 * assumptions["migration_processes"],
         "migration calls at the rate limit, hours": hours_of_calls,
         "migration work without a rate limit, hours": hours_of_cpu / assumptions["migration_processes"],
         "migration work, process hours": hours_of_cpu,
+        "final audit by all processes, hours": hours_of_audit,
         "full audit, process hours": listed * assumptions["audit_ms_a_record"] / 3.6e6,
         "nightly audit, process hours": nightly * assumptions["nightly_audit_ms_a_record"] / 3.6e6,
         "ferzl.per_minute to check every linked patient": people

@@ -73,6 +73,10 @@ SIZING_ROWS = {
         "Пиковая нагрузка в долях лимита запросов",
     ),
     "first migration, hours": ("Initial migration, hours", "Первичная миграция, часов"),
+    "until the last 90 days are visible, hours": (
+        "Until the last 90 days are visible, hours",
+        "До появления записей за последние 90 дней, часов",
+    ),
     "reading policies in one process, hours": (
         "Step 1: read policies in one process, hours",
         "Шаг 1: чтение полисов одним процессом, часов",
@@ -89,6 +93,7 @@ SIZING_ROWS = {
         "Step 3: copy records at the rate limit, hours",
         "Шаг 3: копирование в пределах лимита запросов, часов",
     ),
+    "final audit by all processes, hours": ("Step 4: final audit, hours", "Шаг 4: итоговая сверка, часов"),
     "cores during the migration, database included": (
         "Migration: CPU cores, including the database",
         "Миграция: ядер процессора, включая СУБД",

@@ -104,7 +104,7 @@ class Phases:
         if finished.result["errors"]:
             raise RuntimeError(f"the migration failed: {finished.result['errors']}")
         self._check_copies()
-        searched = target.writes["visit"]  # the only kind here whose creates need a search
+        visits = target.writes["visit"]
         figures = {
             "pairs": self._pairs,
             "writes": target.writes.total(),
@@ -118,9 +118,9 @@ class Phases:
             "calls": self._calls(),
             "slots_created": target.writes["slot"],
             "slot_calls": target.calls["slot"],
-            "calls_per_searched_create": target.calls["visit"] / max(1, searched),
+            "calls_per_visit": target.calls["visit"] / max(1, visits),
             "calls_per_bulk_create": (target.calls.total() - target.calls["visit"])
-            / max(1, target.writes.total() - searched),
+            / max(1, target.writes.total() - visits),
         }
         return figures | self._sizes()
 
@@ -163,14 +163,24 @@ class Phases:
         }
 
     @asynccontextmanager
-    async def serving(self) -> AsyncIterator[None]:
-        """Run the service for the remaining phases, so that their figures exclude the start of a process."""
+    async def started(self) -> AsyncIterator[None]:
+        """Run the service and its workers while the block runs."""
         self._city.choose_console_port()
         async with self._city.running(("run",), *self._workers) as self._service:
             async with aiohttp.ClientSession() as session:
-                await _until(lambda: self._is_ready(session, self._service[0]), "medmost did not start")
-            await self._city.command("sync")  # waits for the first polling cycle, which is not idle time
-            await _until(self._has_checked_new_links, "the imported links were not checked")
+                await until(lambda: self._is_ready(session, self._service[0]), "medmost did not start")
+            yield
+
+    async def settle(self) -> None:
+        """Wait until the service is idle."""
+        await self._city.command("sync")  # waits for the first polling cycle, which is not idle time
+        await until(self._has_checked_new_links, "the imported links were not checked")
+
+    @asynccontextmanager
+    async def serving(self) -> AsyncIterator[None]:
+        """Run the service for the remaining phases, so that their figures exclude the start of a process."""
+        async with self.started():
+            await self.settle()
             await self._city.command("audit", "--kind", "organization")  # loads the audit's libraries
             yield
 
@@ -262,14 +272,14 @@ class Phases:
         async with asyncio.TaskGroup() as group:
             for position, (kind, number) in enumerate(changes):
                 await asyncio.sleep(max(0.0, started_at + position / PEAK_PER_SECOND - time.monotonic()))
-                group.create_task(self._change(session, kind, number))
+                group.create_task(self.change(session, kind, number))
         if isinstance(self._city.systems[E], FhirSource):
             await self._city.command("sync", codes=(0, 1))
 
         async def is_delivered() -> bool:
             return target.writes.total() - writes >= total
 
-        await _until(is_delivered, "the changes were not delivered")
+        await until(is_delivered, "the changes were not delivered")
         return {
             "changes": total,
             "changes_per_second": total / (time.monotonic() - started_at),
@@ -284,7 +294,8 @@ class Phases:
             await source.publish(kind, [doc])
         return doc
 
-    async def _change(self, session: aiohttp.ClientSession, kind: str, number: int) -> None:
+    async def change(self, session: aiohttp.ClientSession, kind: str, number: int) -> None:
+        """Add a result or book a slot in the clinics' system, and send its webhook."""
         fields = self._population.fields(kind, number)
         if kind == "slot":
             doc = await self._put(kind, fields | {"status": "busy"}, number)
@@ -304,7 +315,7 @@ class Phases:
             response.raise_for_status()
 
 
-async def _until(condition: Callable[[], Awaitable[bool]], failure: str) -> None:
+async def until(condition: Callable[[], Awaitable[bool]], failure: str) -> None:
     deadline = time.monotonic() + WAIT_SECONDS
     while not await condition():
         if time.monotonic() > deadline:

@@ -129,6 +129,7 @@ class System:
         self.listed = 0
         self.latency_seconds = 0.0  # the response time of a write
         self.read_latency_seconds = 0.0
+        self.on_write: Callable[[str, Doc], None] = lambda _, __: None  # receives the kind and the record
         self.collections = {kind: Collection(folder, side, kind) for kind in mappings()}
         self._by_name = {mappings()[kind].kind.collection: item for kind, item in self.collections.items()}
         for kind in KINDS:
@@ -219,6 +220,7 @@ class System:
 
     def _put(self, collection: Collection, doc: Doc, ref: str | None) -> Doc:
         self.writes[collection.kind] += 1
+        self.on_write(collection.kind, doc)
         return collection.put(doc, None if ref is None else int(ref.removeprefix("r")))
 
 

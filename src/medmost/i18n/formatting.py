@@ -94,6 +94,7 @@ BRAKE_REASON_LABELS: Final = Choices(
 STEP_LABELS: Final = Choices(
     {
         "bulk": Label("Records"),
+        "recent": Label("The last 90 days"),
         "deliveries": Label("Deliveries"),
         "links": Label("Consents"),
         "slices": Label("audit slices"),

@@ -79,6 +79,7 @@ ACTION_LABELS: Final = Choices(
         "mapping_widened": Label("Mapping extended, no approval needed"),
         "migration_ask": Label("Migration requested"),
         "migration_begin": Label("Migration started"),
+        "migration_recent": Label("Migration completed the last 90 days"),
         "migration_resume": Label("Migration resumed"),
         "migration_sign": Label("Migration signed off"),
         "notice_acknowledge": Label("Notification acknowledged"),

@@ -166,6 +166,7 @@ def sizing(*arguments: str) -> dict[str, float]:
 
 def test_sizing_follows_the_history_the_horizon_and_the_rate_limit() -> None:
     default, hours = sizing(), "first migration, hours"
+    audit = "final audit by all processes, hours"
     assert default["of which unlinked patients, millions"] > 0
     assert sizing("--set", "results_a_year=60")[hours] > default[hours]
     assert sizing("--set", "calls_a_minute=600")[hours] > default[hours]
@@ -173,7 +174,15 @@ def test_sizing_follows_the_history_the_horizon_and_the_rate_limit() -> None:
         "--set", "link_import_ms=27", "--set", "policy_read_ms=3.6", "--set", "migration_processes=100"
     )
     assert serial[hours] == pytest.approx(
-        13 + 58.5 + serial["migration calls at the rate limit, hours"], abs=1
+        13 + 58.5 + serial["migration calls at the rate limit, hours"] + serial[audit], abs=2
+    )
+    assert serial[audit] == pytest.approx(default[audit] / 25, rel=0.05)
+    assert 13 + 58.5 < serial["until the last 90 days are visible, hours"] < serial[hours] - serial[audit]
+    assert sizing("--set", "searched_visits=1")[hours] > default[hours]
+    # A horizon does not shorten the read.
+    assert (
+        sizing("--set", "horizon_days=90", "--set", "years_kept=30")[hours]
+        > 2 * sizing("--set", "horizon_days=90")[hours]
     )
     limited = sizing("--set", "horizon_days=365")
     assert all(limited[name] < default[name] for name in (hours, "state, GB", "nightly audit, process hours"))

@@ -86,7 +86,7 @@ def _system_time_ms(app: App, side: Side, local_time: float) -> int:
 
 async def audit_in_slices(app: App, kinds: Sequence[str], scope: Scope, run: RunTracker) -> AuditReport:
     """Plan or resume the slices of an audit, wait for all of them and return their combined report."""
-    database, clock, selection = app.database, app.context.clock, slices.of_run(run.id)
+    database, clock, selection = app.database, app.context.clock, slices.of_audit(run.id)
     started_at = await database.write(partial(_resume, run_id=run.id, now=clock.now()))
     if started_at is None:
         started_at, planned = clock.now(), await _plan(app, kinds, scope)
@@ -134,7 +134,8 @@ def _resume(tx: Transaction, run_id: int, now: float) -> float | None:
     """
     current, started_at = runs.by_id(tx, run_id), None
     assert current is not None
-    for previous in runs.newest(tx, "audit", before=run_id, limit=1):
+    slices.delete(tx, slices.of_audit(run_id))  # a resumed migration has delivered more since its last audit
+    for previous in runs.newest(tx, "audit", before=run_id, limit=1) if current.what == "audit" else ():
         if (
             previous.state in ("lost", "failed")
             and all(previous.wish.get(name) == current.wish.get(name) for name in ("kind", "scope"))
@@ -269,7 +270,7 @@ def _record_coverage(tx: Transaction, parts: Sequence[Slice], scope: Scope, at: 
             coverage.set_rotation_start(tx, kind, side, joined[0][1] if len(joined) > 1 else 0)
         for since_ms, until_ms in joined:
             coverage.mark_verified(tx, kind, side, since_ms=since_ms, until_ms=until_ms, at=at)
-    slices.delete(tx, slices.of_run(parts[0].run))
+    slices.delete(tx, slices.of_audit(parts[0].run))
 
 
 def _join(ranges: Sequence[tuple[int, int]]) -> Iterator[tuple[int, int]]:

@@ -96,6 +96,8 @@ def print_migration(result: MigrationResult) -> None:
     print_synced(result)
     if result.backup:
         print_localized(_("Backup before the migration: {backup}").format(backup=result.backup))
+    if result.recent_at:
+        print_localized(_("The last 90 days were complete at {time}").format(time=at(result.recent_at)))
     compared = result.compared
     if not compared:
         print_localized(_("Audit skipped: no data type is in stage full yet"))

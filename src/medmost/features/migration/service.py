@@ -22,9 +22,10 @@ from medmost.config.guesses import unconfirmed_error
 from medmost.domain.record import BOTH, Side
 from medmost.domain.rollout.stages import Stage
 from medmost.features.audit.report import check_target
-from medmost.features.audit.sliced import audit_in_full
+from medmost.features.audit.sliced import audit_in_full, audit_in_slices
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.migration.dry_run import plan_migration
+from medmost.features.migration.recent import RecentRecords
 from medmost.features.migration.report import write_plan
 from medmost.features.migration.slices import read_list
 from medmost.features.runs import store as runs
@@ -61,20 +62,24 @@ async def _run_migration(app: App, kinds: list[str], request: Migrate, progress:
         send_notifications(app),
         track_run(app, "migration", request, progress, resumes=resumed_id) as run,
     ):
-        run.summary = {"backup": interrupted.summary.get("backup") if interrupted else None}
+        earlier = interrupted.summary if interrupted else {}
+        run.summary = {name: earlier.get(name) for name in ("backup", "recent_at")}
         if run.summary["backup"] is None:  # an earlier attempt may have been interrupted during the backup
             run.summary["backup"] = await _back_up(app)
         await app.database.write(
             partial(_record_start, app=app, actor=request.actor, run=run, resumes=interrupted is not None)
         )
-        async with _delivering(app):
-            poll_results = await _read_all(app, kinds, run)
-        synced = await deliver_all(app, poll_results, run)
+        recent = RecentRecords(app, kinds, run)
+        async with _watching(recent):
+            async with _delivering(app):
+                poll_results = await _read_all(app, kinds, run, recent)
+            synced = await deliver_all(app, poll_results, run)
         result = MigrationResult(
             **msgspec.structs.asdict(synced),
             run=run.id,
             resumed=interrupted is not None,
             backup=run.summary["backup"],
+            recent_at=recent.completed_at,
         )
         if request.compare:
             result.compared = await _final_audit(app, kinds, run)
@@ -146,7 +151,9 @@ def _record_start(tx: Transaction, app: App, actor: str, run: RunTracker, resume
 
 
 # ---------------------------------------------------------------- reading
-async def _read_all(app: App, kinds: list[str], run: RunTracker) -> dict[tuple[Side, str], PollResult]:
+async def _read_all(
+    app: App, kinds: list[str], run: RunTracker, recent: RecentRecords
+) -> dict[tuple[Side, str], PollResult]:
     """Read all kinds from both systems, starting each kind as soon as its parent kinds have been read.
 
     Independent kinds are read concurrently, because the order API has a low rate limit. Each page advances
@@ -158,7 +165,7 @@ async def _read_all(app: App, kinds: list[str], run: RunTracker) -> dict[tuple[S
     async def read(kind: str, parents: set[str]) -> None:
         for parent in parents:
             await is_read[parent].wait()
-        results.update(await _read_kind(app, kind, run))
+        results.update(await _read_kind(app, kind, run, recent))
         is_read[kind].set()
 
     try:
@@ -172,7 +179,9 @@ async def _read_all(app: App, kinds: list[str], run: RunTracker) -> dict[tuple[S
     return results
 
 
-async def _read_kind(app: App, kind: str, run: RunTracker) -> dict[tuple[Side, str], PollResult]:
+async def _read_kind(
+    app: App, kind: str, run: RunTracker, recent: RecentRecords
+) -> dict[tuple[Side, str], PollResult]:
     """Read one kind from both systems concurrently."""
     totals: dict[Side, int | None] = {}
 
@@ -182,10 +191,8 @@ async def _read_kind(app: App, kind: str, run: RunTracker) -> dict[tuple[Side, s
             estimate = total if total is not None else totals.get(side.other)  # one system reports no total
             run(f"{kind} {side}", done, None if estimate is None else max(estimate, done))
 
-        if app.database.shared:
-            result = await read_list(app, run.id, kind, side, report_progress)
-        else:
-            result = await app.engine.pollers[side].poll_to_end(kind, report_progress)
+        result = await read_list(app, run.id, kind, side, report_progress, recent=recent)
+        recent.mark_read(side, kind, failed=result.error is not None)
         run(f"{kind} {side}", result.read, result.read)
         return result
 
@@ -193,6 +200,19 @@ async def _read_kind(app: App, kind: str, run: RunTracker) -> dict[tuple[Side, s
         (side, kind): result
         for side, result in zip(BOTH, await asyncio.gather(*map(read, BOTH)), strict=True)
     }
+
+
+@asynccontextmanager
+async def _watching(recent: RecentRecords) -> AsyncIterator[None]:
+    """Report the completion of the recent records while the block runs, or at its end."""
+    watcher = asyncio.create_task(recent.watch())
+    try:
+        yield
+    finally:
+        watcher.cancel()
+        with contextlib.suppress(asyncio.CancelledError):
+            await watcher
+    await recent.check()
 
 
 @asynccontextmanager
@@ -221,14 +241,17 @@ async def _delivering(app: App) -> AsyncIterator[None]:
 async def _final_audit(app: App, kinds: list[str], run: RunTracker) -> ComparedKinds | None:
     """Audit the kinds in the `full` stage, or return None if there are none.
 
-    Kinds in other stages are not expected to be in sync yet.
+    Kinds in other stages are not expected to be in sync yet. With a shared database, all workers take part.
     """
     stages = await app.database.read(kind_stages.stages)
     full = [kind for kind in kinds if stages[kind].stage == Stage.FULL]
     if not full:
         return None
     await app.database.release_cache()
-    report = await audit_in_full(app, full, run, min_memory_mb=0)  # every record has a pair by now
+    if app.database.shared:
+        report = await audit_in_slices(app, full, "sliced", run)
+    else:
+        report = await audit_in_full(app, full, run, min_memory_mb=0)  # every record has a pair by now
     return ComparedKinds(report.healthy, report.summary()["kinds"], report.findings[:100])
 
 

@@ -2,6 +2,7 @@
 
 The size of a list and the distribution of its modification times are unknown in advance. The first read
 therefore starts as one slice, which repeatedly gives the later half of its remaining range to a new slice.
+Patients' records in EMIAS are read in two stages: the last 90 days, and then the rest (see `recent`).
 """
 
 from __future__ import annotations
@@ -13,11 +14,13 @@ from typing import Final
 import msgspec
 
 from medmost.app import App
+from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
+from medmost.features.migration.recent import RecentRecords
 from medmost.features.runs.slices import lists
 from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.execution import execute_all
-from medmost.features.runs.slices.store import Slice
+from medmost.features.runs.slices.store import Selection, Slice
 from medmost.store.records import cursors
 from medmost.store.records.pair_queries import count_at_side
 from medmost.store.transaction import Transaction, lock_exclusive
@@ -31,49 +34,92 @@ MIN_SPLIT_MS: Final = 60_000
 """The shortest range that is worth a slice of its own."""
 
 
-async def read_list(app: App, run: int, kind: str, side: Side, on_progress: ProgressCallback) -> PollResult:
+async def read_list(
+    app: App, run: int, kind: str, side: Side, on_progress: ProgressCallback, *, recent: RecentRecords
+) -> PollResult:
     """Read one list to its end together with the other workers, or resume an earlier attempt."""
-    selection = slices.of_list(kind, side.value)
     # The cursor of Gosuslugi requests also lists orders to retry, so only a single reader can maintain it.
     in_ranges = side in lists.sorted_lists(app) and app.context.kind(kind).is_remote(side)
     in_ranges = in_ranges and (side, kind) != (Side.GOSUSLUGI, REQUEST)
+    was_read = (await app.database.read(cursors.cycle_finish_times)).get((side.value, kind)) is not None
+    recent_first = in_ranges and side is Side.EMIAS and kind in recent.kinds and not was_read
+    if not recent_first and not app.database.shared:
+        return await app.engine.pollers[side].poll_to_end(kind, on_progress)
     unread = in_ranges and await app.database.read(lambda tx: cursors.cursor(tx, side.value, kind)) is None
-    # A list whose records are known needs a complete polling cycle, which also detects an emptied system.
-    is_first = unread and not await app.database.read(partial(count_at_side, side=side, kind=kind))
-    first = Slice(task="read" if is_first else "poll", kind=kind, side=side.value)
-    await app.database.write(partial(_prepare, run=run, first=first, may_resume=unread))
-    read_before = _total_read(await app.database.read(partial(slices.select, selection=selection)))
-    result = PollResult()
+    reader = _ListReader(app, run, slices.of_list(kind, side.value), on_progress)
+    entire_list = Slice(task="read", kind=kind, side=side.value)
+    poll = Slice(task="poll", kind=kind, side=side.value)
+    if recent_first:
+        await reader.start(msgspec.structs.replace(entire_list, since_ms=recent.since_ms), may_resume=unread)
+        # If an earlier attempt has reached the older records, it has read the recent ones.
+        if start_ms := min(part.since_ms for part in await reader.refresh()):
+            if await reader.execute():
+                return reader.result
+            await recent.wait_for_other_kinds(kind)
+            older = msgspec.structs.replace(entire_list, until_ms=start_ms)
+            # A list that polling has started continues from its cursor.
+            await (reader.add(older) if unread else reader.start(poll, may_resume=False))
+        recent.mark_read(side, kind)
+    else:
+        # A list whose records are known needs a complete polling cycle, which also detects an emptied system.
+        is_first = unread and not await app.database.read(partial(count_at_side, side=side, kind=kind))
+        await reader.start(entire_list if is_first else poll, may_resume=unread)
+    if not await reader.execute():
+        finish = partial(_finish, parts=await reader.refresh(), kind=kind, side=side)
+        if await app.database.write(finish):
+            reader.result.error = (await app.engine.pollers[side].poll_to_end(kind)).error
+    return reader.result
 
-    async def refresh() -> list[Slice]:
-        parts = await app.database.read(partial(slices.select, selection=selection))
-        result.read = _total_read(parts) - read_before
-        on_progress(result.read, None)
+
+class _ListReader:
+    """The slices of one list, and the number of records that they have read during this attempt."""
+
+    def __init__(self, app: App, run: int, selection: Selection, on_progress: ProgressCallback) -> None:
+        self._app, self._run, self._selection, self._on_progress = app, run, selection, on_progress
+        self._read_before = 0
+        self.result = PollResult()
+
+    async def start(self, first: Slice, *, may_resume: bool) -> None:
+        """Adopt the ranges of an interrupted first read, or replace the list's slices with `first`."""
+
+        def prepare(tx: Transaction) -> int:
+            lock_exclusive(tx)  # two migrations must not both add a first slice
+            if may_resume and any(part.task == "read" for part in slices.select(tx, self._selection)):
+                slices.adopt(tx, self._run, self._selection)
+                if not self._app.database.shared:  # no other process can hold a lease
+                    slices.end_leases(tx, self._selection)
+            else:
+                slices.delete(tx, self._selection)
+                slices.add(tx, self._run, [first])
+            return _total_read(slices.select(tx, self._selection))
+
+        self._read_before = await self._app.database.write(prepare) - self.result.read
+
+    async def add(self, part: Slice) -> None:
+        await self._app.database.write(partial(slices.add, run=self._run, slices=[part]))
+
+    async def refresh(self) -> list[Slice]:
+        """Report the progress and return the slices."""
+        parts = await self._app.database.read(partial(slices.select, selection=self._selection))
+        self.result.read = _total_read(parts) - self._read_before
+        self._on_progress(self.result.read, None)
         return parts
 
-    async def execute(part: Slice) -> None:
-        await execute_slice(app, part, lambda done, total: on_progress(result.read + done, total))
+    async def execute(self) -> MedmostError | None:
+        """Execute the slices until all are done. Return the error of a failed slice."""
+        app, result = self._app, self.result
 
-    result.error = await execute_all(app.database, app.context.clock, selection, execute, refresh)
-    parts = await refresh()
-    if result.error is None and await app.database.write(partial(_finish, parts=parts, kind=kind, side=side)):
-        result.error = (await app.engine.pollers[side].poll_to_end(kind)).error
-    return result
+        async def execute(part: Slice) -> None:
+            await execute_slice(app, part, lambda done, total: self._on_progress(result.read + done, total))
+
+        result.error = await execute_all(
+            app.database, app.context.clock, self._selection, execute, self.refresh
+        )
+        return result.error
 
 
 def _total_read(parts: list[Slice]) -> int:
     return sum(int(part.result.get("read", 0)) for part in parts)
-
-
-def _prepare(tx: Transaction, run: int, first: Slice, may_resume: bool) -> None:
-    """Adopt the ranges of an interrupted first read, or replace the list's slices with `first`."""
-    lock_exclusive(tx)  # two migrations must not both add a first slice
-    selection = slices.of_list(first.kind, first.side)
-    if may_resume and any(part.task == "read" for part in slices.select(tx, selection)):
-        slices.adopt(tx, run, selection)
-    else:
-        slices.delete(tx, selection)
-        slices.add(tx, run, [first])
 
 
 def _finish(tx: Transaction, parts: list[Slice], kind: str, side: Side) -> bool:
@@ -82,7 +128,8 @@ def _finish(tx: Transaction, parts: list[Slice], kind: str, side: Side) -> bool:
     Polling continues from the slice that reached the end of the list. Every record that was modified after
     its range was read has moved into that slice or beyond it.
     """
-    if any(part.state != "done" for part in parts):  # another migration has started the list again
+    is_complete = all(part.state == "done" for part in parts) and any(not part.since_ms for part in parts)
+    if not is_complete:  # another migration has started the list again
         return True
     slices.delete(tx, slices.of_list(kind, side.value))
     for part in parts:
@@ -116,7 +163,8 @@ async def _pages(app: App, part: Slice) -> AsyncIterator[Page]:
             page_count += 1
             part.position = page.cursor
             part.result["read"] = part.result.get("read", 0) + len(inside)
-            middle = _middle(app, part, page) if page_count % PAGES_BETWEEN_SPLITS == 0 else None
+            may_split = app.database.shared and page_count % PAGES_BETWEEN_SPLITS == 0
+            middle = _middle(app, part, page) if may_split else None
             part.until_ms = await app.database.write(partial(_save, part=part, middle=middle))
             if lists.is_passed(part, page):
                 return

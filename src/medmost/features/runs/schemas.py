@@ -212,12 +212,13 @@ class MigrationResult(SyncResult, kw_only=True):
     """The result of a migration.
 
     `backup` is the path of the database backup from before the migration. `compared` is None if no kind is in
-    the `full` stage yet.
+    the `full` stage yet. `recent_at` is the time at which the last 90 days were complete.
     """
 
     run: int
     resumed: bool
     backup: str | None
+    recent_at: str | None = None
     compared: ComparedKinds | UnsetType | None = UNSET
 
 

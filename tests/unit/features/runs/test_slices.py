@@ -15,7 +15,7 @@ import msgspec
 import orjson
 import pytest
 from benchmarks.city.installation import Installation, installed
-from benchmarks.city.population import DAY, Population, document
+from benchmarks.city.population import DAY, PERSONAL, Population, document
 from typer import BadParameter
 from typer.testing import CliRunner
 
@@ -37,7 +37,9 @@ from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import no_progress
 from medmost.server import run_scheduler as scheduler
+from medmost.store.controls import stages
 from medmost.store.leader import LEASE_SECONDS
+from medmost.store.records import links
 from medmost.store.transaction import Transaction
 from medmost.systems.clock import MachineClock
 from medmost.systems.clock_skew import RemoteClock
@@ -224,6 +226,59 @@ async def test_slice_of_a_dead_worker_is_taken_over_and_its_late_result_is_rejec
 
     async with memory_env(tmp_path, threads=True) as env:
         await env.database.write(scenario)
+
+
+@pytest.mark.parametrize("database", ["sqlite", pytest.param("postgresql", marks=pytest.mark.slow)])
+async def test_migration_completes_the_last_90_days_before_it_needs_the_rest(
+    tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, database: str
+) -> None:
+    """The first attempt fails as soon as it asks for older records, and the second one resumes."""
+    url = request.getfixturevalue("fresh_postgresql")() if database == "postgresql" else "sqlite:///state.db"
+    async with city(tmp_path, url, copied=0.0) as installation, open_installation(installation) as app:
+        population, target, changes = installation.population, installation.systems[G], app.systems[E].changes
+        await app.engine.poll_once(["policy"])
+
+        def link(tx: Transaction) -> None:
+            for account, number in population.links():
+                terms = {"consent": {}, "consent_hash": "", "at": time.time()}
+                links.add(tx, app.context.cipher, account=str(account), policy_number=number, **terms)
+
+        def expected(days: int) -> dict[str, int]:
+            since = population.today - days * DAY
+            numbers = {kind: range(population.count(kind)) for kind in PERSONAL}
+            return {
+                kind: sum(
+                    population.is_synchronized(kind, n) and population.modified_at(kind, n) >= since
+                    for n in numbers[kind]
+                )
+                for kind in PERSONAL
+            }
+
+        def only_recent(kind: str, cursor: Any) -> AsyncIterator[Any]:
+            if kind in PERSONAL and cursor is None:
+                raise Transient("MM-SYS-DOWN", "система недоступна", "the system is down")
+            return changes(kind, cursor)
+
+        await app.database.write(link)
+        monkeypatch.setattr("medmost.sync.inbound.poll.OUTAGE_RETRY_DELAYS", ())
+        with monkeypatch.context() as patch:
+            patch.setattr(app.systems[E], "changes", only_recent)
+            first = await migrate(app, Migrate(compare=False, actor="test"), no_progress)
+        assert (len(first.errors), bool(first.recent_at)) == (len(PERSONAL), True)
+        assert {kind: target.writes[kind] for kind in PERSONAL} == expected(90)
+        steps: set[str] = set()
+        second = await migrate(app, Migrate(actor="test"), lambda step, *_: steps.add(step))
+        assert (second.errors, second.compared.healthy) == ({}, True)
+        assert {kind: target.writes[kind] for kind in PERSONAL} == expected(9999)
+        assert ("slices" in steps) == (database == "postgresql")  # the workers share the final audit
+        assert await app.database.read(lambda tx: tx.execute("SELECT * FROM run_slice").fetchall()) == []
+
+
+async def test_recent_records_are_not_reported_while_they_are_unsent(tmp_path: Path) -> None:
+    async with city(tmp_path, copied=0.0) as installation, open_installation(installation) as app:
+        await app.database.write(lambda tx: stages.set_paused(tx, "organization", True))
+        result = await migrate(app, Migrate(compare=False, actor="test"), no_progress)
+        assert (result.errors, result.recent_at) == ({}, None)
 
 
 @pytest.mark.slow

@@ -58,6 +58,11 @@ def of_list(kind: str, side: str) -> Selection:
     return Selection("task IN ('poll', 'read') AND kind = ? AND side = ?", (kind, side))
 
 
+def of_audit(run: int) -> Selection:
+    """Select the audit slices of a run, which may be a migration."""
+    return Selection("run = ? AND task NOT IN ('poll', 'read')", (run,))
+
+
 OF_ACTIVE_RUNS: Final = Selection(
     "EXISTS (SELECT 1 FROM run WHERE run.id = run_slice.run AND run.state = 'running')"
 )
@@ -79,6 +84,13 @@ def adopt(tx: Transaction, run: int, selection: Selection) -> int:
         f"WHERE {selection.where}"
     )
     return tx.execute(query, (run, *selection.values)).rowcount
+
+
+def end_leases(tx: Transaction, selection: Selection) -> None:
+    """Make the running slices available immediately, instead of after their leases expire."""
+    tx.execute(
+        f"UPDATE run_slice SET state = 'due' WHERE state = 'running' AND {selection.where}", selection.values
+    )
 
 
 def delete(tx: Transaction, selection: Selection) -> None:

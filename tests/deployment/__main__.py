@@ -26,7 +26,7 @@ CACHE = ROOT / "build/deploy"
 SCENARIOS = ("systemd", "compose")
 PROGRAMS = ("debootstrap", "systemd-nspawn", "buildah", "nsenter", "unshare", "curl", "git")
 LOGS = """
-journalctl --no-pager --lines=20 --unit=medmost --unit=docker
+journalctl --no-pager --lines=20 --unit=medmost
 ! systemctl --quiet is-active docker || docker ps --all --quiet | xargs -rn1 docker logs --tail=8 2>&1
 """
 

@@ -84,7 +84,7 @@ def is_ready(entry: Entry) -> bool:
 
 
 def _alive(entry: Entry) -> bool:
-    return all(is_running(process) for process in entry["processes"])
+    return all(map(is_running, entry["processes"])) and all(map(_alive, entry.get("nodes", ())))
 
 
 def wait(

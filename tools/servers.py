@@ -11,6 +11,7 @@ import subprocess
 import uuid
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from typing import Any
 
 import certificates
 import deployed
@@ -115,10 +116,9 @@ def _sql(psql: str, url: str, statement: str) -> str | None:
 def _start_rabbitmq(folder: Path, entry: Entry) -> None:
     # Debian's wrapper on PATH rejects all users except root and rabbitmq, so use the underlying script.
     server = program_path("rabbitmq-server", "RabbitMQ", "/usr/lib/rabbitmq/bin")
-    epmd = program_path("epmd", "RabbitMQ")
     run_as = unprivileged()
     home = make_home("rabbitmq", run_as)
-    port, node_port, epmd_port, password = free_port(), free_port(), free_port(), secrets.token_hex(16)
+    port, node_port, password = free_port(), free_port(), secrets.token_hex(16)
     config, plugins = home / "rabbitmq.conf", home / "enabled_plugins"
     tls_files, tls_port = certificates.make(home, run_as.get("user")), free_port()
     config.write_text(
@@ -129,9 +129,6 @@ def _start_rabbitmq(folder: Path, entry: Entry) -> None:
     )
     plugins.write_text("[].\n")
     environ = {
-        "HOME": str(home),
-        "ERL_EPMD_PORT": str(epmd_port),
-        "ERL_EPMD_ADDRESS": "127.0.0.1",
         "RABBITMQ_NODENAME": f"medmost{port}@localhost",
         "RABBITMQ_DIST_PORT": str(node_port),
         "RABBITMQ_MNESIA_BASE": str(home / "mnesia"),
@@ -147,15 +144,22 @@ def _start_rabbitmq(folder: Path, entry: Entry) -> None:
         "tls": f"amqps://{USER}:{password}@127.0.0.1:{tls_port}/",
         "ca": str(tls_files["ca"]),
     }
-    log = folder / "rabbitmq.log"
-    # Start epmd explicitly. Otherwise, Erlang starts its own, which could only be stopped by name.
-    epmd_command = [epmd, "-port", str(epmd_port), "-address", "127.0.0.1"]
-    entry["processes"].append(launch(epmd_command, log, environ, cwd=home, **run_as))
-    wait(
-        "rabbitmq", folder, entry, lambda _: first_response(epmd_port, b"\x00\x01n") is not None
-    )  # NAMES_REQ
-    serve(entry, [server], log, environ=environ, cwd=str(home), **run_as)
+    environ |= start_epmd("rabbitmq", folder, entry, run_as)
+    serve(entry, [server], folder / "rabbitmq.log", environ=environ, cwd=str(home), **run_as)
     wait("rabbitmq", folder, entry, HEALTH_CHECKS["rabbitmq"])
+
+
+def start_epmd(name: str, folder: Path, entry: Entry, run_as: Mapping[str, Any]) -> dict[str, str]:
+    """Start Erlang's port mapper, and return the environment of the nodes that use it.
+
+    Otherwise, Erlang starts its own, which could only be stopped by name.
+    """
+    port = free_port()
+    environ = {"HOME": entry["home"], "ERL_EPMD_PORT": str(port), "ERL_EPMD_ADDRESS": "127.0.0.1"}
+    command = [program_path("epmd", "RabbitMQ"), "-port", str(port), "-address", "127.0.0.1"]
+    entry["processes"].append(launch(command, folder / f"{name}.log", environ, cwd=entry["home"], **run_as))
+    wait(name, folder, entry, lambda _: first_response(port, b"\x00\x01n") is not None)  # NAMES_REQ
+    return environ
 
 
 # ---------------------------------------------------------------- Kafka
@@ -270,4 +274,5 @@ def restart(name: str, folder: Path, entry: Entry) -> None:
         lock.unlink(missing_ok=True)
     options = dict(entry["again"])
     serve(entry, options.pop("command"), Path(options.pop("log")), **options)
-    wait(name, folder, entry, HEALTH_CHECKS[name], fhir_servers.START_SECONDS.get(name, START_SECONDS))
+    health_check = HEALTH_CHECKS[entry.get("broker", name)]
+    wait(name, folder, entry, health_check, fhir_servers.START_SECONDS.get(name, START_SECONDS))

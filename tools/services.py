@@ -5,6 +5,7 @@
     services.py start hapi_on_disk gateway               start the servers of the maintenance drill
     services.py start vault                              start a key service (never by default)
     services.py start nginx compose_postgresql pgbouncer start servers configured from deploy/
+    services.py start rabbitmq_cluster kafka_cluster     start three nodes each; NAME.0 is a node to restart
     services.py build                                    fetch and build hapi, medplum and vault
     services.py env                                      print MEDMOST_POSTGRESQL_URL and the other URLs
     services.py restart NAME…                            kill and restart with the same data
@@ -28,12 +29,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
+import clusters
+import servers
 from fhir_servers import build_hapi, build_medplum
 from launching import ROOT, Entry, ServiceError, is_ready
 from processes import end
-from servers import STARTS, restart
 from vault_server import fetch_vault
 
+STARTS = {**servers.STARTS, **clusters.STARTS}
 NAMES = tuple(STARTS)
 USUAL = ("postgresql", "rabbitmq", "kafka")
 State = dict[str, Entry]
@@ -81,6 +84,9 @@ def _start_one(folder: Path, name: str, state: State) -> None:
 
 
 def _clear(entry: Entry) -> None:
+    for node in entry.get("nodes", ()):
+        for process in node["processes"]:  # without a majority, a graceful stop waits for its timeout
+            end(process, signal.SIGKILL)
     for process in entry.get("processes", ()):  # each server precedes its dependencies
         end(process)
     if "home" in entry:
@@ -98,7 +104,15 @@ def restart_services(folder: Path, names: list[str]) -> None:
     """Restart the services. Raise ServiceError if a service fails to start again."""
     with _state(folder) as state:
         for name in names:
-            restart(name, folder, state[name])
+            service, __, number = name.partition(".")
+            for entry in _nodes(state[service], number):
+                servers.restart(entry.get("name", service), folder, entry)
+
+
+def _nodes(entry: Entry, number: str) -> list[Entry]:
+    """Return the node with this number, or without a number, all of the service's nodes."""
+    nodes = entry.get("nodes", [entry])
+    return [node for index, node in enumerate(nodes) if number in ("", str(index))]
 
 
 def env(folder: Path) -> list[str]:
@@ -118,7 +132,9 @@ def main() -> None:
     )
     parser.add_argument("--folder", type=Path, default=ROOT / ".services", help="the state directory")
     args = parser.parse_args()
-    if unknown := set(args.names) - set(NAMES):
+    if unknown := {name.partition(".")[0] if args.do == "restart" else name for name in args.names} - set(
+        NAMES
+    ):
         parser.error(f"no such service: {', '.join(sorted(unknown))}")
     folder = args.folder.resolve()
     # Handle SIGTERM like SIGINT, so that the state is saved in both cases.

@@ -4,6 +4,7 @@ make chaos ARGS="--broker rabbitmq --seconds 60 --workers 2 --seed 7"
 make chaos ARGS="--alone --kills 100"    repeatedly kill a single process that uses SQLite
 make chaos ARGS=--faults                 inject each fault of the two systems in turn
 make chaos ARGS=--maintenance            upgrade, restart and switch over every component
+make chaos ARGS=--replicated             kill and freeze the nodes of three-node brokers in turn
 """
 
 from __future__ import annotations
@@ -14,10 +15,12 @@ import secrets
 import subprocess
 import sys
 import tempfile
+from contextlib import AsyncExitStack
 from pathlib import Path
 
 from chaos import maintenance
 from chaos.driver import run_chaos
+from chaos.replicated import NodeFaults
 from chaos.servers import TOOL, engines
 from support.e2e import every_fault, kills
 from support.e2e.processes import simulator_process
@@ -31,8 +34,9 @@ async def run_with_broker(broker: str, args: argparse.Namespace, seed: int) -> i
         directory, servers = Path(temp_dir), Path(temp_dir) / "servers"
         prefix = f"chaos-{secrets.token_hex(4)}"
         tool, folder_args = [sys.executable, str(TOOL)], ["--folder", str(servers)]
+        service = f"{broker}_cluster" if args.replicated else broker
         try:
-            start = [*tool, "start", "postgresql", broker, *folder_args]
+            start = [*tool, "start", "postgresql", service, *folder_args]
             started = subprocess.run(start, capture_output=True, text=True, check=False)
             if started.returncode:
                 sys.stderr.write(started.stderr)
@@ -43,15 +47,22 @@ async def run_with_broker(broker: str, args: argparse.Namespace, seed: int) -> i
             async with (
                 simulator_process(directory / "simulator", people=args.people, seed=seed) as systems,
                 engines(
-                    broker, state_url, servers, dict.fromkeys(("postgresql", broker), servers), prefix
+                    service, state_url, servers, dict.fromkeys(("postgresql", service), servers), prefix
                 ) as backends,
             ):
                 sys.stdout.write(
                     f"chaos with {await backends.versions()}, {args.workers} workers, seed {seed}\n"
                 )
                 sys.stdout.flush()
-                options = {name: getattr(args, name) for name in ("workers", "kills", "seconds", "patience")}
-                verdict = await run_chaos(systems, backends, seed=seed, **options)
+                options = {name: getattr(args, name) for name in ("workers", "kills", "seconds")}
+                async with AsyncExitStack() as stack:
+                    if args.replicated:
+                        faults = NodeFaults(systems, backends)
+                        stack.push_async_callback(faults.probe.close)
+                        options |= {"kills": 0, "inject": faults.inject}
+                    verdict = await run_chaos(
+                        systems, backends, seed=seed, timeout_seconds=args.patience, **options
+                    )
         finally:
             subprocess.run([*tool, "stop", *folder_args], check=False, capture_output=True)
     for line in [*verdict.errors[:50], *verdict.waiting]:
@@ -80,6 +91,7 @@ def main() -> int:
     parser.add_argument(
         "--patience", type=float, default=60.0, help="fail after this many seconds without progress"
     )
+    parser.add_argument("--replicated", action="store_true", help="fail broker nodes instead of workers")
     parser.add_argument("--people", type=int, default=100)
     parser.add_argument("--seed", type=int, default=secrets.randbelow(10**6))
     args = parser.parse_args()

@@ -10,6 +10,7 @@ import asyncio
 import json
 import random
 import time
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
@@ -69,6 +70,7 @@ async def run_chaos(
     seed: int,
     activity_rate: float = 5.0,
     timeout_seconds: float = SYNC_TIMEOUT_SECONDS,
+    inject: Callable[[Workers, random.Random, FaultCounts], Awaitable[None]] = inject_fault,
 ) -> Verdict:
     """Inject faults for at least `kills` kills and `seconds` seconds, then check the result.
 
@@ -92,7 +94,7 @@ async def run_chaos(
             verdict.faults.kills < kills or time.monotonic() - started < seconds
         ):
             await asyncio.sleep(rng.uniform(0.5, 2.5))
-            await inject_fault(pool, rng, verdict.faults)
+            await inject(pool, rng, verdict.faults)
             if editor.done():
                 editor.result()
         editor.cancel()

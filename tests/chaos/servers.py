@@ -48,9 +48,16 @@ class Engines:
         """Return the environment variables that route a worker's connections through the proxies."""
         return {
             "MEDMOST_STATE__URL": through(self.state_url, self.state),
-            "MEDMOST_QUEUE__URL": through(self.broker_url, self.queue),
+            "MEDMOST_QUEUE__URL": self.broker_url if self.nodes() else through(self.broker_url, self.queue),
             "MEDMOST_QUEUE__PREFIX": self.prefix,
         }
+
+    def nodes(self) -> list[dict[str, Any]]:
+        """Return the entries of the broker's nodes, if it is a cluster. Workers reach them directly."""
+        cluster = f"{self.broker}_cluster"
+        if cluster not in self.own:
+            return []
+        return json.loads((self.own[cluster] / "state.json").read_text())[cluster]["nodes"]
 
     async def versions(self) -> str:
         """Return the versions of PostgreSQL and the broker."""
@@ -58,7 +65,7 @@ class Engines:
             row = await (await connection.execute("SHOW server_version")).fetchone()
         postgresql = f"PostgreSQL {row[0] if row else '?'}"
         if self.broker == "rabbitmq":
-            amqp = await aio_pika.connect(self.broker_url)
+            amqp = await aio_pika.connect(self.broker_url.partition(",")[0])
             properties = amqp.transport.connection.server_properties  # type: ignore[union-attr]  # set while the connection is open
             await amqp.close()
             return f"{postgresql}, RabbitMQ {properties['version']}"
@@ -91,8 +98,8 @@ class Engines:
 
     async def restart(self, name: str) -> None:
         """Kill and restart a dedicated server on the same data, or reset the connections to a shared one."""
-        if name in self.own:
-            command = [sys.executable, str(TOOL), "restart", name, "--folder", str(self.own[name])]
+        if directory := self.own.get(name.partition(".")[0]):
+            command = [sys.executable, str(TOOL), "restart", name, "--folder", str(directory)]
             run = partial(
                 subprocess.run, command, capture_output=True, text=True, timeout=RESTART_SECONDS, check=False
             )
@@ -130,12 +137,13 @@ def through(url: str, proxy: Proxy) -> str:
 
 @asynccontextmanager
 async def engines(
-    broker: str, state_url: str, state_file: Path, directories: Mapping[str, Path], prefix: str
+    service: str, state_url: str, state_file: Path, directories: Mapping[str, Path], prefix: str
 ) -> AsyncIterator[Engines]:
     """Start proxies for the database and the broker. `state_file` is the broker's `services.py` directory."""
-    server = json.loads((state_file / "state.json").read_text())[broker]
+    server = json.loads((state_file / "state.json").read_text())[service]
+    broker = service.removesuffix("_cluster")
     # Kafka advertises its address to clients, so it has a listener that advertises the proxy's address.
-    ports = server.get("proxy") or {"at": free_port(), "to": server["port"]}
+    ports = server.get("proxy") or {"at": free_port(), "to": server.get("nodes", [server])[0]["port"]}
     database = Proxy(at=free_port(), to=urlsplit(state_url).port or 5432)
     async with database, Proxy(**ports) as queue:
         backends = Engines(broker, state_url, server["url"], database, queue, directories, prefix)

@@ -1,6 +1,7 @@
 """Run the rehearsal tutorial and the backup and upgrade guide as written, against the simulator.
 
-Only ports and directories are substituted. A shell function replaces systemd.
+Only ports and directories are substituted. A shell function replaces systemd. The blocks that install a
+release or use Docker would change this host, so only `make test-deploy` runs them.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ def reader_environment() -> dict[str, str]:
     return environ | {"USER": "anna", "SUDO_USER": "", "PATH": f"{Path(sys.executable).parent}:/usr/bin:/bin"}
 
 
-@pytest.mark.parametrize("name", ["quick-start", "rehearsal", "backup"])
+@pytest.mark.parametrize("name", ["quick-start", "rehearsal", "installation", "backup"])
 def test_both_languages_have_the_same_commands(name: str) -> None:
     assert shell_blocks(read_guide(name, "ru")) == shell_blocks(read_guide(name, "en")) != []
 
@@ -83,7 +84,9 @@ async def test_backup_restore_and_upgrade(tmp_path: Path, database_urls: list[st
         "medmost pause slot --reason before-backup\nmedmost resume slot\nmedmost sync\nsystemctl start\n"
     )
     for block in shell_blocks(read_guide("backup")):
-        if re.match(other_database, block):
+        changes_host = "/opt/medmost" in block or "docker " in block
+        if changes_host or re.match(other_database, block):
+            script += "systemctl restart\n" if "systemctl restart" in block else ""
             continue
         if "systemctl stop" in block:
             script += "medmost pause slot --reason after-backup\n"

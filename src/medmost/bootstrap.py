@@ -29,6 +29,7 @@ from medmost.config.system_files import (
     with_channels,
 )
 from medmost.crypto.cipher import Cipher
+from medmost.domain.appointments import UnlinkedBookings
 from medmost.domain.consent import AgeLimits
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Doc, Fields, Side
@@ -209,6 +210,8 @@ def _build_context(
             config.legal.representative_access,
         ),
         overlaps={side: getattr(config.systems, side.value).overlap for side in Side},
+        unlinked_bookings=UnlinkedBookings(config.legal.unlinked_bookings or UnlinkedBookings.IGNORE),
+        booking_basis=config.legal.booking_basis,
         entry_grace_seconds=config.gate.grace,
         ignored_entry_fields=frozenset(config.gate.set_aside),
         writer=database.writer,

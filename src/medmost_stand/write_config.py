@@ -220,6 +220,7 @@ sample_every = 60
 operator = "Испытательный стенд medmost"
 policy_basis = "пункт 2 части 1 статьи 6 закона 152-ФЗ (пример для стенда)"
 booking_basis = "пункт 4 части 1 статьи 6 закона 152-ФЗ (пример для стенда)"
+unlinked_bookings = "decline"
 paper_recipients = ["remd", "fer", "smev3", "ferzl"]
 
 [stages]

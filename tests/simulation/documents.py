@@ -91,8 +91,8 @@ FINAL = ("fulfilled", "noshow", "cancelled", "rejected")
 DOCTORS = ("08765430300", "11223344595")
 CLOSED_HOUR = 22
 """An hour that the portal still offers although the clinic has removed it from its schedules."""
-MOVE_NOTE = " [перенос "
-"""The start of the explanation that medmost appends to the comment of a visit that could not be moved."""
+NOTE = re.compile(r" ?\[(перенос|отмена) .*")
+"""The explanation that medmost appends to the comment of a visit if a move or cancellation is declined."""
 CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
 
 
@@ -132,7 +132,7 @@ def normalize_value(value_type: str, value: Any) -> str | None:
     return (
         re.sub(r"\D", "", value)
         if value_type == "phone"
-        else " ".join(normalize("NFC", value).split()).casefold().partition(MOVE_NOTE)[0]
+        else NOTE.sub("", " ".join(normalize("NFC", value).split()).casefold())
     )
 
 

@@ -9,6 +9,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import Any
 
+from simulation.appointment_oracle import check_clinic_write, clinic_versions
 from simulation.documents import (
     OTHER,
     PERSONAL,
@@ -23,11 +24,11 @@ from simulation.documents import (
     natural_key,
     normalize_value,
     patient_of,
+    slot_of,
     status_of,
 )
 from simulation.documents import token as new_token
 from simulation.retraction_oracle import RecordHistory
-from simulation.swap_oracle import VisitMoves
 from simulation.system_model import Effect, StoredRecord, SystemModel
 
 WITHDRAWAL_GRACE_SECONDS = 60.0
@@ -103,7 +104,6 @@ class EffectLog:
     """The (collection, key, previous patient) of each record that a clinic has reassigned."""
     # Gosuslugi visit -> the rescheduled EMIAS visit.
     moved: dict[str, str] = field(default_factory=dict)
-    visit_moves: VisitMoves = field(default_factory=VisitMoves)
     history: RecordHistory = field(default_factory=RecordHistory)
     shared_numbers: set[str] = field(default_factory=set)  # policy numbers that two people have
     undone: set[str] = field(default_factory=set)  # rooms and doctors of portal moves that were undone
@@ -214,6 +214,7 @@ class EffectLog:
         if after is not None:
             self.keys[side, collection, effect.ref].add(natural_key(side, collection, after))
         if by_medmost:
+            self.problems += check_clinic_write(self.history, effect)
             self._check_write(effect)
             if effect.op == "create":
                 self._check_duplicate(system, effect)
@@ -236,16 +237,24 @@ class EffectLog:
                 self._last_written.pop((side, effect.ref, tracked.name), None)
                 if previous is not None:
                     self._written.pop((side, effect.ref, tracked.name, previous), None)
-        # Gosuslugi rejected an operator's decision about the status, so the visit is created again.
-        rejected = side == "gosuslugi" and effect.ref in dict(system.backward_transitions)
-        replaced = effect.op == "delete" and rejected and self.is_status_resolved(side, effect.ref, effect.at)
-        if by_medmost and not replaced:
+        if by_medmost and self._is_replaced(system, effect):
+            self.retracted.add(effect.ref)
+        elif by_medmost:
             self._check_record_write(effect)
         if effect.op == "delete" and not by_medmost:
             for key in self.keys[side, collection, effect.ref]:
                 self.deleted[collection, key].add(side)
-        if collection == "visits":
-            self.visit_moves.record(side, effect.ref, natural_key(side, collection, after) if after else None)
+
+    def _is_replaced(self, system: SystemModel, effect: Effect) -> bool:
+        """Return whether a copy is deleted because Gosuslugi has rejected the clinic's status or slot."""
+        if (effect.side, effect.collection, effect.op) != ("gosuslugi", "visits", "delete"):
+            return False
+        sources = [version.after for version in clinic_versions(self.history, effect.ref) if version.after]
+        values = {(slot_of("emias", doc)[1:], status_of("emias", doc)) for doc in sources}
+        return any(
+            (slot_of("gosuslugi", doc)[1:], status_of("gosuslugi", doc)) in values
+            for doc in system.rejected_updates.get(effect.ref, ())
+        )
 
     def _check_write(self, effect: Effect) -> None:
         """Check consent, patient identity, unmapped fields and the uniqueness of the origin ID.
@@ -410,16 +419,21 @@ class EffectLog:
                 )
 
     def _check_delete(self, effect: Effect) -> None:
-        """Check that a user deleted, swapped or superseded the counterpart, and that no new edit is lost."""
+        """Check that a user deleted or superseded the counterpart, and that no new edit is lost."""
         side, collection = effect.side, effect.collection
         keys = self.keys[side, collection, effect.ref]
-        swapped = (side, collection) == ("gosuslugi", "visits") and self.visit_moves.is_swapped(effect.ref)
         propagated = any(OTHER[side] in self.deleted.get((collection, key), ()) for key in keys)
-        if self._is_misplaced(effect) or (
-            self._may_be_blocked(effect) and self.history.is_retraction(effect)
+        # The portal's attendance of a visit that the clinic has deleted cannot be canceled.
+        is_attendance = (side, collection) == ("gosuslugi", "visits") and status_of(
+            side, effect.before or {}
+        ) in TOOK_PLACE
+        if (
+            self._is_misplaced(effect)
+            or (propagated and is_attendance)
+            or (self._may_be_blocked(effect) and self.history.is_retraction(effect))
         ):
             self.retracted.add(effect.ref)
-        elif not (swapped or propagated):
+        elif not propagated:
             self.problems.append(
                 f"deleted: {collection} {effect.ref} deleted at {side} although no user deleted it"
             )
@@ -460,9 +474,8 @@ class EffectLog:
         """Return whether the scenario gave a cause to hold this record or to suspend its patient's link."""
         record = (effect.side, effect.collection, effect.ref)
         patient, history = patient_of(effect.side, effect.collection, effect.before or {}), self.history
-        numbers = [
-            n for n in {*self.links, patient} if self.current_number(n) == self.current_number(patient)
-        ]
+        known = {*self.links, *self.renamed, *self.renamed.values(), patient}
+        numbers = [n for n in known if self.current_number(n) == self.current_number(patient)]
         related = history.related(record)
         policies = {policy for number in numbers for policy in history.with_key("policies", number)}
         versions = [version for other in related for version in history.versions[other]]
@@ -482,6 +495,10 @@ class EffectLog:
         ]
         return bool(
             unlinked
+            or (
+                not any(start <= created_at for number in numbers for start, _ in self.links.get(number, ()))
+                and not any(v.by == "medmost" and v.op == "create" for v in versions)
+            )
             or (related | policies) & self.substituted_records
             or any(map(is_invalid, versions))
             or len(creates) > len(set(creates))

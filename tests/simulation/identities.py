@@ -386,7 +386,7 @@ class IdentitySimulation(Simulation):
         return (
             self._unread_changes()
             + self._misplaced_records()
-            + list(check_copies(self.systems, unconsented=self.log.unconsented_bookings()))
+            + list(check_copies(self.systems))
             + self._missing_records()
             + [
                 f"out-of-sync: {label} of a linked person has not arrived"

@@ -104,14 +104,6 @@ class IdentityLog(EffectLog):
             if not describes(policy, self.owners[label := doc[names["gosuslugi"]]])
         }
 
-    def unconsented_bookings(self) -> set[str]:
-        """Return the labels of portal bookings that were made without a consent."""
-        return {
-            label
-            for label, read_at in self.bookings_read_at.items()
-            if not self.owners[label].has_consented(read_at, math.inf)
-        }
-
     def check_page(self, viewer: TruePerson, labels: list[str]) -> None:
         """Check the records that medmost shows to a citizen."""
         self.problems += [

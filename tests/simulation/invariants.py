@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from typing import Any
 
+from simulation.appointment_oracle import clinic_versions, was_overruled
 from simulation.documents import (
     BOTH,
+    ENDED,
     KIND,
     NEXT_STATUSES,
     OTHER,
@@ -237,6 +239,14 @@ class _Checker:
             return [f"lost: {name} is {state} but exists in neither system"]
         if collection == "visits" and g is not None and status_of("gosuslugi", g) == "rejected":
             return []
+        side, doc = ("emias", e) if g is None else ("gosuslugi", g)
+        is_deleted = any(
+            stored.doc is None
+            for ref in self.refs[id_]
+            if (stored := self.systems[OTHER[side]].records_in(collection).get(ref))
+        )
+        if collection == "visits" and is_deleted and status_of(side, doc or {}) in ENDED:
+            return []  # the visit has ended in both systems
         if any(self.state.get(parent) in REVIEW_STATES for parent in self.waits_for[id_]):
             return []  # fixing the parent record also releases this one
         return [f"out-of-sync: {name} is {state} but exists in only one system"]
@@ -337,7 +347,12 @@ class _Checker:
         """Check that the current value has not overwritten a newer one."""
         if self._newest(newer) <= self.log.undone:
             return []
-        order_unknown = field.owner == "latest" or self._entered_before_pairing(id_, newer)
+        is_declined = all(
+            (entry.side, entry.collection) == ("gosuslugi", "visits")
+            and was_overruled(self.log.history, entry.ref)
+            for entry in map(self.log.tokens.__getitem__, self._newest(newer))
+        )
+        order_unknown = field.owner == "latest" or is_declined or self._entered_before_pairing(id_, newer)
         if order_unknown and self._newest(newer) <= self.recorded:
             return []
         return [f"lost: {name}.{field.name} is {value!r} although users replaced it with {sorted(newer)}"]
@@ -373,12 +388,16 @@ class _Checker:
         return result
 
     def _check_status_order(self, id_: int, name: str, current: str) -> list[str]:
-        """Check that every status that a user set is the current status or precedes it."""
+        """Check that every status that a user set is the current status or precedes it.
+
+        A citizen's status may be declined if the clinic has also changed the visit.
+        """
         user_statuses = [
             state
             for side in BOTH
             for ref in self.refs[id_]
             if ref not in self.log.retracted and not self._was_deleted_in_quarantine(id_, side, ref)
+            if side == "emias" or not was_overruled(self.log.history, ref)
             for at, state in self.log.statuses.get((side, ref), ())
             if not self.has_decision(id_, "status", at)
         ]
@@ -546,13 +565,19 @@ class _Checker:
         ]
 
     def check_backward_writes(self) -> list[str]:
-        """Check that medmost never tried to move a status backward."""
+        """Check that medmost never tried to move a status backward, except to show the clinic's status."""
         return [
             f"order: visits {ref} at {side} received a backward status change"
             for side in BOTH
             for ref, at in self.systems[side].backward_transitions
             if not self.log.is_status_resolved(side, ref, at)
+            if side == "emias" or not self._showed_clinic_status(ref)
         ]
+
+    def _showed_clinic_status(self, ref: str) -> bool:
+        statuses = {status_of("emias", v.after) for v in clinic_versions(self.log.history, ref) if v.after}
+        rejected = self.systems["gosuslugi"].rejected_updates[ref]
+        return all(status_of("gosuslugi", doc) in statuses for doc in rejected)
 
     def check_renamed_field(self) -> list[str]:
         """Check that a field lost during a release is restored, unless its pair is quarantined."""

@@ -39,13 +39,10 @@ def content_of(collection: str, side: str, doc: Doc) -> tuple[Any, ...]:
     )
 
 
-def check_copies(
-    systems: dict[str, SystemModel], *, unconsented: Container[str] = (), destroyed: Container[str] = ()
-) -> Iterator[str]:
+def check_copies(systems: dict[str, SystemModel], *, destroyed: Container[str] = ()) -> Iterator[str]:
     """Report results and bookings that the portal shows although the clinic does not have them.
 
     Args:
-        unconsented: The labels of citizens' own bookings that medmost has no consent to process.
         destroyed: The labels of results that a restore of EMIAS removed. The clinic has not retracted them.
     """
     portal = systems["gosuslugi"]
@@ -58,7 +55,7 @@ def check_copies(
                 continue
             if collection == "results" and label not in destroyed:
                 yield f"outdated: results {ref} ({label}) shows a retracted or superseded value"
-            if collection == "visits" and "booked" in shown and label not in unconsented:
+            if collection == "visits" and "booked" in shown:
                 yield f"not-booked: visits {ref} ({label}) is booked only at gosuslugi"
 
 

@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any
 
+from simulation.appointment_oracle import MERGED_FIELDS, is_ordinary
 from simulation.documents import (
     BOTH,
     ENDED,
@@ -18,7 +19,6 @@ from simulation.documents import (
     TRACKED_FIELDS,
     Doc,
     patient_of,
-    slot_of,
     status_of,
 )
 from simulation.effect_log import EffectLog, is_invalid
@@ -64,53 +64,17 @@ class Outcome:
                     collection == "visits"
                     and status_of("gosuslugi", copy) == "booked"
                     and all(status_of("emias", source) in ENDED for source in sources)
-                    and (
-                        self._is_linked(patient_of("gosuslugi", collection, copy))
-                        or self._was_confirmed(ref, copy)
-                    )
                 ):
                     yield f"not-booked: visits {ref} is booked only at gosuslugi"
-
-    def _is_linked(self, number: str) -> bool:
-        """Return whether a consent covers a number. It cannot follow a new policy that is in doubt."""
-        log, history = self.log, self.log.history
-        previous = [old for old, new in log.renamed.items() if new == number]
-        if not previous or not log.has_link(number):
-            return log.has_link(number)
-        policies = history.with_key("policies", number) | history.with_key("policies", previous[0])
-        is_in_doubt = (
-            policies & log.substituted_records
-            or sum(history.versions[policy][0].by == "person" for policy in policies) > 2
-            or any(log.decisions[ref, "snils"] for _, _, ref in policies)
-        )
-        return not is_in_doubt or any(
-            patient_of(effect.side, effect.collection, effect.after) == number
-            for system in self.systems.values()
-            for effect in system.effects
-            if (effect.by, effect.op) == ("medmost", "create") and effect.collection in PERSONAL
-        )
 
     def _is_current(self, collection: str, copy: Doc, source: Doc) -> bool:
         """Return whether every value that the copy has from the clinic is the clinic's latest."""
         shown, latest = content("gosuslugi", collection, copy), content("emias", collection, source)
+        if collection == "results" and source["status"] == "CANCELLED":
+            return bool(copy["Статус"] == "Отменён")
         return all(
             shown[name] == latest[name] or self.log.tokens[shown[name]].side == "gosuslugi"
             for name in (tracked.name for tracked in TRACKED_FIELDS[collection])
-        )
-
-    def _was_confirmed(self, ref: str, booking: Doc) -> bool:
-        """Return whether medmost synchronized this slot. Without a link, it may not process any other."""
-        history = self.log.history
-        if all(side != "emias" for side, _, _ in history.with_key("visits", slot_of("gosuslugi", booking))):
-            return False
-        return any(
-            effect.by == "medmost"
-            and effect.after
-            and slot_of(effect.side, effect.after) == slot_of("gosuslugi", booking)
-            for record in history.related(("gosuslugi", "visits", ref))
-            for effect in history.versions[record]
-            if (record[0] == "emias" or record[2] == ref)
-            and effect.at >= history.versions["gosuslugi", "visits", ref][0].at
         )
 
     # ------------------------------------------------------------ everything else is listed for a real reason
@@ -123,14 +87,24 @@ class Outcome:
         for pair, state in listed.items():
             if not self._has_cause(state, members[pair]):
                 yield f"unexplained: {sorted(members[pair])} is {state} without a cause"
+        for _, pair, name, state, *_ in snapshot["conflicts"]:
+            is_visit = any(collection == "visits" for _, collection, _ in members[pair])
+            is_task = is_visit and state in ("open", "resolved") and name not in MERGED_FIELDS
+            if (
+                is_task
+                and is_ordinary(self.log.history, members[pair])
+                and members[pair].isdisjoint(self.log.substituted_records)
+            ):
+                yield f"operator: {sorted(members[pair])} had a conflict on {name} without a mistake"
         explained = listed_pairs(snapshot)
         # `invariants` checks that a linked patient's record is unread only because of a held policy.
         explained |= {row[0] for row in snapshot["pairs"] if row[2] == "no_consent"}
         excused = {record for pair in explained for record in members[pair]}
         for (collection, patient, _), records in self.records.items():
-            if self.log.has_link(patient) and not records["gosuslugi"]:
+            if self.log.has_link(patient):
                 for ref, doc in records["emias"].items():
-                    if "movedTo" not in doc and ("emias", collection, ref) not in excused:
+                    is_shown = _is_shown(collection, doc, list(records["gosuslugi"].values()))
+                    if not is_shown and ("emias", collection, ref) not in excused:
                         yield f"not-shown: {collection} {ref} is neither at gosuslugi nor listed"
 
     def _has_cause(self, state: str, members: set[RecordKey]) -> bool:
@@ -166,6 +140,14 @@ class Outcome:
         entered = [effect for effect in policy if (effect.op, effect.by) == ("create", "person")]
         numbers = {patient_of(effect.side, "policies", effect.after or {}) for effect in entered}
         return len(entered) > 1 or not numbers.isdisjoint(self.log.renamed.values())
+
+
+def _is_shown(collection: str, source: Doc, copies: list[Doc]) -> bool:
+    """Return whether the portal shows a record. A visit needs a copy with its status, unless it has ended."""
+    if collection != "visits":
+        return bool(copies)
+    status = status_of("emias", source)
+    return status in ENDED or any(status_of("gosuslugi", copy) == status for copy in copies)
 
 
 def _is_copy(effect: Effect) -> bool:

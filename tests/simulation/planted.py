@@ -15,7 +15,8 @@ from typing import Any
 import structlog
 from msgspec.structs import replace
 
-from medmost.domain import brakes, merge
+from medmost.domain import appointment_plans, appointment_values, brakes, merge
+from medmost.domain.appointments import Action, Gate, Phase
 from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState
@@ -24,7 +25,7 @@ from medmost.store import erasure
 from medmost.store.history import journal
 from medmost.store.records import deliveries, links
 from medmost.store.records.ended_consents import ConsentHistory
-from medmost.sync.inbound import webhooks
+from medmost.sync.inbound import unstored_versions, webhooks
 from medmost.sync.outbound import final_rejections, send
 from medmost.sync.pairs import planning
 from medmost.systems.adapter.system import DeclarativeSystem
@@ -128,12 +129,42 @@ def manual_field_overwritten(patch: Patch) -> None:
     wrap(patch, planning, "merge", faulty)
 
 
-@violates("order", "visits", busy=True)
-def status_moves_backward(patch: Patch) -> None:
-    def faulty(field: Any, g_value: Any, e_value: Any, changes: Any, result: merge.MergeResult) -> None:
-        result.add_write(Side.GOSUSLUGI, field.name, e_value)
+def _replace_action(patch: Patch, wrong: Callable[..., Action | None]) -> None:
+    """Override the decision table of appointments in the cases for which `wrong` returns an action."""
 
-    patch(merge, "_merge_state", faulty)
+    def faulty(original: Any, clinic: Any, portal: Any, agreed: Any, gate: Gate, **facts: bool) -> Action:
+        action: Action = original(clinic, portal, agreed, gate, **facts)
+        return wrong(action, clinic, portal != agreed and portal.stands) or action
+
+    wrap(patch, appointment_values, "decide", faulty)
+
+
+@violates("order", "visits", busy=True)
+def cancellation_overruled(patch: Patch) -> None:
+    _replace_action(patch, lambda action, *_: Action.SHOW if action is Action.CANCEL else None)
+
+
+@violates("history", "visits", busy=True)
+def attended_visit_moved(patch: Patch) -> None:
+    def wrong(action: Action, clinic: Any, asks: bool) -> Action | None:
+        return Action.SEND if action is Action.SHOW and clinic.phase is Phase.ATTENDED and asks else None
+
+    _replace_action(patch, wrong)
+    patch(
+        appointment_plans,
+        "_differs",
+        lambda pair, _, name: name != "status" and merge.changed(pair.gosuslugi, name),
+    )
+
+
+@violates("operator", "visits", busy=True)
+def ended_visit_needs_operator(patch: Patch) -> None:
+    patch(appointment_plans, "_plan_clinic_record", lambda *_: None)
+
+
+@violates("not-booked", "visits", busy=True, convergence_timeout=120.0)
+def unlinked_booking_ignored(patch: Patch) -> None:
+    patch(unstored_versions, "_is_handled_without_link", lambda *_: False)
 
 
 @violates("deleted", "visits", ("deleted while edited",), busy=True)
@@ -306,12 +337,13 @@ def hold_blocks_retraction(patch: Patch) -> None:
 
 @violates("not-booked", "visits", ("schedule shortened",), busy=True)
 def rejected_booking_only_held(patch: Patch) -> None:
-    patch(final_rejections, "ANY_REJECTION", "no such entry")
+    patch(appointment_plans, "ANY_REJECTION", "no such entry")
 
 
 @violates("not-booked", "visits", ("schedule shortened",), busy=True)
 def rejected_move_only_held(patch: Patch) -> None:
-    patch(final_rejections, "_is_move", lambda *_: False)
+    patch(final_rejections, "writes_appointment", lambda _, sent: sent.op == "create")
+    patch(planning, "plan_retractions", lambda *_: {})
 
 
 @violates("history", "visits", 4 * ("history removed",), busy=True, in_sync_share=1.0)

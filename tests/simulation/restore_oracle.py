@@ -150,7 +150,7 @@ class RestoreLog(EffectLog):
         }
         reused = {label for labels in self._labels_by_id.values() if len(labels) > 1 for label in labels}
         return [
-            *check_copies(systems, unconsented=unlinked - self.copied, destroyed=self.lost - self.mistakes),
+            *check_copies(systems, destroyed=self.lost - self.mistakes),
             *(
                 f"not-shown: {ref} ({label}) is neither at gosuslugi nor listed for a real reason"
                 for ref, label in not_shown(systems).items()

@@ -86,6 +86,9 @@ class RecordHistory:
                 any(_supersedes(source, effect.before) for source in sources)
                 or _is_moved_copy(self.versions[record], sources)
             )
+        if effect.collection == "results":
+            is_cancelled = any((source[-1].after or {}).get("status") == "CANCELLED" for source in sources)
+            return is_cancelled and _changed_fields(effect.before, effect.after) == {"Статус"}
         return effect.collection == "visits" and (
             _ends_visit(effect.side, effect.before, effect.after, sources)
             or _restores_slot(self.versions[record], sources)
@@ -130,12 +133,17 @@ def _changed_fields(before: Doc, after: Doc) -> set[str]:
     return {name for name in before.keys() | after.keys() if before.get(name) != after.get(name)}
 
 
+def _is_reassignment(effect: Effect) -> bool:
+    patients = {patient_of(effect.side, "visits", doc) for doc in (effect.before, effect.after) if doc}
+    return effect.by == "person" and len(patients) > 1
+
+
 def _ends_visit(side: str, before: Doc, after: Doc, sources: list[list[Effect]]) -> bool:
     """Return whether an update only reports a cancellation or a removed booking, or rejects a booking."""
     changed, status = _changed_fields(before, after), status_of(side, after)
-    if changed == {STATUS[side]} and status == "cancelled":
+    if changed - {REASON["gosuslugi"]} == {STATUS[side]} and status == "cancelled":
         return any(
-            status_of(e.side, e.after) in ENDED if e.after else (e.side, e.by) == ("gosuslugi", "person")
+            status_of(e.side, e.after) in ENDED or _is_reassignment(e) if e.after else e.by == "person"
             for source in sources
             for e in source
         )

@@ -117,6 +117,7 @@ class SystemModel:
         # The ref of a visit and the time, for each rejected backward status change.
         self.backward_transitions: list[tuple[str, float]] = []
         self.rejected_writes: list[tuple[str, Doc]] = []  # (collection, document)
+        self.rejected_updates: dict[str, list[Doc]] = {}  # by record ID
         self.tokens: dict[str, float] = {}
         self.subscription: tuple[str, str] | None = None
         self._ids = 0
@@ -358,6 +359,8 @@ class SystemModel:
             self._validate(collection, body, stored)
         except Response:
             self.rejected_writes.append((collection, body))
+            if stored is not None:
+                self.rejected_updates.setdefault(stored.ref, []).append(body)
             raise
 
     def _validate(self, collection: str, body: Doc, stored: StoredRecord | None) -> None:

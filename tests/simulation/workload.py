@@ -45,6 +45,8 @@ WEIGHTS = {
     "append_history": 8,
     "remove": 3,
     "rebook_slot": 2,
+    "change_both": 3,
+    "cancel_result": 1,
     "both_edit": 0,
     "entered_twice": 0,
     "rekey": 0,
@@ -94,6 +96,8 @@ REQUIRED_COLLECTION = {
     "book_closed_hour": "visits",
     "remove_history": "visits",
     "rebook_slot": "visits",
+    "change_both": "visits",
+    "cancel_result": "results",
     "enter_with_typo": "visits",
     "append_history": "requests",
 }
@@ -389,6 +393,35 @@ class Users:
         )
         self.set_status(system, collection, ref, "cancelled")
         self.create("visits", patient, system.side, key)
+
+    def change_both(self) -> None:
+        """Move, cancel or remove a booking at the portal while the clinic changes the same visit."""
+        target = self.pick(sides=("gosuslugi",), among=("visits",))
+        counterpart = self.counterpart(*target) if target else None
+        if target is None or counterpart is None:
+            return
+        (portal, collection, ref), (emias, source) = target, counterpart
+        if not (self._is_editable(*target) and self._is_editable(emias, collection, source)):
+            return
+        for system, record, changes in (
+            (portal, ref, ("move", "move", "cancelled", "delete")),
+            (emias, source, ("move", "room", "fulfilled", "noshow", "cancelled", "delete")),
+        ):
+            match change := self.rng.choice(changes):
+                case "move":
+                    slot = slot_fields(system is portal, self._key("visits"))
+                    system.user_update(collection, record, system.doc(collection, record) | slot)
+                case "room":
+                    self.update_field(system, collection, record, "room")
+                case "delete":
+                    system.user_delete(collection, record)
+                case _:
+                    self.set_status(system, collection, record, change)
+
+    def cancel_result(self) -> None:
+        if target := self.pick(sides=("emias",), among=("results",)):
+            emias, collection, ref = target
+            emias.user_update(collection, ref, emias.doc(collection, ref) | {"status": "CANCELLED"})
 
     def enter_with_typo(self) -> None:
         """Enter a visit in both systems, once with a wrong time, and schedule the correction."""

@@ -51,6 +51,7 @@ support = "Поддержка: телефон и почта вашей орга�
 [legal]
 operator = ""                     # наименование и адрес оператора для согласия граждан / operator named in the consent
 policy_basis = ""                 # основание передачи сведений о полисах / legal basis for policies
+unlinked_bookings = "decline"     # записи без подключённого полиса / bookings without a link: forward | decline | ignore
 
 [notices]
 quiet = 15                        # секунд тишины до уведомления о сбое / seconds before an outage is reported

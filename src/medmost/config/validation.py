@@ -65,9 +65,18 @@ class ConfigValidator:
         self._check_systems()
         self._check_channels()
         self._check_ferzl()
+        self._check_legal()
 
     def _report(self, key: Key, message: Message, code: str = "MM-CFG-VALUE") -> None:
         self.errors.add(code, self.locate(key), message)
+
+    def _check_legal(self) -> None:
+        legal = self.config.legal
+        if legal.unlinked_bookings == "forward" and not legal.booking_basis.strip():
+            self._report(
+                ("legal", "unlinked_bookings"),
+                _("forwarding requires a legal basis: set legal.booking_basis"),
+            )
 
     def _check_storage(self) -> None:
         url = self.config.state.url

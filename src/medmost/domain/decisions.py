@@ -101,18 +101,13 @@ def accept_difference(pair: Pair, name: str) -> None:
 def source_has_changed(pair: Pair, source: Side, sent: Sent) -> bool:
     """Return whether the source has changed since the rejected write `sent` was planned."""
     state = pair.side(source)
-    if sent.op == "delete" and pair.side(source.other).must_recreate:
-        return False  # this delete was planned although the source exists
-    if state.presence == (Presence.HERE if sent.op == "delete" else Presence.GONE):
-        return True
+    if sent.op == "delete":  # a copy that must be created again is deleted although its source exists
+        return state.presence == Presence.HERE and not pair.side(source.other).must_recreate
     return any((state.current or {}).get(name) != value for name, value in sent.source.items())
 
 
 def write_back(pair: Pair, source: Side, fields: Fields) -> None:
-    """Schedule a write that reports the other system's rejection to the source.
-
-    For example, a visit gets the status "rejected" and the reason for the rejection.
-    """
+    """Schedule a write that reports the other system's rejection to the source, for example as a status."""
     state = pair.side(source)
     for name, value in fields.items():
         set_baseline(state, name, (state.current or {}).get(name))

@@ -121,12 +121,12 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     """The fields to write back to the source after a rejection.
 
     The key is the meaning of the rejection or the system's error code. A field value of None is replaced with
-    the system's error message.
+    the system's error message or, for an appointment, with a sentence for the citizen.
     """
     refusal_at: dict[str, Side] = {}
     """The side to which each entry of `refusal` applies. By default, an entry applies to both sides."""
 
-    rejected_move_field: str | None = None  # the text field that explains a move that EMIAS rejected
+    rejected_move_field: str | None = None  # the text field that explains a declined move or cancellation
 
     titles: dict[str, Message] = {}
     """Russian and English labels by field name. A field of a row has the key `list.field`."""
@@ -162,11 +162,49 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         """Whether a record occupies a time slot until it releases its key."""
         return bool(self.releases_key and self.start_field)
 
-    def describes_slot(self, name: str) -> bool:
-        """Return whether a field moves with an appointment: its key or a detail that the clinic owns."""
-        field = self.field(name)
-        is_detail = field.owner is Owner.EMIAS and field.style is Style.REPLACE
-        return name != self.patient and (name in self.key or is_detail)
+    @property
+    def status_field(self) -> str:
+        """The field whose value ends an appointment."""
+        return next(iter(self.releases_key))
+
+    @property
+    def reason_field(self) -> str | None:
+        """The field that explains the status of an appointment."""
+        return next((field.name for field in self.fields if field.leader in self.releases_key), None)
+
+    @property
+    def slot_key(self) -> tuple[str, ...]:
+        """The fields that identify the time slot of an appointment."""
+        return tuple(name for name in self.key if name != self.patient)
+
+    @property
+    def slot_fields(self) -> tuple[str, ...]:
+        """The fields that move together: `slot_key` and the details that the clinic owns, such as a room."""
+        details = (
+            field.name
+            for field in self.fields
+            if field.owner is Owner.EMIAS and field.style is Style.REPLACE and field.only is None
+            if field.name not in (*self.key, *self.releases_key) and field.source is None
+        )
+        return (*self.slot_key, *details)
+
+    @property
+    def decisive_fields(self) -> tuple[str, ...]:
+        """The fields that determine whether and when the clinic expects the patient."""
+        return (*self.slot_key, self.status_field)
+
+    def describes_status(self, name: str) -> bool:
+        """Return whether a field is the status of an appointment or follows it."""
+        return self.status_field in (name, self.field(name).leader)
+
+    def has_own_owner(self, name: str) -> bool:
+        """Return whether the mapping overrides the clinic's authority over a field of an appointment.
+
+        In the built-in mapping, the owner of the organization and the doctor is `person`.
+        """
+        owner, is_place = self.field(name).owner, name in self.slot_key and name != self.start_field
+        is_default = owner is Owner.EMIAS or (owner is Owner.PERSON and is_place)
+        return name in self.decisive_fields and not is_default
 
     def is_remote(self, side: Side) -> bool:
         """Return whether this side's records are read from its system and not emulated by a channel."""

@@ -1,7 +1,8 @@
 """Three-way merge of the two records of a pair (rule: change-per-field).
 
-`merge` is the entry point. It calls `_merge_fields` if both sides have the record, and `_merge_presence`
-otherwise. docs/en/matching.md lists the rules as a table. Only `update_baselines` modifies the pair.
+`merge` is the entry point. It calls `merge_fields` if both sides have the record, and `_merge_presence`
+otherwise. docs/en/matching.md lists the rules as a table. Only `update_baselines` modifies the pair. The slot
+and status of an appointment have their own rules (`domain.appointments`).
 
 The baseline of a field (`SideState.baseline`) is the value that a side had when the field was last in sync.
 The prefixes `g_` and `e_` stand for Gosuslugi and EMIAS.
@@ -9,6 +10,7 @@ The prefixes `g_` and `e_` stand for Gosuslugi and EMIAS.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from math import inf
 from typing import Any, Literal
 
@@ -33,6 +35,7 @@ class PlannedWrite(msgspec.Struct):
 
     op: Literal["create", "put", "delete"]
     fields: Fields
+    note: str | None = None  # the explanation for the citizen (`domain.appointment_answers`)
 
 
 class AutoResolution(msgspec.Struct, frozen=True):
@@ -53,6 +56,10 @@ class MergeResult(msgspec.Struct):
     superseded: list[str] = msgspec.field(default_factory=list)  # decisions superseded by newer changes
     foreign: bool = False
     finished: bool = False  # neither side has the record, and no write is unconfirmed
+    restores_copy: bool = (
+        False  # the deletion of an appointment's copy is declined, with `note` as the reason
+    )
+    note: str | None = None
 
     def add_write(self, side: Side, field: str, value: Any) -> None:
         """Add a field to the write that is planned for `side`."""
@@ -94,22 +101,29 @@ def merge(pair: Pair, kind: Kind, now: float = inf) -> MergeResult:
     if gosuslugi.is_unread or emias.is_unread:
         return result  # a record is not stored or not loaded yet, so it cannot be compared
     if gosuslugi.presence == Presence.HERE and emias.presence == Presence.HERE:
-        _merge_fields(pair, kind, result)
+        merge_fields(pair, kind, result)
         # A partially updated result or visit is worse than none, so a conflict blocks the entire record.
-        if result.conflicts and _is_copy_misleading(pair, kind, now):
+        if result.conflicts and _is_copy_misleading(pair, kind):
             _prefer_clinic(kind, result)
         elif kind.clinical and result.conflicts:
             result.writes.clear()
             result.decided.clear()
-        if gosuslugi.must_recreate and not result.conflicts and Side.GOSUSLUGI in result.writes:
-            # The copy is deleted only after EMIAS has confirmed the changes from it (rule: swaps-make-way).
-            if Side.EMIAS in result.writes or emias.sent is not None:
-                del result.writes[Side.GOSUSLUGI]
-            else:
-                result.writes[Side.GOSUSLUGI] = PlannedWrite("delete", {})
+        if not result.conflicts:
+            replace_copy(pair, result)
     else:
         _merge_presence(pair, kind, result, now)
     return result
+
+
+def replace_copy(pair: Pair, result: MergeResult) -> None:
+    """Delete a copy instead of repeating an update that Gosuslugi has rejected (rule: swaps-make-way).
+
+    The copy is deleted only after EMIAS has confirmed the changes from it.
+    """
+    if pair.gosuslugi.must_recreate and Side.GOSUSLUGI in result.writes:
+        note = result.writes.pop(Side.GOSUSLUGI).note
+        if Side.EMIAS not in result.writes and pair.emias.sent is None:
+            result.writes[Side.GOSUSLUGI] = PlannedWrite("delete", {}, note)
 
 
 def update_baselines(pair: Pair, merged: MergeResult) -> None:
@@ -152,24 +166,14 @@ def is_rejected_record(kind: Kind, fields: Fields) -> bool:
 
 
 # ---------------------------------------------------------------- conflicts that would mislead the citizen
-def _is_upcoming_booking(kind: Kind, fields: Fields, now: float) -> bool:
-    return kind.is_appointment and kind.has_initial_status(fields) and (starts_at(kind, fields) or 0) > now
-
-
-def _is_copy_misleading(pair: Pair, kind: Kind, now: float) -> bool:
-    """Return whether Gosuslugi shows a superseded clinical value or a booking that EMIAS does not have.
+def _is_copy_misleading(pair: Pair, kind: Kind) -> bool:
+    """Return whether Gosuslugi shows a superseded clinical value.
 
     Such a copy cannot wait for an operator to resolve a conflict (rule: retractions-pass).
     """
     copy, source = pair.gosuslugi.current or {}, pair.emias.current or {}
-    if kind.clinical and kind.source is Side.EMIAS:
-        return any(
-            source.get(name) not in (value, copy.get(name))
-            for name, value in (pair.emias.baseline or {}).items()
-        )
-    return _is_upcoming_booking(kind, copy, now) and (
-        kind.key_released(source) or kind.slot_key_of(copy) != kind.slot_key_of(source)
-    )
+    delivered = pair.emias.baseline if kind.clinical and kind.source is Side.EMIAS else None
+    return any(source.get(name) not in (value, copy.get(name)) for name, value in (delivered or {}).items())
 
 
 def _prefer_clinic(kind: Kind, result: MergeResult) -> None:
@@ -237,7 +241,7 @@ def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult, now
     deleted, remaining = pair.side(target.other), pair.side(target)
     if kind.source is target:
         return  # the authoritative side still has the record, so it is restored (see `recreate_side`)
-    if not deleted.delete_approved and _delete_needs_review(kind, target.other, remaining.current or {}, now):
+    if awaits_delete_review(pair, kind, target.other, now):
         result.conflicts[WHOLE_RECORD] = (pair.gosuslugi.current, pair.emias.current)
         return
     if kind.source is target.other:
@@ -253,12 +257,14 @@ def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult, now
         or any(changed(remaining, name) for name in names)
     ):
         result.conflicts[WHOLE_RECORD] = (pair.gosuslugi.current, pair.emias.current)
-        if target is Side.GOSUSLUGI and _is_upcoming_booking(kind, remaining.current or {}, now):
-            # The citizen's edits await the review, but the clinic no longer expects the patient.
-            for name, values in kind.releases_key.items():
-                result.add_write(target, name, values[0])
     else:
         result.writes[target] = PlannedWrite("delete", {})
+
+
+def awaits_delete_review(pair: Pair, kind: Kind, side: Side, now: float) -> bool:
+    """Return whether the deletion of the record on `side` needs an approval that it does not have yet."""
+    remaining = pair.side(side.other).current or {}
+    return not pair.side(side).delete_approved and _delete_needs_review(kind, side, remaining, now)
 
 
 def _delete_needs_review(kind: Kind, side: Side, remaining: Fields, now: float) -> bool:
@@ -272,8 +278,8 @@ def _delete_needs_review(kind: Kind, side: Side, remaining: Fields, now: float) 
 
 
 # ---------------------------------------------------------------- fields of records on both sides
-def _merge_fields(pair: Pair, kind: Kind, result: MergeResult) -> None:
-    """Merge the fields of a record that exists on both sides, except those of an unconfirmed write."""
+def merge_fields(pair: Pair, kind: Kind, result: MergeResult, skip: Collection[str] = ()) -> None:
+    """Merge the fields of a record that exists on both sides, except `skip` and any unconfirmed ones."""
     g_fields, e_fields = pair.gosuslugi.current, pair.emias.current
     assert g_fields is not None
     assert e_fields is not None
@@ -287,7 +293,7 @@ def _merge_fields(pair: Pair, kind: Kind, result: MergeResult) -> None:
     followers = []
     for field in kind.fields:
         name = field.name
-        if field.only is not None:
+        if field.only is not None or name in skip:
             continue
         if field.style is Style.FOLLOWS:
             followers.append(field)

@@ -12,7 +12,7 @@ from medmost.domain import history
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import Doc, Edit, Fields, Observation, Pair, Reading, Sent, Side, SideState
 from medmost.domain.states import Hold, Presence
-from medmost.domain.summaries import CANCELLED, STATUS
+from medmost.domain.summaries import CANCELLED, STATUS, digest_of, summary_of
 from medmost.domain.values.normalize import same_ignoring_case_and_spaces
 
 
@@ -133,7 +133,7 @@ def resolve_unconfirmed_write(
             state.sent = None
         return
     if state.current is None:
-        _finish_retraction(pair, target, sent, in_flight=in_flight)
+        _finish_by_summary(pair, kind, target, sent, in_flight=in_flight)
         return  # any other write is checked when the record can be read again
     _confirm_applied_fields(pair, kind, target, sent)
     if not in_flight:
@@ -142,16 +142,24 @@ def resolve_unconfirmed_write(
         state.sent = None  # every field has been applied, regardless of the response
 
 
-def _finish_retraction(pair: Pair, target: Side, sent: Sent, *, in_flight: bool) -> None:
-    """Clear a write whose result is not stored. A cancellation must not look like a user's change later."""
-    if in_flight or not sent.for_retraction:
+def _finish_by_summary(pair: Pair, kind: Kind, target: Side, sent: Sent, *, in_flight: bool) -> None:
+    """Clear a write whose result is not stored. If it was applied, it must not look like a user's change."""
+    if in_flight or not (sent.for_retraction or kind.is_appointment):
         return
-    state = pair.side(target)
-    record_late_values(state, sent.fields)
-    if sent.fields == {STATUS: CANCELLED} and state.summary and state.summary.is_cancelled:
-        for baseline in filter(None, (pair.gosuslugi.baseline, pair.emias.baseline)):
-            baseline.update(sent.fields)
+    state, other = pair.side(target), pair.side(target.other)
     state.sent = None
+    record_late_values(state, sent.fields)
+    if (summary := summary_of(kind, state)) is None:
+        return
+    if sent.fields.get(STATUS) == CANCELLED and summary.is_cancelled and sent.op == "put":
+        for baseline in filter(None, (state.baseline, other.baseline)):
+            baseline[STATUS] = CANCELLED
+    elif not sent.for_retraction:
+        is_moved = summary.digest == digest_of(kind, (state.baseline or {}) | sent.fields)
+        for name in sent.fields:
+            if sent.op == "create" or (is_moved and name in kind.slot_fields):
+                set_baseline(state, name, sent.fields[name])
+                set_baseline(other, name, sent.source.get(name))
 
 
 def _finish_unconfirmed(pair: Pair, kind: Kind, target: Side, sent: Sent) -> None:
@@ -216,8 +224,8 @@ def _resolve_unconfirmed_field(pair: Pair, kind: Kind, target: Side, sent: Sent,
         set_baseline(state, name, remote_value if from_earlier_attempt else sent_value)
         set_baseline(other, name, remote_value if from_earlier_attempt else sent.source.get(name))
         return
-    if field.owner is Owner.LATEST:
-        return  # the merge compares the timestamps
+    if field.owner is Owner.LATEST or (kind.is_appointment and name in kind.slot_fields):
+        return  # the merge compares the timestamps, or the clinic decides
     # If the source cannot be read, assume that it is unchanged. In that case, the target's value may be a
     # newer edit that must not be overwritten.
     unread = other.is_unread

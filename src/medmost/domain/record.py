@@ -137,6 +137,9 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     booked_until: float | None = None  # the start of an appointment that is still only booked
     delivered_digest: bytes | None = None  # of the baseline
     was_cancelled: bool = False  # in the baseline or in a version since then
+    is_unconfirmed: bool = (
+        False  # the status of an appointment is unreadable or has been called into question
+    )
     number: bytes | None = None  # the blind index of the policy number under which the version is filed
 
 
@@ -278,6 +281,17 @@ class Rejection(msgspec.Struct, frozen=True):
         return f"{head}: {self.detail}" if self.detail else head
 
 
+class Decline(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The clinic's rejection of a request about an appointment. The citizen is told only its meaning."""
+
+    ref: str | None  # the ID and version of the portal's record that made the request
+    version: int
+    code: str
+    detail: str = ""  # the system's own text, for operators
+    meaning: str | None = None
+    was_delete: bool = False
+
+
 class Filing(msgspec.Struct, frozen=True, array_like=True):
     """The period in which a record received its policy number in one system (`domain.attribution`)."""
 
@@ -311,6 +325,8 @@ class Pair(msgspec.Struct, kw_only=True):
     # `failed` if a system rejected a retraction, and `confirmed` after an operator has had it made by hand.
     retraction: Literal["failed", "confirmed"] | None = None
     rejection: Rejection | None = None
+    declined: Decline | None = None  # the last request that the clinic rejected
+    note: str | None = None  # the explanation to add to an appointment's copy when it is created again
     may_follow: int | None = None  # a linked policy that may be the same patient's, pending review
     requested: bool = False  # the citizen requested this record, so it is synchronized without a link
     # The channel through which each history row was sent to Gosuslugi, keyed by `history.row_identifier`.
@@ -324,6 +340,16 @@ class Pair(msgspec.Struct, kw_only=True):
         """The most urgent hold, or None."""
         holds = self.holds | {Hold.IDENTITY} if self.owner_unclear else self.holds
         return next(hold for hold in Hold if hold in holds) if holds else None
+
+    @property
+    def current_decline(self) -> Decline | None:
+        """The clinic's rejection of the request that the portal still makes, or None."""
+        declined, portal = self.declined, self.gosuslugi
+        return (
+            declined
+            if declined and (declined.ref, declined.version) == (portal.ref, portal.version)
+            else None
+        )
 
     def is_rejected_by(self, side: Side) -> bool:
         return self.rejection is not None and self.rejection.system == side

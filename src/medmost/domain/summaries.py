@@ -13,11 +13,13 @@ import msgspec
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Field, Kind
 from medmost.domain.marks import without_marks
-from medmost.domain.record import Fields, Observation, Reading, SideState, Summary
+from medmost.domain.record import Fields, Observation, Problem, Reading, SideState, Summary
 from medmost.domain.states import Presence
 
 STATUS, CANCELLED = "status", "cancelled"
 DIGEST_BYTES: Final = 6
+UNKNOWN_START: Final = 4102444800.0
+"""The Unix time that stands for an unreadable start, so that such a booking counts as upcoming."""
 
 
 def summary_of(kind: Kind, state: SideState) -> Summary | None:
@@ -40,13 +42,15 @@ def summarize(kind: Kind, state: SideState, version: int, reading: Reading) -> S
     }
     delivered, was_cancelled = previous.delivered_digest if previous else None, False
     if state.baseline:
-        delivered, was_cancelled = _digest(kind, state.baseline), _is_cancelled(kind, state.baseline)
+        delivered, was_cancelled = digest_of(kind, state.baseline), _is_cancelled(kind, state.baseline)
     is_booked = STATUS not in invalid and kind.has_initial_status(fields)
+    start = UNKNOWN_START if kind.start_field in invalid else starts_at(kind, fields)
     return Summary(
         version=version,
-        digest=_digest(kind, fields | invalid),
+        digest=digest_of(kind, fields | invalid),
         is_cancelled=_is_cancelled(kind, fields),
-        booked_until=starts_at(kind, fields) if is_booked else None,
+        booked_until=start if is_booked else None,
+        is_unconfirmed=_puts_status_in_question(kind, reading.problems),
         delivered_digest=delivered,
         was_cancelled=was_cancelled or bool(previous and (previous.is_cancelled or previous.was_cancelled)),
     )
@@ -60,11 +64,25 @@ def is_cancelled(kind: Kind, state: SideState) -> bool:
     return summary is not None and summary.is_cancelled
 
 
+def is_unconfirmed(kind: Kind, state: SideState) -> bool:
+    """Return whether a side has an appointment of which it is uncertain whether it still stands."""
+    summary = None if state.current is not None else summary_of(kind, state)
+    return summary is not None and (summary.is_unconfirmed or _puts_status_in_question(kind, state.problems))
+
+
+def _puts_status_in_question(kind: Kind, problems: tuple[Problem, ...]) -> bool:
+    """Return whether an appointment has an unknown status, or an unknown part that may change its meaning."""
+    return kind.is_appointment and any(
+        problem.field == kind.status_field or problem.reason == "unmapped" for problem in problems
+    )
+
+
 def _is_cancelled(kind: Kind, fields: Fields) -> bool:
     return fields.get(STATUS) == CANCELLED or kind.key_released(fields)
 
 
-def _digest(kind: Kind, fields: Fields) -> bytes:
+def digest_of(kind: Kind, fields: Fields) -> bytes:
+    """Return the digest of the clinical content. For an appointment, it identifies the slot."""
     fields = without_marks(kind, fields)
     values = {
         field.name: field.comparable(fields.get(field.name)) for field in kind.fields if _matters(kind, field)
@@ -75,7 +93,7 @@ def _digest(kind: Kind, fields: Fields) -> bytes:
 
 def _matters(kind: Kind, field: Field) -> bool:
     """Return whether an old value would mislead: a finding, or an appointment's time, place or doctor."""
-    if kind.source is None:
+    if kind.source is None or kind.is_appointment:
         return field.name in kind.key and field.name != kind.patient
     return field.is_clinical and field.only is None and field.name not in kind.parents
 

@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 
 from medmost import failures
+from medmost.domain.appointment_answers import without_notes
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.placeholders import HELD, RECORD_FAILED, problem_of
@@ -100,6 +101,8 @@ class KindMapping:
     def _holding(self, compiled: Reader, rule: KindRule, side: Side) -> Reader:
         """Return a reader that reports a placeholder, or a document that causes an exception, as invalid."""
         read = fail_closed(with_gaps(with_remarks(compiled, rule, side), rule, side), rule, side)
+        if self.kind.rejected_move_field is not None:
+            read = _without_notes(read, self.kind.rejected_move_field)
 
         def read_or_hold(doc: Doc) -> Reading:
             try:
@@ -228,6 +231,17 @@ def kind_of(rule: KindRule) -> Kind:
             refusal: Side(side) for refusal, side in rule.rejecting_systems().items() if side is not None
         },
     )
+
+
+def _without_notes(read: Reader, name: str) -> Reader:
+    """Wrap a reader so that medmost's notes for the citizen are not read as part of a comment."""
+
+    def read_without_notes(doc: Doc) -> Reading:
+        reading = read(doc)
+        reading.fields[name] = without_notes(reading.fields.get(name))
+        return reading
+
+    return read_without_notes
 
 
 def _start_field(rule: KindRule) -> str | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from medmost.domain.appointment_plans import merge_appointment
 from medmost.domain.merge import merge
 from medmost.domain.record import BOTH, Pair, SideState
 from medmost.domain.retractions import plan_retractions
@@ -30,7 +31,7 @@ def edited(name, portal, clinic, **options):
 
 
 def outcome(pair, kind, now=BEFORE_VISIT):
-    merged = merge(pair, kind, now)
+    merged = (merge_appointment if kind.is_appointment else merge)(pair, kind, now)
     return {side: write.fields or write.op for side, write in merged.writes.items()}, list(merged.conflicts)
 
 
@@ -41,7 +42,6 @@ def outcome(pair, kind, now=BEFORE_VISIT):
         ("policy", {"policy_number": "1"}, {}, {}, ["policy_number"]),
         ("policy", {}, {"policy_number": "1"}, {G: {"policy_number": "1"}}, []),
         ("visit", None, {}, {E: "delete"}, []),
-        ("visit", {"comment": "a"}, None, {G: {"status": "cancelled"}}, ["*"]),
         ("visit", {"doctor_snils": "1"}, {"doctor_snils": "2"}, {G: {"doctor_snils": "2"}}, []),
     ],
 )
@@ -78,12 +78,5 @@ def test_two_numbers_of_a_patient_match_on_the_first_comparison():
 def test_quarantined_copy_is_deleted_once_another_patient_is_confirmed(reread, operations):
     pair, kind = edited("result", {}, {}, holds={Hold.QUARANTINED})
     pair.gosuslugi.reread, pair.emias.reread = "expected", reread
-    writes = plan_retractions(pair, kind, visibility(pair, kind, Consent.GIVEN))
+    writes = plan_retractions(pair, kind, visibility(pair, kind, Consent.GIVEN), BEFORE_VISIT)
     assert [write.op for write in writes.values()] == operations
-
-
-@pytest.mark.parametrize(("consent", "sides"), [(Consent.SUSPENDED, [G]), (Consent.MISSING, [])])
-def test_booking_entered_in_both_systems_is_canceled_only_under_a_link(consent, sides):
-    pair, kind = edited("visit", {}, {"status": "cancelled"})
-    pair.gosuslugi.baseline = pair.emias.baseline = None
-    assert list(plan_retractions(pair, kind, visibility(pair, kind, consent))) == sides

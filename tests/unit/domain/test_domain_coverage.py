@@ -13,7 +13,7 @@ import pytest
 from support.paths import ROOT, find_test_file
 
 DOMAIN_TESTS = """
-owner_candidates visibility
+owner_candidates visibility appointment_table appointment_plans
 gap_rules clinic_precedence
 domain_texts merge pairing unconfirmed_writes identity safety_stops history values rate_limits traffic
 schedule evidence rollout double_entry bulkheads reassigned_pairs kinds typed paths mapping_row_paths
@@ -21,6 +21,7 @@ stages waiting typos undo_snapshots contact_addresses restore_rules consent_rule
 record_bounds error_messages
 """.split()
 SLOW_TESTS = """
+every_row_is_needed invariants_hold_in_every
 planned_work _lease reported_once reported_as_stale accurate_for_many_errors daily_checks user_errors_do_not
 """.split()
 """Parts of the names of slow tests in these files that the coverage does not need."""

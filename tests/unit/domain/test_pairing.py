@@ -449,7 +449,7 @@ def test_rejection_of_deleted_record_closes_pair() -> None:
     [
         ("put", "b", "here", False),
         ("put", "c", "here", True),
-        ("create", "b", "gone", True),
+        ("put", None, "gone", False),
         ("put", None, "never", False),  # a decision about a record that exists on one side only
         ("delete", None, "gone", False),
         ("delete", "b", "here", True),

@@ -6,15 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain import decisions, pairing
+from medmost.domain.appointment_answers import CANCELLED_BY_CLINIC
 from medmost.domain.record import BOTH, Pair, SideState
-from medmost.domain.retractions import (
-    is_unknown_booking,
-    may_have_slot,
-    plan_removed_booking,
-    plan_retractions,
-    rejection_of_booking,
-    slot_before_move,
-)
+from medmost.domain.retractions import plan_retractions
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import summary_of
 from medmost.domain.visibility import Consent, shows_wrong_copy, visibility
@@ -27,6 +21,8 @@ FIELDS = {
     "visit": {"status": "booked", "starts_at": "2027-01-11T09:00:00+03:00"},
 }
 CANCELLED, MOVED = {"status": "cancelled"}, {"starts_at": "2027-01-11T10:00:00+03:00"}
+ENDED = CANCELLED | {"cancel_reason": CANCELLED_BY_CLINIC.ru}
+REQUEST = replace(VISIT, releases_key={})  # a two-way record that is not an appointment
 
 
 def delivered(kind, *, emias=(), gosuslugi=(), stored=True, **flags):
@@ -45,7 +41,7 @@ def delivered(kind, *, emias=(), gosuslugi=(), stored=True, **flags):
 def outcome(pair, kind):
     visible = visibility(pair, kind, Consent.SUSPENDED)
     assert visible.is_blocked
-    writes = plan_retractions(pair, kind, visible)
+    writes = plan_retractions(pair, kind, visible, 0)
     return visible.display, {side: write.fields or write.op for side, write in writes.items()}
 
 
@@ -63,9 +59,14 @@ def outcome(pair, kind):
         (RESULT, {"emias": CANCELLED}, "cancelled", {G: CANCELLED}),
         (RESULT, {"emias": CANCELLED, "holds": {Hold.QUARANTINED}}, "cancelled", {}),
         (replace(RESULT, channel="remd"), {"emias": CANCELLED}, "cancelled", {G: "delete"}),
+        (REQUEST, {"emias": CANCELLED}, "cancelled", {G: CANCELLED}),
+        (REQUEST, {"gosuslugi": CANCELLED}, "current", {}),
+        (REQUEST, {"emias": MOVED}, "correcting", {G: "delete"}),
+        (replace(VISIT, source=G), {"emias": CANCELLED}, "cancelled", {}),
         (VISIT, {}, "current", {}),
+        (VISIT, {"emias": CANCELLED, "gosuslugi": {"status": "fulfilled"}}, "cancelled", {G: "delete"}),
         (VISIT, {"misplaced": True}, "nothing", {G: "delete"}),
-        (VISIT, {"emias": CANCELLED}, "cancelled", {G: CANCELLED}),
+        (VISIT, {"emias": CANCELLED}, "cancelled", {G: ENDED}),
         (VISIT, {"emias": CANCELLED, "gosuslugi": CANCELLED}, "cancelled", {}),
         (VISIT, {"gosuslugi": CANCELLED}, "current", {E: CANCELLED}),
         (VISIT, {"gosuslugi": CANCELLED, "owner_unclear": True}, "current", {}),
@@ -85,19 +86,10 @@ def test_copy_without_a_baseline_is_compared_with_its_source():
     assert outcome(pair, RESULT) == ("correcting", {G: "delete"})
 
 
-@pytest.mark.parametrize(
-    ("change", "writes"), [((), {}), (CANCELLED, {G: CANCELLED}), (MOVED, {G: "delete"})]
-)
+@pytest.mark.parametrize(("change", "writes"), [((), {}), (CANCELLED, {G: ENDED}), (MOVED, {G: "delete"})])
 def test_appointment_that_users_entered_twice_follows_the_clinic_despite_doubts(change, writes):
     pair = delivered(VISIT, emias=change, misplaced=True, owner_unclear=True)
     pair.emias.baseline = pair.gosuslugi.baseline = None
-    assert outcome(pair, VISIT)[1] == writes
-
-
-@pytest.mark.parametrize(("status", "writes"), [("fulfilled", {}), ("cancelled", {G: "delete"})])
-def test_completed_visit_stays_if_an_operator_has_overruled_its_cancellation(status, writes):
-    pair = delivered(VISIT, emias=CANCELLED, gosuslugi={"status": "fulfilled"})
-    decisions.decide(pair, "status", status)
     assert outcome(pair, VISIT)[1] == writes
 
 
@@ -107,19 +99,10 @@ def test_copy_that_never_stored_the_doctor_is_not_taken_for_a_move():
     assert outcome(pair, VISIT) == ("current", {})
 
 
-@pytest.mark.parametrize("field", ["comment", None])
-def test_blocked_move_is_reverted(field):
-    written = outcome(delivered(VISIT, gosuslugi=MOVED), replace(VISIT, rejected_move_field=field))[1][G]
-    assert written["starts_at"] == FIELDS["visit"]["starts_at"]
-    assert ("Перенос отклонён" in written.get("comment", "")) is bool(field)
-
-
-def test_only_an_upcoming_booking_that_the_clinic_lacks_is_rejected():
-    pair = delivered(VISIT)
-    assert rejection_of_booking(pair, VISIT, 0) is None
-    pair.emias = SideState()
-    assert rejection_of_booking(pair, VISIT, 0)["status"] == "rejected"
-    assert rejection_of_booking(pair, VISIT, 2e9) is None
+def test_blocked_move_is_reverted():
+    assert outcome(delivered(VISIT, gosuslugi=MOVED), VISIT)[1] == {
+        G: {"starts_at": FIELDS["visit"]["starts_at"]}
+    }
 
 
 @pytest.mark.parametrize(("shown", "baseline"), [(CANCELLED, "cancelled"), (MOVED, "booked")])
@@ -144,31 +127,11 @@ def test_a_wrong_copy_counts_until_it_is_withdrawn():
 
 @pytest.mark.parametrize(
     ("changes", "now", "writes"),
-    [({}, 0, [E]), ({}, 2e9, []), ({"emias": MOVED}, 0, []), ({"misplaced": True}, 0, [])],
+    [({}, 0, [E]), ({}, 2e9, []), ({"emias": MOVED}, 0, [E]), ({"misplaced": True}, 0, [])],
 )
-def test_removal_cancels_only_the_citizens_unchanged_upcoming_visit(changes, now, writes):
+def test_removal_cancels_only_the_citizens_upcoming_visit(changes, now, writes):
     pair = delivered(VISIT, gosuslugi=None, **changes)
-    assert list(plan_removed_booking(pair, VISIT, visibility(pair, VISIT, Consent.SUSPENDED), now)) == writes
-
-
-@pytest.mark.parametrize("change", [None, (), MOVED | CANCELLED])
-def test_only_a_pending_move_has_a_previous_slot(change):
-    assert slot_before_move(delivered(VISIT, gosuslugi=change), VISIT) is None
-    assert slot_before_move(delivered(RESULT, gosuslugi={"conclusion": "1"}), RESULT) is None
-
-
-@pytest.mark.parametrize("change", [(), None, MOVED, CANCELLED])
-def test_only_an_unchanged_visit_still_has_the_slot(change):
-    pair = delivered(VISIT, emias=change)
-    assert may_have_slot(VISIT, pair.emias, pair.gosuslugi) is (change == ())
-
-
-def test_booking_is_unknown_without_a_summary():
-    pair = delivered(VISIT, stored=False)
-    pair.emias = SideState()
-    assert not is_unknown_booking(pair, VISIT)
-    pair.gosuslugi.summary = None
-    assert is_unknown_booking(pair, VISIT)
+    assert list(plan_retractions(pair, VISIT, visibility(pair, VISIT, Consent.SUSPENDED), now)) == writes
 
 
 def test_appointment_is_left_alone_while_the_clinics_version_is_unknown():

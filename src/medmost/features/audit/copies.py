@@ -166,6 +166,6 @@ def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservati
         pair, kind, Consent.MISSING if row is None else consent_of(work, row.patient_index, pair)
     )
     releases.end_quarantine(pair)  # both records have been read again, and they name the same patient
-    if not visible.is_blocked or G not in plan_retractions(pair, kind, visible):
+    if not visible.is_blocked or G not in plan_retractions(pair, kind, visible, work.now):
         return None
     return "misplaced_copy" if visible.reasons & WRONG_COPY else "outdated_copy"

@@ -14,7 +14,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Doc, Side
-from medmost.domain.states import PairState
+from medmost.domain.states import PairState, Presence
 from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS, WaitReason
 from medmost.store.records import conflicts, deliveries, gaps, pair_queries, pairs, patients
 from medmost.store.records import refs as record_refs
@@ -40,6 +40,7 @@ class KnownPair(msgspec.Struct, frozen=True):
     delivering: bool  # the pair has a pending delivery
     reasons: frozenset[str] = frozenset()  # the wait reasons of its deliveries
     gaps: frozenset[str] = frozenset()  # the fields whose values are omitted
+    has_deletion: bool = False  # one of the two records was deleted
 
 
 RecordLocation = tuple[Side, str]
@@ -68,7 +69,7 @@ def _load_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
     wait_reasons: dict[int, set[str]] = {}
     for (pair, _), delivery in deliveries.of_pairs(tx, ids).items():
         wait_reasons.setdefault(pair, set()).add(delivery.reason)
-    for id_, state, g_ref, e_ref, g_version, e_version in pair_queries.versions(tx, ids):
+    for id_, state, g_ref, e_ref, g_version, e_version, *presences in pair_queries.versions(tx, ids):
         known_pairs[id_] = KnownPair(
             pair=id_,
             state=state,
@@ -76,6 +77,7 @@ def _load_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
             versions={Side.GOSUSLUGI: g_version, Side.EMIAS: e_version},
             conflicts=frozenset(open_conflicts.get(id_, {})),
             gaps=frozenset(gap_fields.get(id_, ())),
+            has_deletion=Presence.GONE in presences,
             delivering=id_ in wait_reasons,
             reasons=frozenset(wait_reasons.get(id_, ())),
         )
@@ -144,14 +146,17 @@ def explain_difference(
 
 
 def is_replaced(kind: Kind, side: Side, ref: str, known_pair: KnownPair | None) -> bool:
-    """Return whether another record replaced this record in its pair, as when EMIAS moves a visit.
+    """Return whether a visit needs no counterpart, because it was replaced or has ended in both systems.
 
+    EMIAS replaces a record when it moves a visit. A visit ends in one system if it is deleted there.
     A replaced record in Gosuslugi was deleted, so it exists again only after a restore and is a finding.
     """
+    if known_pair is None or not kind.releases_key:
+        return False
+    if known_pair.has_deletion and known_pair.state == PairState.IN_SYNC and known_pair.refs[side] == ref:
+        return True
     return (
-        known_pair is not None
-        and side is Side.EMIAS
-        and bool(kind.releases_key)
+        side is Side.EMIAS
         and known_pair.state != PairState.CLOSED
         and known_pair.refs[side] not in (None, ref)
     )

@@ -86,6 +86,7 @@ _RETRACTIONS = _(
     "be another person's. No new medical data is sent"
 )
 """Not a phrase of the template, because a new phrase would change the digest of every custom template."""
+_FORWARDING = _("processing appointments that the citizen books through Gosuslugi. Legal basis: {basis}")
 
 
 class _Writer:
@@ -129,6 +130,8 @@ class _Writer:
         if "fer" in services:
             continues.append(self.phrase("continues_booking", basis=self._basis(terms.legal.booking_basis)))
             retained.append(self.phrase("retained_bookings"))
+        elif terms.legal.unlinked_bookings == "forward":
+            continues.append(_FORWARDING.format(basis=terms.legal.booking_basis).text(self._lang))
         retained += [
             self.phrase("retained_decisions", period=period(keep.decided, self._lang)),
             self.phrase("retained_journal", period=period(keep.journal, self._lang)),

@@ -91,7 +91,12 @@ def check(config: Config = None, json: Json = False) -> None:
     warnings = [
         text
         for mapping in mappings.values()
-        for text in (*_unfilled_fields(mapping), *_undeclared(mapping), *_unreviewed(mapping))
+        for text in (
+            *_unfilled_fields(mapping),
+            *_undeclared(mapping),
+            *_unreviewed(mapping),
+            *_mixed_slot(mapping),
+        )
     ]
     warnings += [
         f"{table.file}: {localized(_('skipped sheets'))}: {sheets}"
@@ -127,6 +132,33 @@ def _unreviewed(mapping: KindMapping) -> Iterator[str]:
                 "Warning: {kind} does not declare review, so deleting or renumbering a record at Gosuslugi "
                 "changes EMIAS without review. Add review.gosuslugi with deletes: all, past or none"
             ).format(kind=kind.name)
+        )
+
+
+def _mixed_slot(mapping: KindMapping) -> Iterator[str]:
+    """Yield a warning if the owner of a part of an appointment's slot overrides the clinic's decision."""
+    from medmost.mapping import load_mappings
+
+    kind = mapping.kind
+    if not kind.is_appointment or kind.source is not None:
+        return
+    usual = load_mappings()["visit"].kind.slot_fields if kind.name == "visit" else ()
+    names = [
+        field.name
+        for field in kind.fields
+        if field.only is None and field.source is not Side.EMIAS
+        if (
+            kind.has_own_owner(field.name)
+            if field.name in kind.slot_key
+            else field.name in usual and field.name not in kind.slot_fields
+        )
+    ]
+    if names:
+        yield localized(
+            _(
+                "Warning: {kind} sets its own owner for {fields}, so simultaneous moves can produce a slot "
+                "that neither the citizen nor the clinic chose. Use owner: emias"
+            ).format(kind=kind.name, fields=", ".join(names))
         )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sqlalchemy import BigInteger, Column, Index, PrimaryKeyConstraint, String, Table
+from sqlalchemy import BigInteger, Column, Float, Index, PrimaryKeyConstraint, String, Table
 
 from medmost.store.schema.columns import INT64, metadata
 
@@ -13,6 +13,15 @@ pair_day = Table(
     Column("kind", String, nullable=False),
     Column("day", INT64, nullable=False),  # days since 1970; the pair is pruned after this day's horizon
     Index("pair_day_oldest", "kind", "day"),
+)
+
+pair_recheck = Table(
+    "pair_recheck",  # see store.records.rechecks
+    metadata,
+    Column("pair", INT64, primary_key=True, autoincrement=False),
+    Column("side", String, primary_key=True),  # the side to read, or empty
+    Column("due_at", Float, nullable=False),
+    Index("pair_recheck_due", "due_at", "pair"),
 )
 
 pruned_ref = Table(

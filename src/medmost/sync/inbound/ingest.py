@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from medmost.domain.pairing import apply_version, has_become_valid
 from medmost.domain.reassignment import end_quarantine
 from medmost.domain.record import BOTH, Fields, ListedVersions, Observation, Reading, Sent, Side, SideState
-from medmost.domain.retractions import is_unknown_booking, was_synchronized
+from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.visibility import Consent
 from medmost.domain.wait_reasons import WaitReason
@@ -32,12 +32,13 @@ from medmost.sync.identity.filing import file_record
 from medmost.sync.inbound import marking
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
 from medmost.sync.inbound.repair import reset_if_content_changed
-from medmost.sync.inbound.unstored_versions import is_linked_booking, update_summary
+from medmost.sync.inbound.unstored_versions import lacks_summary, update_summary
 from medmost.sync.matching import old_records, patient, previous_pairs
 from medmost.sync.matching.find_pair import find_or_create_pair, follow_moved_visit
 from medmost.sync.matching.lost_deletes import review_possible_own_delete
 from medmost.sync.matching.reassignment import (
     awaits_holder_review,
+    defer_until_policy,
     is_correction,
     reassign_record,
     verify_mismatch,
@@ -324,11 +325,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     mixed_up = other_patient and observation.version == state.version
     # A retraction may need the summary of a known version whose values are not stored.
     rechecked = state.is_unread and (
-        (work.action == REPAIR and was_synchronized(row.pair))
-        or (
-            is_unknown_booking(row.pair, work.context.kind(observation.kind))
-            and is_linked_booking(work, record)
-        )
+        (work.action == REPAIR and was_synchronized(row.pair)) or lacks_summary(work, row, record)
     )
     if not (is_newer or mixed_up or rechecked) and not _needs_reprocessing(state, record.reading, readable):
         if (
@@ -341,7 +338,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
             work.older_versions[observation.side, observation.kind] += 1
         work.count(observation.side, observation.kind, "unchanged")
         return False
-    if other_patient and awaits_holder_review(work, row, record):
+    if other_patient and (awaits_holder_review(work, row, record) or defer_until_policy(work, row, record)):
         work.count(observation.side, observation.kind, "unchanged")
         return False
     # The record has new data. A different patient is a correction if the other identifying fields are
@@ -371,9 +368,9 @@ def _store_version(
     kind = work.context.kind(record.observation.kind)
     state = row.pair.side(record.observation.side)
     file_record(work, row, record, readable=readable)
-    update_summary(work, row, record, readable=readable)
     if row.patient_index is None:
         work.index_patient(row, record.patient_index)
+    update_summary(work, row, record, readable=readable)
     old_fields = state.current
     old_presence = state.presence
     pending_write = state.sent

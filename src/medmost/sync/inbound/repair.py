@@ -107,7 +107,7 @@ def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
             delivery = work.delivery(pair.id, side)
             if delivery is not None and delivery.state != DeliveryState.IN_FLIGHT:
                 work.drop_delivery(pair.id, side)  # the create must not inherit a backoff or a dead letter
-    merged = merge(pair, kind, work.now)
+    merged = plan_pair(work, row).merged if kind.is_appointment else merge(pair, kind, work.now)
     unresolved = [] if merged.writes or merged.conflicts else _differing_fields(pair, task.fields)
     if unresolved:
         discard_baseline(pair, unresolved)

@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from msgspec.structs import replace
 
+from medmost.domain.appointments import UnlinkedBookings
 from medmost.domain.attribution import OPEN
 from medmost.domain.horizon import starts_at
 from medmost.domain.record import Side
 from medmost.domain.retractions import was_synchronized
-from medmost.domain.summaries import summarize
-from medmost.store.records import patients
+from medmost.domain.summaries import summarize, summary_of
+from medmost.store.controls import stages
+from medmost.store.records import cursors, patients
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.working_set import WorkingSet
+
+MAX_AGE_AT_FIRST_READ_SECONDS: Final = 3600.0
+"""An older booking without a link predates medmost, so another process was responsible for it."""
 
 
 def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *, readable: bool) -> None:
@@ -24,21 +31,44 @@ def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *,
     if reading is None or (readable and not reading.problems):
         state.summary = None
         return
-    if observation.origin or was_synchronized(row.pair) or is_linked_booking(work, record):
+    if observation.origin or was_synchronized(row.pair) or _is_answered_booking(work, row, record):
         state.summary = replace(
             summarize(kind, state, observation.version, reading), number=record.patient_index
         )
 
 
-def is_linked_booking(work: WorkingSet, record: MappedObservation) -> bool:
-    """Return whether a record is an upcoming appointment of a patient who has a link, or may have one."""
+def lacks_summary(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a known version of an appointment has no summary, although a decision needs one."""
+    kind, state = work.context.mappings[row.pair.kind].kind, row.pair.side(record.observation.side)
+    return kind.is_appointment and summary_of(kind, state) is None and _is_answered_booking(work, row, record)
+
+
+def _is_answered_booking(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a record belongs to an appointment that medmost keeps true without storing it."""
     kind, number = work.context.mappings[record.observation.kind].kind, record.patient_index
-    return (
-        kind.is_appointment
-        and record.reading is not None
-        and (starts_at(kind, record.reading.fields) or 0) > work.now
-        and (work.linked(number) or _awaits_link(work, number) or _is_in_linked_account(work, record))
+    if not kind.is_appointment or record.reading is None:
+        return False
+    if row.pair.gosuslugi.summary is not None or row.pair.emias.summary is not None:
+        return True
+    start = starts_at(kind, record.reading.fields)
+    return (start is None or start > work.now) and (
+        row.pair.requested
+        or work.linked(number)
+        or _awaits_link(work, number)
+        or _is_in_linked_account(work, record)
+        or _is_handled_without_link(work, row, record)
     )
+
+
+def _is_handled_without_link(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether `legal.unlinked_bookings` applies. Staff enter the bookings that a stage excludes."""
+    observation, context = record.observation, work.context
+    if observation.side is not Side.GOSUSLUGI or context.unlinked_bookings is UnlinkedBookings.IGNORE:
+        return False
+    is_old = observation.stamp and work.now - observation.stamp.timestamp() > MAX_AGE_AT_FIRST_READ_SECONDS
+    if is_old and cursors.cycle_finish_times(work.tx).get((observation.side.value, observation.kind)) is None:
+        return False
+    return stages.stages(work.tx)[observation.kind].stage.writes(row.bucket)
 
 
 def _awaits_link(work: WorkingSet, number: bytes | None) -> bool:

@@ -14,7 +14,7 @@ from medmost.domain.kinds import POLICY
 from medmost.domain.reassignment import detach_record, recreate_copy, same_key_except_patient
 from medmost.domain.record import Side, SideState
 from medmost.domain.states import Hold, Presence
-from medmost.store.records import links, pairs
+from medmost.store.records import cursors, links, pairs, patients, rechecks
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry import compare
 from medmost.sync.matching.find_pair import match
@@ -26,6 +26,9 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 
 CORRECTED = "MM-PATIENT-CORRECTED"
+MAX_POLICY_WAIT_SECONDS = 24 * 3600.0  # policies may not be polled at all
+POLICY_RECHECK_SECONDS = 5.0
+MAX_SKEW_SECONDS = 60.0  # a time further in the future says nothing about the order of the lists
 
 
 def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
@@ -193,7 +196,30 @@ def verify_mismatch(work: UnitOfWork, row: PairRow, record: MappedObservation, *
     return True
 
 
-# ---------------------------------------------------------------- merged cards
+# ---------------------------------------------------------------- renewed policies and merged cards
+def defer_until_policy(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Postpone an appointment that names an unknown number, and return whether it was postponed.
+
+    The number may be the same patient's new one. The record is read again until its system's policies have
+    been polled past the change, so the result does not depend on the order of the lists.
+    """
+    observation, context, number = record.observation, work.context, record.patient_index
+    side, modified_ms = observation.side, observation.modified_ms
+    is_candidate = context.kind(observation.kind).is_appointment and POLICY in context.mappings
+    if not is_candidate or number is None or modified_ms is None or record.identity_confirmed:
+        return False
+    listed_until = cursors.listed_until(work.tx, side.value, POLICY)
+    known_until = max(work.now - MAX_POLICY_WAIT_SECONDS, listed_until or 0.0)
+    is_change = observation.version > row.pair.side(side).version >= 0
+    earliest, latest = (context.system_time_ms(side, at) for at in (known_until, work.now + MAX_SKEW_SECONDS))
+    if not (is_change and earliest <= modified_ms <= latest):
+        return False
+    if patients.policies_by_number(work.tx, [number]):
+        return False
+    rechecks.add(work.tx, row.pair.id, work.now + POLICY_RECHECK_SECONDS, read=side.value)
+    return True
+
+
 def awaits_holder_review(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
     """Return whether the record only moved to a card that is probably its patient's, pending a review.
 

@@ -24,10 +24,10 @@ class FirstPolls:
     def __init__(self, work: UnitOfWork, side: Side, recovered_at: float | None) -> None:
         self._work, self._side, self._recovered_at = work, side, recovered_at
 
-    def may_miss_counterpart(self, row: PairRow, op: str, *, retracts: bool) -> bool:
+    def may_miss_counterpart(self, row: PairRow, op: str) -> bool:
         """Return whether a create or the rejection of a booking relies on a list that is still unread."""
         pair = row.pair
-        rejects_booking = retracts and pair.emias.presence == Presence.NEVER
+        rejects_booking = (self._side, op, pair.emias.presence) == (Side.GOSUSLUGI, "put", Presence.NEVER)
         side = Side.EMIAS if rejects_booking else self._side
         if op != "create" and not rejects_booking:
             return False

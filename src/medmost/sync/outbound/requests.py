@@ -11,12 +11,12 @@ from collections.abc import Mapping as Mapped
 from functools import partial
 
 from medmost.domain import history
+from medmost.domain.appointment_answers import with_note
 from medmost.domain.decisions import MAX_UNDO_SECONDS
 from medmost.domain.kinds import Kind, Style
 from medmost.domain.merge import MergeResult, is_rejected_record
 from medmost.domain.pairing import record_pending_write
 from medmost.domain.record import Doc, Fields, Pair, Sent, Side
-from medmost.domain.retractions import with_move_note
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, Presence
 from medmost.domain.wait_reasons import WaitReason
@@ -33,6 +33,7 @@ from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.owners import blocking_policy, current_number_field
 from medmost.sync.pairs.planning import Plan, plan_pair
+from medmost.sync.pairs.portal_bookings import may_forward
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.stops.ping_pong import detect_ping_pong
@@ -124,14 +125,23 @@ def prepare_request(
     if not plan.retracts and must_wait(work.context, kind.name, side, merged.writes[side].op):
         claim.postpone(STAGE_RECHECK_SECONDS, WaitReason.HELD_FIELD)
         return None
-    if polls.may_miss_counterpart(row, merged.writes[side].op, retracts=plan.retracts):
+    if polls.may_miss_counterpart(row, merged.writes[side].op):
         claim.postpone(FIRST_POLL_RECHECK_SECONDS, WaitReason.FIRST_READING)
         return None
     is_safe_create = merged.writes[side].op == "create" and not search.is_needed(row)
-    request = (_prepare_retraction if plan.retracts else _prepare_write)(claim, merged)
+    request = _prepare_retraction(claim, plan) if plan.retracts else _prepare_write(claim, merged)
     if request is not None and is_safe_create and not request.is_retry:
         request.search_first = False
     return request
+
+
+def _forward_booking(claim: Claim) -> None:
+    """Synchronize this one visit without a link. Its values were not stored, so it is read again."""
+    work, pair = claim.work, claim.row.pair
+    pair.requested = True
+    work.add_journal_note("basis", work.context.booking_basis)
+    work.request_read(pair.kind, Side.GOSUSLUGI, pair.gosuslugi.ref or "")
+    claim.finish()
 
 
 def _wait_for_policy(work: UnitOfWork, row: PairRow, side: Side, plan: Plan) -> str | None:
@@ -180,7 +190,7 @@ def _prepare_read_back(claim: Claim, plan: Plan) -> OutboundRequest:
     finalized = finalized or (row.expires_at is not None and row.expires_at <= work.now)
     read_only = held or deleted or finalized or sent.op != "create" or other.presence != Presence.HERE
     expired = work.now >= sent.until
-    read_only = read_only or (plan.visibility is not None and plan.visibility.is_withheld)
+    read_only = read_only or sent.doc is None or (plan.visibility is not None and plan.visibility.is_withheld)
     sent.for_retraction = sent.for_retraction or plan.retracts
     if not read_only:
         sent.until = work.now + work.context.lease
@@ -204,9 +214,11 @@ def _prepare_write(claim: Claim, merged: MergeResult) -> OutboundRequest | None:
     doc = base = None
     if planned.op == "put":
         base = state.doc
-        doc = mapping.write(side, omitted_values(work, row, side) | planned.fields, base)
+        doc = _amend(mapping, side, omitted_values(work, row, side) | planned.fields, planned.note, base)
     elif planned.op == "create":
-        doc = mapping.write(side, planned.fields, None)
+        doc = _amend(mapping, side, planned.fields, planned.note, None)
+    if side is Side.GOSUSLUGI:
+        pair.note = planned.note or pair.note
     if not is_for_this_patient(work, row, mapping.kind, side, doc):
         work.drop_delivery(pair.id, side)
         quarantine(work, row, side)
@@ -239,11 +251,14 @@ def _prepare_write(claim: Claim, merged: MergeResult) -> OutboundRequest | None:
     return _build_request(claim, sent, unconfirmed=False, read_only=False, deadline_passed=False, base=base)
 
 
-def _prepare_retraction(claim: Claim, merged: MergeResult) -> OutboundRequest | None:
+def _prepare_retraction(claim: Claim, plan: Plan) -> OutboundRequest | None:
     """Build and record a retraction. The record may not be stored, so an update is built from a new read."""
     work, row, side = claim.work, claim.row, claim.side
+    if may_forward(work, row, plan.visibility):
+        _forward_booking(claim)
+        return None
     pair = row.pair
-    planned = merged.writes[side]
+    planned = plan.merged.writes[side]
     state = pair.side(side)
     origin_id = work.context.cipher.origin_id(pair.id, state.incarnation)
     sent = record_pending_write(
@@ -266,15 +281,17 @@ def _prepare_retraction(claim: Claim, merged: MergeResult) -> OutboundRequest | 
     if planned.op == "put":
         is_renumbered = claim.delivery.reason == WaitReason.PARENT and not (pair.hold or pair.misplaced)
         fields = planned.fields | (current_number_field(work, row, side, {}) if is_renumbered else {})
-        request.amend = partial(_amend, work.context.mappings[pair.kind], side, fields)
+        request.amend = partial(_amend, work.context.mappings[pair.kind], side, fields, planned.note)
     return request
 
 
-def _amend(mapping: KindMapping, side: Side, fields: Fields, doc: Doc) -> Doc:
-    """Apply a retraction to a newly read document. Its comment may be newer than the stored one."""
-    if (name := mapping.kind.rejected_move_field) and name in fields:
-        fields = fields | {name: with_move_note(mapping.read_field(name, side, doc).fields.get(name))}
-    return mapping.write(side, fields, doc)
+def _amend(mapping: KindMapping, side: Side, fields: Fields, note: str | None, doc: Doc | None) -> Doc:
+    """Apply new values to a document, and append a note for the citizen to its comment."""
+    written = mapping.write(side, fields, doc)
+    if note is None or (name := mapping.kind.rejected_move_field) is None:
+        return written
+    comment = mapping.read_field(name, side, written).fields.get(name)
+    return mapping.write(side, {name: with_note(comment, note)}, written)
 
 
 def _record_channels(pair: Pair, kind: Kind, fields: Fields) -> None:

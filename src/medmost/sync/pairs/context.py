@@ -13,6 +13,7 @@ import msgspec
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain import brakes
+from medmost.domain.appointments import UnlinkedBookings
 from medmost.domain.consent import AgeLimits
 from medmost.domain.horizon import Horizon, end_of_life
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS, Kind
@@ -137,6 +138,8 @@ class Context:
     guesses: tuple[str, ...] = ()  # the unconfirmed lines of a drafted system file, which block all writes
     # Booking is enabled, so availability is indexed (`sync.pairs.availability`).
     booking_enabled: bool = False
+    unlinked_bookings: UnlinkedBookings = UnlinkedBookings.IGNORE
+    booking_basis: str = ""  # the legal basis for forwarding such a booking, for the journal
     # Measured number of seconds by which each system's clock is ahead of the local clock.
     skews: dict[Side, float] = field(default_factory=dict)
     # Seconds by which each system may list a change late.

@@ -25,6 +25,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads import quarantine
+from medmost.sync.rereads.due_pairs import recheck_next_batch
 from medmost.sync.rereads.field_probes import read_probe_records
 from medmost.sync.waits.optional_parents import restore_references
 
@@ -123,7 +124,11 @@ async def read_pending_records(
     Return the number of items processed, or 0 if no work remains.
     """
     while await database.write(
-        lambda tx: held_releases.process_next_batch(tx, context) or wakeups.release_next_batch(tx)
+        lambda tx: (
+            held_releases.process_next_batch(tx, context)
+            or wakeups.release_next_batch(tx)
+            or recheck_next_batch(tx, context)
+        )
     ):
         continue
     searching = True

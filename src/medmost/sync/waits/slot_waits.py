@@ -14,6 +14,7 @@ from collections.abc import Iterable
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.states import DeliveryState
+from medmost.domain.summaries import digest_of, summary_of
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import refs
 from medmost.store.records.pairs import PairRow
@@ -24,38 +25,19 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 SLOT_TAKEN = "slot_taken"
 """The rejection meaning that makes a delivery wait for its time slot.
 
-EMIAS is authoritative for its slots, so a rejection by EMIAS ends the visit instead. This is configured by
-`on_refused` in the kind's mapping file.
+EMIAS is authoritative for its slots, so a rejection by EMIAS declines the request instead. This is configured
+by `on_refused` in the kind's mapping file.
 """
 
 
 def wait_for_slot(work: UnitOfWork, row: PairRow, side: Side) -> None:
     """Record that this visit is waiting for its time slot on `side`."""
     kind = work.context.kind(row.pair.kind)
-    slot_time = kind.slot_key_of(row.pair.side(side.other).current or {})
-    if slot_time is not None:
+    fields = row.pair.side(side.other).current or {}
+    if kind.slot_key_of(fields) is not None:
         work.add_previous_key(
-            _wait_namespace(kind, side), _slot_time_index(work, kind, slot_time), row.pair.id
+            _wait_namespace(kind, side), _slot_index(work, kind, digest_of(kind, fields)), row.pair.id
         )
-
-
-def waiting_for_slot_of(work: UnitOfWork, row: PairRow, side: Side) -> PairRow | None:
-    """Return the visit that is waiting for the time slot which this pair's record occupies on `side`."""
-    kind, fields = work.context.kind(row.pair.kind), row.pair.side(side).current or {}
-    slot_time = kind.slot_key_of(fields)
-    if slot_time is None or kind.key_released(fields):
-        return None
-    ids = refs.by_previous_keys(
-        work.tx, _wait_namespace(kind, side), [_slot_time_index(work, kind, slot_time)]
-    )
-    work.load(ids.values())
-    waiting = work.rows.get(next(iter(ids.values()), 0))
-    wanted = None if waiting is None else waiting.pair.side(side.other).current
-    return (
-        waiting
-        if wanted and not kind.key_released(wanted) and kind.slot_key_of(wanted) == slot_time
-        else None
-    )
 
 
 def release_waiting_visits(work: UnitOfWork, fresh: Iterable[MappedObservation] = ()) -> None:
@@ -67,12 +49,21 @@ def release_waiting_visits(work: UnitOfWork, fresh: Iterable[MappedObservation] 
     """
     released: list[tuple[Kind, Side, Fields]] = []  # fields of each visit before it freed its slot
     keys: defaultdict[str, set[bytes | None]] = defaultdict(set)
+    free_slots: defaultdict[tuple[str, Side], set[bytes]] = defaultdict(set)
     for id_ in work.fields_at_load.keys() & work.dirty:
         row, before, previous_key = work.rows[id_], work.fields_at_load[id_], work.key_at_load(id_)
         kind = work.context.kind(row.pair.kind)
         released += [
             (kind, side, _released_visit(kind, before[side], row.pair.side(side).current)) for side in BOTH
         ]
+        for side, summary in work.summaries_at_load[id_].items():  # the records whose values are not stored
+            current = summary_of(kind, row.pair.side(side))
+            if (
+                summary
+                and not summary.is_cancelled
+                and (not current or current.is_cancelled or current.digest != summary.digest)
+            ):
+                free_slots[kind.name, side].add(summary.digest)
         # The pair may have been held because of the slot that it left, or it may have blocked other pairs
         # with a slot that it never obtained.
         # An ended visit blocks them only while it may be their other half.
@@ -85,22 +76,21 @@ def release_waiting_visits(work: UnitOfWork, fresh: Iterable[MappedObservation] 
         kind = work.context.kind(mapped.observation.kind)
         if mapped.reading is not None and kind.key_released(mapped.reading.fields):
             released.append((kind, mapped.observation.side, mapped.reading.fields))
-    free_times: defaultdict[tuple[str, Side], set[str]] = defaultdict(set)
     for kind, side, fields in released:
         keys[kind.name].add(work.context.key_index(kind, fields))
-        if (slot_time := kind.slot_key_of(fields)) is not None:
-            free_times[kind.name, side].add(slot_time)
+        if kind.slot_key_of(fields) is not None:
+            free_slots[kind.name, side].add(digest_of(kind, fields))
     for kind_name, released_keys in keys.items():
         sorted_keys = sorted(filter(None, released_keys))
         work.preload_keys(kind_name, sorted_keys)
         for key in sorted_keys:
             release_key_duplicates(work, kind_name, key)
-    for (kind_name, side), slot_times in free_times.items():
+    for (kind_name, side), slots in free_slots.items():
         kind = work.context.kind(kind_name)
         waiting = refs.by_previous_keys(
             work.tx,
             _wait_namespace(kind, side),
-            [_slot_time_index(work, kind, slot_time) for slot_time in sorted(slot_times)],
+            [_slot_index(work, kind, slot) for slot in sorted(slots)],
         )
         work.load(waiting.values())
         for id_ in sorted(work.rows.keys() & waiting.values()):
@@ -140,8 +130,8 @@ def _wait_namespace(kind: Kind, side: Side) -> str:
     return f"{kind.name} for {side.value}"
 
 
-def _slot_time_index(work: UnitOfWork, kind: Kind, slot_time: str) -> bytes:
-    return work.context.cipher.blind(f"hour {kind.name}", slot_time)
+def _slot_index(work: UnitOfWork, kind: Kind, digest: bytes) -> bytes:
+    return work.context.cipher.blind(f"hour {kind.name}", digest.hex())
 
 
 # ---------------------------------------------------------------- slots that visits occupy and free

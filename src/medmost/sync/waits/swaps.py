@@ -6,7 +6,6 @@ deleted and created again, which frees its place for the other. Records at EMIAS
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Final
 
 from medmost.domain.kinds import Kind, Style
@@ -22,8 +21,6 @@ DUPLICATE: Final = "duplicate"
 """The meaning of a rejection because another record has the natural key."""
 MAX_CYCLE_LENGTH: Final = 50
 
-_Step = Callable[[UnitOfWork, PairRow, Side], PairRow | None]
-
 
 def is_replaceable(kind: Kind, side: Side) -> bool:
     """Return whether medmost may delete a record on this side in order to create it again."""
@@ -37,9 +34,9 @@ def must_be_recreated(work: UnitOfWork, row: PairRow, side: Side, sent: Sent, me
     if sent.op != "put" or not is_replaceable(kind, side):
         return False
     if means == slot_waits.SLOT_TAKEN:
-        return _in_cycle(work, row, side, slot_waits.waiting_for_slot_of)
+        return True  # a waiting create occupies no slot, so no cycle of visits can block it
     if means == DUPLICATE:
-        return _in_cycle(work, row, side, _key_holder)
+        return _in_cycle(work, row, side)
     return _is_reversal(kind, sent)
 
 
@@ -61,9 +58,9 @@ def _is_reversal(kind: Kind, sent: Sent) -> bool:
     )
 
 
-def _in_cycle(work: UnitOfWork, row: PairRow, side: Side, step: _Step) -> bool:
-    """Return whether following `step` leads back to `row`, and no record on the way is making way already."""
-    current = step(work, row, side)
+def _in_cycle(work: UnitOfWork, row: PairRow, side: Side) -> bool:
+    """Return whether the holders of the needed keys lead back to `row`, and none is making way already."""
+    current = _key_holder(work, row, side)
     if current is row:
         return False
     for _ in range(MAX_CYCLE_LENGTH):
@@ -71,7 +68,7 @@ def _in_cycle(work: UnitOfWork, row: PairRow, side: Side, step: _Step) -> bool:
             return False
         if current is row:
             return True
-        current = step(work, current, side)
+        current = _key_holder(work, current, side)
     return False
 
 

@@ -27,8 +27,10 @@ from medmost.sync.matching.restored_records import rescan_setting
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
+from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.waits.postpone import pending_parent
 from medmost.systems.contract import Accepted, Unready
 from support.stepped.systems import Behavior
@@ -905,7 +907,7 @@ def test_visit_rejected_for_other_reason_ignores_freed_slot(bench: Bench) -> Non
     apply_result(bench, request, SendResult.REFUSED, error=rejection())
     deadline_passed = visit(bench, E, "h", "7756410834100001", status="cancelled")
     bench.receive(msgspec.structs.replace(deadline_passed, version=2))
-    assert (bench.rows()[0].pair.pending_decisions["status"].value, waiting(bench)) == ("rejected", None)
+    assert (portal_write(bench)["status"], waiting(bench)) == ("rejected", None)
 
 
 TAKEN = Refused("MM-SYS-REFUSED", "нет", "no", said="TAKEN", reason="занято", means="slot_taken")
@@ -918,14 +920,22 @@ def test_visit_without_slot_is_rejected_at_source(bench: Bench, cancelled: bool)
     if cancelled:
         bench.receive(msgspec.structs.replace(visit(bench, G, "a", status="cancelled"), version=2))
     apply_result(bench, request, SendResult.REFUSED, error=TAKEN)
-    wanted = {name: item.value for name, item in bench.row.pair.pending_decisions.items()}
-    assert wanted == ({} if cancelled else {"status": "rejected", "cancel_reason": "занято"})
+    rejected = {"status": "rejected", "cancel_reason": "Это время уже занято"}
+    assert portal_write(bench) == ({} if cancelled else rejected)
+
+
+def portal_write(bench: Bench) -> dict[str, object]:
+    """Return the fields that the first pair is about to write to Gosuslugi."""
+    row = bench.rows()[0]
+    writes = bench.database.read_sync(lambda tx: plan_pair(WorkingSet(tx, bench.context), row).merged.writes)
+    return writes[G].fields if G in writes else {}
 
 
 def test_rejected_write_back_is_not_retried(bench: Bench) -> None:
     apply_result(bench, booked(bench), SendResult.REFUSED, error=TAKEN)
-    (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests
-    apply_result(bench, request, SendResult.REFUSED, error=rejection())
+    for _ in ("as an update", "as a retraction"):
+        (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests
+        apply_result(bench, request, SendResult.REFUSED, error=rejection())
     assert (bench.row.state, bench.due()) == ("refused", [])
 
 
@@ -937,7 +947,7 @@ def test_visit_that_cannot_move_returns_to_its_slot(bench: Bench) -> None:
     bench.receive(msgspec.structs.replace(visit(bench, G, "a", **bench.users.time_slot()), version=2))
     apply_result(bench, claimed(bench), SendResult.REFUSED, error=TAKEN)
     assert bench.row.pair.rejection is None
-    assert bench.row.pair.pending_decisions.keys() & {"starts_at", "status"} == {"starts_at"}
+    assert portal_write(bench).keys() & {"starts_at", "status"} == {"starts_at"}
 
 
 @pytest.mark.parametrize("tries", [1, 8])
@@ -958,10 +968,10 @@ def test_visit_waits_for_slot_taken_in_portal(bench: Bench, tries: int) -> None:
 
 
 @pytest.mark.parametrize(
-    ("target", "op", "waits"), [(G, "put", True), (G, "create", False), (E, "put", False)]
+    ("target", "op", "makes_way"), [(G, "put", True), (G, "create", False), (E, "put", False)]
 )
 def test_only_move_in_portal_treats_duplicate_as_taken_slot(
-    bench: Bench, target: Side, op: str, waits: bool
+    bench: Bench, target: Side, op: str, makes_way: bool
 ) -> None:
     """Another visit of the same patient may be about to leave the slot (rule: swaps-make-way)."""
     bench.poll_both("visit")
@@ -972,7 +982,7 @@ def test_only_move_in_portal_treats_duplicate_as_taken_slot(
     bench.receive(msgspec.structs.replace(moved, version=2))
     (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, target, 1)).requests
     apply_result(bench, request, SendResult.REFUSED, error=rejection("duplicate"))
-    assert (request.op, (target.value, "waiting") in bench.due()) == (op, waits)
+    assert (request.op, bench.row.pair.gosuslugi.must_recreate) == (op, makes_way)
 
 
 @pytest.mark.parametrize(("tries", "state"), [(1, "behind"), (10, "refused")])

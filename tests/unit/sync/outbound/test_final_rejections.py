@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from medmost.domain.appointment_answers import CHANGE_NOT_ACCEPTED, SLOT_TAKEN, UNKNOWN_DATA
 from medmost.domain.record import Side
 from medmost.store.controls import stages
 from medmost.sync.engine.waiting_bookings import check_waiting_bookings
@@ -52,8 +53,8 @@ async def events(env: MemoryEnv) -> list[str]:
 @pytest.mark.parametrize(
     ("code", "message", "reason"),
     [
-        ("SIM_UNKNOWN_REFERENCE", "Врач не принимает", "Врач не принимает"),
-        ("NEW_CODE", "", "Поликлиника не приняла запись"),
+        ("SIM_UNKNOWN_REFERENCE", "No such doctor", UNKNOWN_DATA.ru),
+        ("NEW_CODE", "Constraint violated", "Поликлиника не приняла запись"),
     ],
 )
 async def test_any_final_rejection_is_shown(env: MemoryEnv, code: str, message: str, reason: str) -> None:
@@ -89,18 +90,25 @@ async def test_booking_does_not_wait_for_a_rejected_policy(env: MemoryEnv) -> No
     await env.link(number)
     env.gosuslugi.put("visit", visit(G, number))
     await retry(env)
-    assert shown(env, "Причина отмены") == [("Отклонена", "Нет такого полиса")]
+    assert shown(env, "Причина отмены") == [("Отклонена", UNKNOWN_DATA.ru)]
 
 
-@pytest.mark.parametrize("code", ["SIM_SLOT_TAKEN", "SIM_UNKNOWN_REFERENCE", "NEW_CODE"])
-async def test_move_that_emias_rejects_is_undone_and_explained(env: MemoryEnv, code: str) -> None:
+@pytest.mark.parametrize(
+    ("code", "reason"),
+    [
+        ("SIM_SLOT_TAKEN", SLOT_TAKEN),
+        ("SIM_UNKNOWN_REFERENCE", UNKNOWN_DATA),
+        ("NEW_CODE", CHANGE_NOT_ACCEPTED),
+    ],
+)
+async def test_move_that_emias_rejects_is_undone_and_explained(env: MemoryEnv, code: str, reason) -> None:
     g, e = await book(env)
     env.emias.reject_writes("visit", code, "Нельзя", lambda doc: "T11" in doc["startTime"])
     env.gosuslugi.edit("visit", g, **PORTAL_MOVE, Комментарий="С ребёнком")
     await retry(env)
-    comment = f"С ребёнком [Перенос на {ELEVEN} отклонён: Нельзя]"
+    comment = f"С ребёнком [Перенос на {ELEVEN} отклонён: {reason.ru}]"
     assert shown(env, "Начало приёма", "Кабинет", "Комментарий") == [("Записан", TEN, "304", comment)]
-    assert (env.emias.doc("visit", e)["comment"], await env.states("visit")) == (comment, {"level": 1})
+    assert (env.emias.doc("visit", e)["comment"], await env.states("visit")) == ("С ребёнком", {"level": 1})
 
 
 async def test_move_is_undone_even_if_emias_rejects_every_update(env: MemoryEnv) -> None:
@@ -108,7 +116,7 @@ async def test_move_is_undone_even_if_emias_rejects_every_update(env: MemoryEnv)
     env.emias.reject_writes("visit")
     env.gosuslugi.edit("visit", g, **PORTAL_MOVE)
     await retry(env)
-    assert (shown(env, "Начало приёма"), await env.states("visit")) == ([("Записан", TEN)], {"refused": 1})
+    assert (shown(env, "Начало приёма"), await env.states("visit")) == ([("Записан", TEN)], {"level": 1})
 
 
 @pytest.mark.parametrize(
@@ -173,7 +181,7 @@ async def test_other_waiting_deliveries_raise_no_alert(env: MemoryEnv, case: str
 async def test_invalid_booking_raises_the_alert_if_the_clinic_lacks_it(env, is_at_clinic):
     ref = (await book(env))[0] if is_at_clinic else env.gosuslugi.put("visit", visit(G, ANNA))
     env.gosuslugi.edit("visit", ref, **{"Кем записан": "?"})
-    await env.synchronize()
+    await env.engine.poll_once()
     env.context.clock.at += 7200
     assert await env.states("visit") == {"invalid": 1}
     assert await check_waiting_bookings(env.context, env.database) is not is_at_clinic

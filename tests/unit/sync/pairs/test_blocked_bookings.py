@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 import pytest
 from msgspec.structs import replace
 
@@ -51,11 +53,7 @@ async def test_move_that_is_undelivered_when_the_block_begins_is_undone(clinic, 
     await block(env, cause)
     await clinic.wait_minutes(2)
     assert visits(env, G) == visits(env, E) == [(FIRST, 9, "booked")]
-    assert "поликлиник" in records(env, G, "visit")[0]["comment"]
-    rows = await env.database.read(
-        lambda tx: pairs.by_ids(tx, env.context.cipher, pairs.ids_in_states(tx, ["visit"], pairs.OPEN, 9))
-    )
-    assert [row.pair.gosuslugi.baseline is None for row in rows.values()] == [cause == "revoked"]
+    assert "поликлиник" in env.gosuslugi.doc("visit", *env.gosuslugi.refs("visit"))["Комментарий"]
 
 
 @pytest.mark.parametrize("cause", BLOCKS)
@@ -118,15 +116,23 @@ async def test_retraction_never_writes_back_another_patients_record(clinic, card
     assert (bodies, visits(env, G)) == ([], [(FIRST, 9, "cancelled")])
 
 
-async def test_move_without_a_link_is_withdrawn_once_there_is_one(clinic, card):
+async def test_move_without_a_link_is_undone_until_the_agreed_slot_has_passed(clinic, card):
     env, ref = clinic.env, await book(clinic, G, 9)
+
+    async def baselines():
+        rows = await env.database.read(
+            lambda tx: pairs.by_ids(tx, env.context.cipher, pairs.ids_in_states(tx, ["visit"], pairs.OPEN, 9))
+        )
+        return [row.pair.side(side).baseline for row in rows.values() for side in BOTH]
+
     await block(env, "revoked")
     env.gosuslugi.put("visit", visit(G, FIRST, 10), ref)
     await clinic.wait_minutes(2)
-    assert visits(env, G) == [(FIRST, 10, "booked")]
-    await link_and_suspend(env)
-    await clinic.wait_minutes(2)
-    assert (visits(env, G), visits(env, E)) == ([], [(FIRST, 9, "booked")])
+    assert visits(env, G) == visits(env, E) == [(FIRST, 9, "booked")]
+    assert all(baseline.keys().isdisjoint({"policy_number", "comment"}) for baseline in await baselines())
+    clinic.clock.at = datetime.fromisoformat("2030-03-16T03:00:00+03:00").timestamp()
+    await clinic.wait_minutes(1)
+    assert await baselines() == [None, None]
 
 
 @pytest.mark.parametrize("cause", BLOCKS)

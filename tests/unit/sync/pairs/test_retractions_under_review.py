@@ -73,7 +73,7 @@ async def test_edited_booking_is_canceled_if_the_clinic_deletes_it(env):
     env.gosuslugi.edit("visit", g, Комментарий="Опоздаю")
     env.emias.remove("visit", e)
     await env.synchronize()
-    assert (statuses(env, "visit"), await open_fields(env)) == (["cancelled"], ["*"])
+    assert (statuses(env, "visit"), await open_fields(env)) == (["cancelled"], [])
 
 
 async def test_clinic_wins_if_both_change_the_doctor_of_a_booking(env):

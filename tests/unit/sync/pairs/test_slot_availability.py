@@ -19,7 +19,7 @@ from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.waits.slot_waits import refresh_affected_slots, waiting_for_slot_of
+from medmost.sync.waits.slot_waits import refresh_affected_slots
 from support.stepped.systems import Behavior
 from support.stepped.users import UNLINKED_PATIENT
 from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
@@ -100,34 +100,6 @@ def test_slot_is_free_once_its_holder_leaves(
     bench.receive(later if change else msgspec.structs.replace(later, doc=None))
     known = patient == OTHER or change == {"status": "cancelled"}
     assert deliveries(bench) == [("due", "slot", 0) if free and known else ("waiting", "slot", 1)]
-
-
-@pytest.mark.parametrize(
-    ("holder_change", "waiting_change", "expected"),
-    [
-        ({}, {}, 2),
-        ({"status": "cancelled"}, {}, None),
-        ({}, {"status": "cancelled"}, None),
-        ({}, {"starts_at": "2026-12-24T07:00:00+03:00"}, None),
-    ],
-)
-def test_visit_waits_for_a_slot_only_while_both_visits_need_it(
-    bench: Bench, holder_change: dict[str, str], waiting_change: dict[str, str], expected: int | None
-) -> None:
-    reject(bench, contested(bench))
-
-    def waiting_pair(tx: Transaction) -> int | None:
-        work = UnitOfWork(tx, bench.context, "test")
-        work.load([1, 2])
-        holder, waiting = work.rows[1].pair.gosuslugi, work.rows[2].pair.emias
-        holder.current, waiting.current = (
-            (holder.current or {}) | holder_change,
-            (waiting.current or {}) | waiting_change,
-        )
-        row = waiting_for_slot_of(work, work.rows[1], G)
-        return None if row is None else row.pair.id
-
-    assert bench.database.read_sync(waiting_pair) == expected
 
 
 def test_deleting_ended_visit_frees_nothing(bench: Bench) -> None:

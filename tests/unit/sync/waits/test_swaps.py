@@ -108,17 +108,21 @@ async def test_visits_that_swap_times_reach_gosuslugi(
         env.gosuslugi.before_call("delete", env.gosuslugi.drop_responses)
     await run(env)
     assert visits(env, G) == visits(env, E) == wanted
-    assert (deletes(env, "visit"), await env.states("visit")) == ([1, 0], {"level": len(patients)})
+    assert (deletes(env, "visit"), await env.states("visit")) == (
+        [len(patients), 0],
+        {"level": len(patients)},
+    )
 
 
-async def test_chain_of_moves_deletes_nothing(env: MemoryEnv) -> None:
+async def test_old_time_is_withdrawn_while_the_new_one_is_taken(env: MemoryEnv) -> None:
     first, second = (env.emias.put("visit", visit(E, *entry)) for entry in ((ANNA, 9), (BORIS, 10)))
     await run(env, 2)
     env.emias.put("visit", visit(E, ANNA, 10), first)
     await run(env, 2)
+    assert visits(env, G) == [(BORIS, 10, "booked")]
     env.emias.put("visit", visit(E, BORIS, 11), second)
     await run(env)
-    assert (visits(env, G), deletes(env, "visit")) == (visits(env, E), [0, 0])
+    assert (visits(env, G), deletes(env, "visit")) == (visits(env, E), [1, 0])
 
 
 @pytest.mark.parametrize("second_patient", [ANNA, BORIS])
@@ -147,16 +151,12 @@ async def test_reentered_result_moves_to_correct_patient(env: MemoryEnv, tombsto
     assert (results(env, G), await env.states("result")) == ([("lab", BORIS)], {"level": 1})
 
 
-@pytest.mark.parametrize(("take", "status"), [(E, "booked"), (G, "cancelled")])
-async def test_cancellation_reversed_by_clinic_is_a_conflict(env: MemoryEnv, take: Any, status: str) -> None:
+async def test_cancellation_reversed_by_clinic_gets_a_new_copy(env: MemoryEnv) -> None:
     ref = env.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
     await run(env, 2)
     env.emias.put("visit", visit(E, ANNA, 9), ref)
-    await run(env, 2)
-    assert (visits(env, E), await conflict_fields(env)) == ([(ANNA, 9, "booked")], ["status"])
-    await resolve(env, take=take)
     await run(env, 3)
-    assert visits(env, G) == visits(env, E) == [(ANNA, 9, status)]
+    assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked")]
     assert await env.states("visit") == {"level": 1}
 
 
@@ -165,8 +165,6 @@ async def test_value_that_a_recreated_copy_loses_is_recorded_once(env: MemoryEnv
     ref = env.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
     await run(env, 2)
     env.emias.put("visit", visit(E, ANNA, 9), ref)
-    await run(env, 2)
-    await resolve(env, take="emias")
     (copy,) = env.gosuslugi.refs("visit")
     env.gosuslugi.edit("visit", copy, Кабинет="1")
     env.emias.edit("visit", ref, roomNumber="2")
@@ -229,11 +227,9 @@ async def test_copy_is_replaced_only_after_emias_has_its_changes(env: MemoryEnv)
     ref = env.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
     await run(env, 2)
     env.emias.put("visit", visit(E, ANNA, 9), ref)
-    await run(env, 2)
     (copy,) = env.gosuslugi.refs("visit")
     env.gosuslugi.put("visit", visit(G, ANNA, 9, "cancelled", comment="нужна коляска"), copy)
-    await run(env, 2)
-    await resolve(env, take=E)
+    await env.engine.poll_once()
     env.emias.drop_requests()
     for side in (E, G):
         await env.engine.deliverers[side].run_until_idle(0.0)

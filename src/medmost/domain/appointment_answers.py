@@ -1,0 +1,87 @@
+"""The sentences that tell a citizen why a request about an appointment was declined.
+
+A booking that has ended shows the sentence as its cancellation reason. A booking that continues shows it as a
+note after its comment. The note exists only in the portal's document: it is never read as part of the
+comment, so it does not reach the clinic.
+"""
+
+from __future__ import annotations
+
+import re
+from datetime import datetime
+from functools import cache
+from typing import Final
+
+from medmost.domain.kinds import Kind
+from medmost.domain.merge import is_rejected_record
+from medmost.domain.record import Fields
+from medmost.translation import Message
+from medmost.translation import gettext as _
+
+SLOT_TAKEN: Final = _("This time is already taken")
+UNKNOWN_DATA: Final = _("The clinic did not find your policy, the doctor or the schedule. Please contact it.")
+BOOKED_TWICE: Final = _("You have already booked this time.")
+NOT_ACCEPTED: Final = _("The clinic did not accept the booking")
+CHANGE_NOT_ACCEPTED: Final = _("The clinic did not accept the change. Please contact it.")
+CHANGED_BY_CLINIC: Final = _("The clinic has already changed this appointment.")
+ALREADY_ATTENDED: Final = _("The clinic has already recorded the attendance of this visit.")
+CANCELLED_BY_CLINIC: Final = _("The clinic has canceled this appointment. Its front desk has the details.")
+NOT_AT_CLINIC: Final = _(
+    "The clinic has no appointment for you at this time. Please check your other bookings."
+)
+READ_ONLY: Final = _("This clinic does not accept bookings or changes through Gosuslugi. Please contact it.")
+INVALID: Final = _("The booking contains invalid data. Please contact the clinic.")
+NOT_LINKED: Final = _("Your policy is not linked. Please link it, or contact the clinic.")
+UNDER_REVIEW: Final = _(
+    "The booking needs a review, or the policy's link has ended. Please book at the clinic."
+)
+_BY_MEANING: Final = {"slot_taken": SLOT_TAKEN, "unknown_parent": UNKNOWN_DATA, "duplicate": BOOKED_TWICE}
+_REJECTIONS: Final = frozenset(
+    reason.ru
+    for reason in (
+        *_BY_MEANING.values(),
+        *(NOT_ACCEPTED, NOT_AT_CLINIC, READ_ONLY, INVALID, NOT_LINKED, UNDER_REVIEW),
+    )
+)
+_MOVE_TO_NOTE: Final = _("[The move to {time} was rejected: {reason}]")
+_MOVE_NOTE: Final = _("[The move was rejected: {reason}]")
+_CANCELLATION_NOTE: Final = _("[The cancellation was rejected: {reason}]")
+
+
+def for_rejection(meaning: str | None, *, is_booking: bool) -> Message:
+    """Return the sentence for a rejection by the clinic. The server's own text is for operators only."""
+    return _BY_MEANING.get(meaning or "", NOT_ACCEPTED if is_booking else CHANGE_NOT_ACCEPTED)
+
+
+def is_own_ending(kind: Kind, fields: Fields) -> bool:
+    """Return whether medmost has ended this portal booking, so that its status is not a request."""
+    reason = fields.get(kind.reason_field or "")
+    is_own_rejection = reason in _REJECTIONS and is_rejected_record(kind, fields)
+    return kind.key_released(fields) and (reason == CANCELLED_BY_CLINIC.ru or is_own_rejection)
+
+
+def move_note(requested: str | None, reason: Message) -> str:
+    """Return the note about a declined move. `requested` is the requested time, if it is known."""
+    if requested is None:
+        return _MOVE_NOTE.format(reason=reason).ru
+    return _MOVE_TO_NOTE.format(time=f"{datetime.fromisoformat(requested):%d.%m.%Y %H:%M}", reason=reason).ru
+
+
+def cancellation_note(reason: Message) -> str:
+    return _CANCELLATION_NOTE.format(reason=reason).ru
+
+
+def with_note(comment: str | None, note: str) -> str:
+    """Return a comment that ends with this note and contains no earlier one."""
+    return f"{without_notes(comment) or ''} {note}".lstrip()
+
+
+def without_notes(comment: str | None) -> str | None:
+    return _note_pattern().sub("", comment).strip() or None if comment and "[" in comment else comment
+
+
+@cache
+def _note_pattern() -> re.Pattern[str]:
+    templates = (note.ru for note in (_MOVE_TO_NOTE, _MOVE_NOTE, _CANCELLATION_NOTE))
+    patterns = (r"[^\]]*".join(map(re.escape, re.split(r"\{\w+\}", template))) for template in templates)
+    return re.compile(rf"\s*(?:{'|'.join(patterns)})")

@@ -1,0 +1,312 @@
+"""Turns the decision about an appointment into writes (rule: clinic-decides). The functions are pure.
+
+`merge_appointment` handles a pair whose data may flow. The table decides its slot and status, and the
+ordinary merge decides the other fields, such as the comment. `answer_blocked` handles a blocked pair.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from medmost.domain import appointment_answers as answers
+from medmost.domain.appointment_values import Situation, assess, last_agreed
+from medmost.domain.appointments import ENDED, NONE, Action, Gate, Phase
+from medmost.domain.horizon import starts_at
+from medmost.domain.kinds import ANY_REJECTION, Kind
+from medmost.domain.merge import (
+    WHOLE_RECORD,
+    AutoResolution,
+    MergeResult,
+    PlannedWrite,
+    awaits_delete_review,
+    changed,
+    merge,
+    merge_fields,
+    replace_copy,
+)
+from medmost.domain.reasons import HOLDS, Reason
+from medmost.domain.record import BOTH, Fields, Pair, Side
+from medmost.domain.states import Hold, Presence
+from medmost.domain.summaries import summary_of
+from medmost.translation import Message
+
+G, E = BOTH
+_DOUBTS = HOLDS - {Reason.DUPLICATE} | {Reason.DISPUTED, Reason.DISOWNED}
+
+
+# ---------------------------------------------------------------- pairs whose data may flow
+def merge_appointment(pair: Pair, kind: Kind, now: float) -> MergeResult:
+    """Return the writes for an appointment that nothing blocks, except possibly a rejection by EMIAS.
+
+    Such a rejection stops only the writes to EMIAS, because the portal must still show the clinic's value.
+    """
+    is_held = pair.is_rejected_by(E)
+    mergeable = replace(pair, rejection=None) if is_held else pair
+    gate = Gate.OPEN if _accepts_request(pair, kind) else Gate.READ_ONLY
+    is_trivial = (
+        pair.gosuslugi.current == pair.emias.current or pair.gosuslugi.is_unread or pair.emias.is_unread
+    )
+    if is_trivial or (situation := assess(pair, kind, gate)) is None:
+        result = merge(mergeable, kind, now)
+    elif pair.gosuslugi.presence == pair.emias.presence:
+        result = _merge_records(pair, kind, situation)
+    else:
+        result = merge(mergeable, kind, now)
+        plan_single = _plan_portal_record if pair.gosuslugi.presence == Presence.HERE else _plan_clinic_record
+        plan_single(pair, kind, situation, now, result)
+    if is_held:
+        result.writes.pop(E, None)
+    return result
+
+
+def _accepts_request(pair: Pair, kind: Kind) -> bool:
+    """Return whether the mapping allows the portal's change of the appointment to reach EMIAS."""
+    if kind.source is E or pair.emias.presence == Presence.NEVER:
+        return kind.source is not E and E in kind.creates
+    return pair.gosuslugi.current is None or not any(
+        kind.field(name).source is E
+        and name in (pair.gosuslugi.baseline or {})
+        and changed(pair.gosuslugi, name)
+        for name in kind.decisive_fields
+    )
+
+
+def _merge_records(pair: Pair, kind: Kind, situation: Situation) -> MergeResult:
+    """Plan for an appointment that both systems have."""
+    result, action = MergeResult(), situation.action
+    governed = _governed_fields(pair, kind, situation)
+    decided = [name for name in governed if _has_pending_decision(pair, name)]
+    is_attended = situation.clinic.phase is Phase.ATTENDED  # the portal cannot change any of its fields
+    merge_fields(
+        pair, replace(kind, source=E) if is_attended else kind, result, skip=set(governed) - {*decided}
+    )
+    if kind.clinical and result.conflicts:
+        result.writes.clear()
+        result.decided.clear()
+    result.superseded += [name for name in governed if name in pair.pending_decisions and name not in decided]
+    if action is not Action.READ_BACK and not decided:
+        differing = [name for name in governed if _differs(pair, kind, name)]
+        if action in (Action.CANCEL, Action.SEND):
+            _grant(
+                pair,
+                kind,
+                [n for n in differing if action is Action.SEND or kind.describes_status(n)],
+                result,
+            )
+        elif differing:
+            _show(pair, kind, differing, result)
+            result.writes[G].note = _note(pair, kind, situation)
+    if pair.is_rejected_by(E):
+        result.writes.pop(E, None)
+    replace_copy(pair, result)
+    return result
+
+
+def _governed_fields(pair: Pair, kind: Kind, situation: Situation) -> list[str]:
+    """Return the fields that the table decides. There are none if the two records agree on the appointment.
+
+    The details of a slot, such as the room, are among them only if the records have different slots. No
+    field of an attended visit waits for a review.
+    """
+    portal = pair.gosuslugi.current or {}
+    differing = [name for name in kind.decisive_fields if _differs(pair, kind, name)]
+    reviewed = list(pair.review_fields) if situation.clinic.phase is Phase.ATTENDED else []
+    if not differing and not answers.is_own_ending(kind, portal):
+        return [name for name in reviewed if _differs(pair, kind, name)]
+    names = [*reviewed, *(field.name for field in kind.fields if kind.describes_status(field.name))]
+    names += kind.slot_fields if {*differing} - {kind.status_field} else kind.slot_key
+    is_contested = (
+        situation.asks
+        and situation.portal.stands
+        and situation.clinic.phase is Phase.BOOKED
+        and situation.clinic != situation.agreed
+        and pair.current_decline is None
+    )
+    return [
+        name
+        for name in dict.fromkeys(names)
+        if not _is_left_to_merge(pair, kind, name, is_contested=is_contested)
+    ]
+
+
+def _is_left_to_merge(pair: Pair, kind: Kind, name: str, *, is_contested: bool) -> bool:
+    """Return whether a field is not propagated, has an omitted value or has its own rule in the mapping."""
+    field, clinic_gap = kind.field(name), pair.emias.gap_in(name)
+    is_omitted = pair.gosuslugi.gap_in(name) or (clinic_gap and clinic_gap.reason != "missing")
+    return bool(field.only or field.source is G or is_omitted or (is_contested and kind.has_own_owner(name)))
+
+
+def _differs(pair: Pair, kind: Kind, name: str) -> bool:
+    """Return whether the two values differ because at least one has changed (rule: change-per-field)."""
+    values = ((pair.side(side).current or {}).get(name) for side in BOTH)
+    return not kind.field(name).same(*values) and any(changed(pair.side(side), name) for side in BOTH)
+
+
+def _has_pending_decision(pair: Pair, name: str) -> bool:
+    """Return whether an operator's choice of a value is still valid (rule: decision-for-seen-versions)."""
+    return name in pair.pending_decisions and not any(changed(pair.side(side), name) for side in BOTH)
+
+
+def _grant(pair: Pair, kind: Kind, names: list[str], result: MergeResult) -> None:
+    """Send the portal's values together, unless the mapping requires a review of one of them."""
+    portal, clinic = pair.gosuslugi.current or {}, pair.emias.current or {}
+    reviewed = [name for name in names if G in kind.review and name in kind.review[G].fields]
+    for name in reviewed:
+        result.conflicts[name] = (portal.get(name), clinic.get(name))
+    for name in () if reviewed else names:
+        result.add_write(E, name, portal.get(name))
+
+
+def _show(pair: Pair, kind: Kind, names: list[str], result: MergeResult) -> None:
+    """Write the clinic's values to the portal, and record the citizen's values that they replace."""
+    portal, clinic = pair.gosuslugi.current or {}, pair.emias.current or {}
+    for name in names:
+        result.add_write(G, name, clinic.get(name))
+        if changed(pair.gosuslugi, name) and not answers.is_own_ending(kind, portal):
+            result.decided.append(AutoResolution(name, E, portal.get(name)))
+
+
+def _note(pair: Pair, kind: Kind, situation: Situation) -> str | None:
+    """Return the explanation for a move or a cancellation that the clinic's value replaces."""
+    clinic, portal = situation.clinic, situation.portal
+    if (declined := pair.current_decline) is not None:
+        reason = answers.for_rejection(declined.meaning, is_booking=False)
+    elif situation.gate is Gate.READ_ONLY:
+        reason = answers.READ_ONLY
+    else:
+        reason = answers.ALREADY_ATTENDED if clinic.phase is Phase.ATTENDED else answers.CHANGED_BY_CLINIC
+    if not situation.asks:
+        return None
+    if portal == ENDED:
+        return answers.cancellation_note(reason) if clinic.stands else None
+    if portal.slot in (clinic.slot, last_agreed(kind, pair.gosuslugi).slot):
+        return None
+    return answers.move_note((pair.gosuslugi.current or {}).get(kind.start_field or ""), reason)
+
+
+def _plan_portal_record(
+    pair: Pair, kind: Kind, situation: Situation, now: float, result: MergeResult
+) -> None:
+    """Plan for an appointment that only the portal has. `result` starts as the ordinary create or delete."""
+    is_false_booking = situation.action is Action.END and situation.portal.phase is Phase.BOOKED
+    if situation.clinic == NONE:
+        declined = pair.current_decline
+        reason = answers.for_rejection(declined.meaning, is_booking=True) if declined else answers.READ_ONLY
+        if is_false_booking and (rejection := _rejection(pair, kind, reason, now)):
+            result.writes, result.foreign = rejection, False
+        return
+    # Without a baseline, the deletion may concern another record that had the same ID.
+    is_uncertain = Hold.REASSIGNED in pair.holds or kind.start_field not in (pair.gosuslugi.baseline or {})
+    is_review = is_uncertain or awaits_delete_review(pair, kind, E, now)
+    if is_review and (starts_at(kind, pair.gosuslugi.current or {}) or 0) <= now:
+        return
+    if is_false_booking and (result.conflicts or situation.asks):
+        result.writes = {G: _cancellation(kind, answers.CANCELLED_BY_CLINIC)}
+        replace_copy(pair, result)
+    elif situation.action is Action.END and not is_review:
+        result.writes = {G: PlannedWrite("delete", {})}
+        edits = (pair.gosuslugi.current or {}).items()
+        result.decided = [
+            AutoResolution(name, E, value) for name, value in edits if changed(pair.gosuslugi, name)
+        ]
+    if not is_review:
+        result.conflicts.pop(WHOLE_RECORD, None)
+
+
+def _plan_clinic_record(
+    pair: Pair, kind: Kind, situation: Situation, now: float, result: MergeResult
+) -> None:
+    """Plan for an appointment that only the clinic has. `result` starts as the ordinary create or delete.
+
+    The ordinary rules apply to the deletion of a past visit, and if it is unknown what the portal had.
+    """
+    if G in result.writes:
+        result.writes[G].note = pair.note
+    if situation.portal == NONE or Hold.REASSIGNED in pair.holds or kind.source is E:
+        return
+    agreed, declined = last_agreed(kind, pair.emias), pair.current_decline
+    is_review = awaits_delete_review(pair, kind, G, now)
+    if situation.clinic == ENDED:
+        if not (is_review and last_agreed(kind, pair.gosuslugi) == ENDED):
+            result.conflicts.clear()
+    elif situation.action is Action.CANCEL:
+        if not is_review and (result.conflicts or declined):  # a record with unseen changes is not deleted
+            result.writes, result.conflicts = {E: _cancellation(kind)}, {}
+    elif agreed != NONE and (agreed.phase is not Phase.ATTENDED or declined):
+        result.writes, result.conflicts = {}, {}
+        result.restores_copy = situation.action is not Action.READ_BACK
+        result.note = _note(pair, kind, situation)
+
+
+# ---------------------------------------------------------------- blocked pairs
+def answer_blocked(
+    pair: Pair, kind: Kind, reasons: frozenset[Reason], now: float
+) -> dict[Side, PlannedWrite]:
+    """Return the write that keeps a blocked appointment true without disclosing new data."""
+    gate = Gate.SHUT if reasons & _DOUBTS or kind.source is E else Gate.CLOSED
+    if (situation := assess(pair, kind, gate)) is None:
+        return {}
+    if situation.action is Action.CANCEL:
+        return {} if _is_removal_reviewed(pair, kind, now) else {E: _cancellation(kind)}
+    if situation.action in (Action.NOTHING, Action.READ_BACK):
+        return {}
+    is_booking = situation.portal.phase is Phase.BOOKED
+    if situation.clinic == ENDED and is_booking:
+        return {G: _cancellation(kind, answers.CANCELLED_BY_CLINIC)}
+    if not kind.is_remote(G):  # the hub was told the result of each request, and has no copy to delete
+        return {}
+    if situation.clinic == NONE:
+        return _rejection(pair, kind, _blocked_reason(reasons), now) if is_booking else {}
+    baseline = pair.gosuslugi.baseline or {}
+    if situation.action is Action.RESTORE and last_agreed(kind, pair.gosuslugi).slot == situation.clinic.slot:
+        slot = {name: baseline[name] for name in kind.slot_fields if name in baseline}
+        if slot:
+            return {G: PlannedWrite("put", slot, answers.move_note(None, _blocked_reason(reasons)))}
+    # The appointment is not canceled, so its copy is withdrawn until the clinic's value can be shown.
+    return {G: PlannedWrite("delete", {})}
+
+
+def _is_removal_reviewed(pair: Pair, kind: Kind, now: float) -> bool:
+    """Return whether the citizen has deleted a past booking, or one whose deletion needs an operator."""
+    summary = summary_of(kind, pair.emias)
+    is_past = summary is None or (summary.booked_until or 0) <= now
+    is_reviewed = G in kind.review and kind.review[G].deletes == "all"
+    return pair.gosuslugi.presence == Presence.GONE and (is_past or is_reviewed)
+
+
+def _blocked_reason(reasons: frozenset[Reason]) -> Message:
+    by_priority = (
+        (Reason.ORPHANED, answers.NOT_AT_CLINIC),
+        (Reason.NO_CONSENT, answers.NOT_LINKED),
+        (Reason.INVALID, answers.INVALID),
+        (Reason.DUPLICATE, answers.BOOKED_TWICE),
+    )
+    return next((answer for reason, answer in by_priority if reason in reasons), answers.UNDER_REVIEW)
+
+
+# ---------------------------------------------------------------- writes that end an appointment
+def _cancellation(kind: Kind, reason: Message | None = None) -> PlannedWrite:
+    fields: Fields = {name: values[0] for name, values in kind.releases_key.items()}
+    if reason is not None and kind.reason_field is not None:
+        fields[kind.reason_field] = reason.ru
+    return PlannedWrite("put", fields)
+
+
+def rejection_values(kind: Kind, code: str, meaning: str | None) -> dict[str, str | None] | None:
+    """Return the mapping's `on_refused` entry for a request that does not reach the clinic, or None."""
+    return kind.write_back_fields(E, code, meaning) or kind.write_back_fields(E, ANY_REJECTION, None)
+
+
+def _rejection(pair: Pair, kind: Kind, reason: Message, now: float) -> dict[Side, PlannedWrite]:
+    """Reject a booking that the clinic has never had, unless it is part of the history or is a copy."""
+    declined, booking = pair.current_decline, summary_of(kind, pair.gosuslugi)
+    if declined is not None:
+        values = rejection_values(kind, declined.code, declined.meaning)
+    else:
+        is_upcoming = booking is not None and (booking.booked_until or 0) > now
+        awaits_source = (
+            pair.gosuslugi.origin and not pair.emias.incarnation and Hold.ORPHANED not in pair.holds
+        )
+        values = rejection_values(kind, "", "slot_taken") if is_upcoming and not awaits_source else None
+    fields = {name: reason.ru if value is None else value for name, value in (values or {}).items()}
+    return {G: PlannedWrite("put", fields)} if fields else {}

@@ -1,0 +1,143 @@
+"""Derives the arguments of the decision table (`domain.appointments`) from a pair.
+
+The agreed value is the pair's baseline. If a record's values are not stored, its summary stands in for them.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from medmost.domain.appointment_answers import is_own_ending
+from medmost.domain.appointments import ENDED, NONE, UNCONFIRMED, Action, Appointment, Gate, Phase, decide
+from medmost.domain.horizon import starts_at
+from medmost.domain.kinds import Kind
+from medmost.domain.merge import changed
+from medmost.domain.record import Fields, Pair, Sent, Side, SideState
+from medmost.domain.states import Presence
+from medmost.domain.summaries import digest_of, is_unconfirmed, summary_of
+
+
+class Situation(NamedTuple):
+    """The three values of an appointment, and the action that the table selects for them."""
+
+    clinic: Appointment
+    portal: Appointment
+    agreed: Appointment
+    gate: Gate
+    action: Action
+
+    @property
+    def asks(self) -> bool:
+        return self.portal != self.agreed
+
+
+def assess(pair: Pair, kind: Kind, gate: Gate) -> Situation | None:
+    """Apply the table to a pair. Return None if nothing is known about one of its records."""
+    clinic, portal = value_of(kind, pair.emias), value_of(kind, pair.gosuslugi)
+    if clinic is None or portal is None:
+        return None
+    agreed = _agreed(pair, kind, gate, clinic, portal)
+    slots = [last_agreed(kind, state).slot for state in (pair.emias, pair.gosuslugi)]
+    if None not in slots and slots == [
+        clinic.slot,
+        portal.slot,
+    ]:  # one slot, which each stores in its own way
+        portal, agreed = (value._replace(slot=clinic.slot) for value in (portal, agreed))
+    declined = pair.current_decline
+    action = decide(
+        clinic,
+        portal,
+        agreed,
+        gate,
+        unconfirmed=any(_is_unconfirmed(kind, state) for state in (pair.gosuslugi, pair.emias)),
+        clinic_rejected=declined is not None and not declined.was_delete,  # a cancellation may still work
+        portal_rejected=pair.gosuslugi.must_recreate,
+    )
+    return Situation(clinic, portal, agreed, gate, action)
+
+
+def value_of(kind: Kind, state: SideState) -> Appointment | None:
+    """Return the appointment that one side has now, or None if it is unknown."""
+    if state.presence != Presence.HERE:
+        return NONE if state.presence == Presence.NEVER else ENDED
+    if state.current is not None:
+        return _from_fields(kind, state.current)
+    if (summary := summary_of(kind, state)) is None:
+        return None
+    if summary.is_cancelled:
+        return ENDED
+    if is_unconfirmed(kind, state):
+        return UNCONFIRMED
+    return Appointment(Phase.ATTENDED if summary.booked_until is None else Phase.BOOKED, summary.digest)
+
+
+def unknown_sides(pair: Pair, kind: Kind, *, is_linked: bool) -> list[Side]:
+    """Return the sides that must be read again to decide a portal booking whose values are not stored."""
+    clinic, portal = value_of(kind, pair.emias), value_of(kind, pair.gosuslugi)
+    if portal is None:
+        return [Side.GOSUSLUGI] if is_linked and clinic == NONE else []  # the booking predates the link
+    return [Side.EMIAS] if clinic is None and portal.phase is Phase.BOOKED else []
+
+
+def writes_appointment(kind: Kind, sent: Sent | None) -> bool:
+    """Return whether a write creates or deletes an appointment, or changes its slot or status."""
+    return sent is not None and (sent.op != "put" or not sent.fields.keys().isdisjoint(kind.decisive_fields))
+
+
+def retained_baseline(pair: Pair, kind: Kind, state: SideState, now: float) -> Fields | None:
+    """Return the part of a baseline that survives a withdrawal: the slot of an upcoming booking.
+
+    The portal already shows that slot. Without it, a later move could not be undone.
+    """
+    baseline = state.baseline or {}
+    is_upcoming = (starts_at(kind, baseline) or 0) > now and kind.has_initial_status(baseline)
+    if not is_upcoming or value_of(kind, pair.emias) == ENDED:
+        return None
+    return {name: baseline[name] for name in (*kind.slot_fields, kind.status_field) if name in baseline}
+
+
+def _is_unconfirmed(kind: Kind, state: SideState) -> bool:
+    """Return whether an unconfirmed write concerns the appointment, or may explain its deletion."""
+    return writes_appointment(kind, state.sent) or (
+        state.sent is not None and state.presence == Presence.GONE
+    )
+
+
+def _from_fields(kind: Kind, fields: Fields) -> Appointment:
+    if kind.key_released(fields):
+        return ENDED
+    if kind.has_initial_status(fields):
+        return Appointment(Phase.BOOKED, digest_of(kind, fields))
+    return Appointment(Phase.ATTENDED, digest_of(kind, fields), fields.get(kind.status_field))
+
+
+def last_agreed(kind: Kind, state: SideState) -> Appointment:
+    """Return the appointment that one side had when both systems last agreed."""
+    summary = state.summary
+    if summary is not None and summary.was_cancelled:
+        return ENDED
+    if state.baseline and any(state.baseline.get(name) for name in kind.decisive_fields):
+        return _from_fields(kind, state.baseline)
+    return (
+        Appointment(Phase.BOOKED, summary.delivered_digest) if summary and summary.delivered_digest else NONE
+    )
+
+
+def _agreed(pair: Pair, kind: Kind, gate: Gate, clinic: Appointment, portal: Appointment) -> Appointment:
+    """Reduce the two baselines to one agreed value. The systems may store a value differently."""
+    at_clinic, at_portal = last_agreed(kind, pair.emias), last_agreed(kind, pair.gosuslugi)
+    copy = pair.gosuslugi.current
+    if portal == at_portal or (copy is not None and is_own_ending(kind, copy)):
+        return portal
+    if at_clinic == NONE and clinic != NONE:
+        # On the first comparison, the portal can be ahead of a booking, but only in the same slot.
+        is_same_slot = copy is not None and digest_of(kind, copy) == clinic.slot
+        return clinic if is_same_slot and clinic.phase is Phase.BOOKED and gate is Gate.OPEN else portal
+    is_move = portal.stands and portal.slot != clinic.slot
+    if is_move and clinic == at_clinic and gate is Gate.OPEN and _has_new_details(kind, pair.emias):
+        return UNCONFIRMED  # equal to neither side
+    return at_clinic
+
+
+def _has_new_details(kind: Kind, state: SideState) -> bool:
+    return any(name in (state.baseline or {}) and changed(state, name) for name in kind.slot_fields)

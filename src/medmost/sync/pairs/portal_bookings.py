@@ -1,0 +1,81 @@
+"""Decide which blocked portal bookings medmost answers, and which of them it forwards without a link."""
+
+from __future__ import annotations
+
+from medmost.domain.appointment_values import value_of
+from medmost.domain.appointments import UnlinkedBookings
+from medmost.domain.consent import Suspension
+from medmost.domain.identity import person_of, same_person
+from medmost.domain.reasons import BLOCKING, Reason
+from medmost.domain.record import Side
+from medmost.domain.retractions import was_synchronized
+from medmost.domain.states import Presence
+from medmost.domain.visibility import Visibility
+from medmost.store.records import patients
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.owners import is_owner_unclear
+from medmost.sync.pairs.working_set import WorkingSet
+
+
+def may_answer(work: WorkingSet, row: PairRow, visible: Visibility) -> bool:
+    """Return whether the decision table has the whole picture of a blocked appointment, and may act on it."""
+    pair = row.pair
+    if pair.emias.presence != Presence.NEVER:
+        is_ignored = work.context.unlinked_bookings is UnlinkedBookings.IGNORE and not was_synchronized(pair)
+        return not (is_ignored and Reason.NO_CONSENT in visible.reasons)
+    status = work.link_status(row.patient_index)
+    if status is not None and status.suspension == Suspension.UNCHECKED:
+        return False  # the check after an upgrade resumes most links within minutes
+    kind = work.context.mappings[pair.kind].kind
+    booking = value_of(kind, pair.gosuslugi)
+    work.preload_keys(pair.kind, [row.key_index] if row.key_index else [])
+    rivals = [
+        other.pair
+        for other in work.with_key(pair.kind, row.key_index)
+        if other is not row and (other.key_live or other.pair.hold)
+    ]
+    # A held booking is not paired with the clinic's own record of the same appointment.
+    visits = (value_of(kind, rival.emias) for rival in rivals)
+    if any(visit is None or (booking and visit.slot == booking.slot) for visit in visits):
+        return False
+    if visible.reasons & BLOCKING != {Reason.DUPLICATE}:
+        return True
+    # The hold ends when the other record leaves the slot. Of two identical bookings, the first one is sent.
+    return any(
+        rival.id < pair.id
+        and rival.emias.presence == Presence.NEVER
+        and value_of(kind, rival.gosuslugi) == booking
+        for rival in rivals
+    )
+
+
+def may_forward(work: WorkingSet, row: PairRow, visible: Visibility | None) -> bool:
+    """Return whether a booking that would be declined because it has no link is sent to the clinic instead.
+
+    As for a booking through FER, the policy must be known to EMIAS, must not be held, and must certainly
+    describe the person who books.
+    """
+    pair, kind = row.pair, work.context.kind(row.pair.kind)
+    is_candidate = (
+        work.context.unlinked_bookings is UnlinkedBookings.FORWARD
+        and visible is not None
+        and visible.reasons & BLOCKING == {Reason.NO_CONSENT}
+        and pair.emias.presence == Presence.NEVER
+        and kind.source is None
+        and Side.EMIAS in kind.creates
+    )
+    if not is_candidate or row.patient_index is None:
+        return False
+    ids = patients.policies_by_number(work.tx, [row.patient_index]).get(row.patient_index, [])
+    policies = [policy.pair for policy in work.open_pairs(ids)]
+    if len(policies) != 1 or policies[0].hold is not None:
+        return False
+    account, card = policies[0].gosuslugi.current, policies[0].emias.current
+    return (
+        account is not None
+        and card is not None
+        and same_person(person_of(account), person_of(card)).answer == "same"
+        and authorize(work, row.patient_index, pair, requested=True) is Access.ALLOWED
+        and not is_owner_unclear(work, row)
+    )

@@ -1,0 +1,51 @@
+"""Plan or read the appointments whose time has come (`store.records.rechecks`).
+
+These are retained slots that have passed, records that wait for a policy, and the appointments that an
+earlier release left for an operator.
+"""
+
+from __future__ import annotations
+
+from medmost.domain.appointment_values import value_of
+from medmost.domain.appointments import Phase
+from medmost.domain.kinds import Kind
+from medmost.domain.record import Decline, Pair, Side
+from medmost.store.records import rechecks
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import finish
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+
+def recheck_next_batch(tx: Transaction, context: Context) -> bool:
+    """Process a batch of due entries, and return whether there was one."""
+    if not (entries := rechecks.take_due(tx, context.clock.now())):
+        return False
+    work = UnitOfWork(tx, context, "read")
+    rows = {row.pair.id: row for row in work.open_pairs({id_ for id_, _ in entries})}
+    for id_, side in entries:
+        if (row := rows.get(id_)) is None:
+            continue
+        if side:
+            work.request_read(row.pair.kind, Side(side), row.pair.side(Side(side)).ref or "")
+        else:
+            _reopen_rejection(row.pair, context.kind(row.pair.kind))
+            replan(work, row)
+    finish(work)
+    return True
+
+
+def _reopen_rejection(pair: Pair, kind: Kind) -> None:
+    """Pass a rejection that an earlier release held to the decision table. The request is not repeated."""
+    rejection, copy = pair.rejection, pair.gosuslugi
+    if rejection is None or not kind.is_appointment:
+        return
+    portal = value_of(kind, copy)
+    if pair.is_rejected_by(Side.EMIAS):
+        if portal is None or portal.phase is Phase.ATTENDED or portal == value_of(kind, pair.emias):
+            return  # the rejected write was not a request about the appointment
+        pair.declined = Decline(
+            ref=copy.ref, version=copy.version, code=rejection.code, detail=rejection.detail
+        )
+    pair.rejection = None

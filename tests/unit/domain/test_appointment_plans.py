@@ -1,0 +1,297 @@
+"""The writes for an appointment whose two records have changed (rule: clinic-decides)."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from medmost.domain import appointment_answers as answers
+from medmost.domain import decisions, pairing
+from medmost.domain.appointment_plans import answer_blocked, merge_appointment
+from medmost.domain.appointment_values import retained_baseline, unknown_sides
+from medmost.domain.kinds import Owner, Review
+from medmost.domain.reasons import Reason
+from medmost.domain.record import BOTH, Decline, Pair, Problem, Reading, Rejection, SideState
+from medmost.domain.retractions import plan_retractions
+from medmost.domain.states import Hold, Presence
+from medmost.domain.summaries import summarize
+from medmost.domain.visibility import Consent, visibility
+from support.memory.app import mappings
+
+G, E = BOTH
+VISIT = mappings()["visit"].kind
+AGREED = {field.name: field.example for field in mappings()["visit"].rule.fields} | {"cancel_reason": None}
+BEFORE, AFTER = 1_795_000_000.0, 1_796_000_000.0
+NEVER, DELETED = "never", "deleted"
+ELEVEN, NOON = ({"starts_at": f"2026-11-23T{hour}:00:00+03:00"} for hour in (11, 12))
+TEN, DOCTOR = ({name: AGREED[name]} for name in ("starts_at", "doctor_snils"))
+OTHER_DOCTOR = {"doctor_snils": "11223344595"}
+BOOKED, CANCELLED, DONE = ({"status": status} for status in ("booked", "cancelled", "fulfilled"))
+ENDED_BY_CLINIC = CANCELLED | {"cancel_reason": answers.CANCELLED_BY_CLINIC.ru}
+DECLINED = Decline(ref=None, version=2, code="X", detail="unique set", meaning="slot_taken")
+
+
+def rejected(reason):
+    return {"status": "rejected", "cancel_reason": reason.ru}
+
+
+def visit(portal=(), clinic=(), agreed=(), **flags):
+    """Return a pair that was in sync, with the values `agreed`, before these changes."""
+    pair, baseline = Pair(id=1, kind="visit", **flags), AGREED | dict(agreed)
+    for side, change in zip(BOTH, (portal, clinic), strict=True):
+        state = SideState(version=2, baseline=None if NEVER in (portal, clinic) else dict(baseline))
+        if change != NEVER:
+            state.presence = Presence.GONE if change == DELETED else Presence.HERE
+            state.current = None if change == DELETED else baseline | dict(change)
+        pair.put(side, state)
+    return pair
+
+
+def unstore(pair, side, *problems):
+    """Replace the values of a record with its summary."""
+    state = pair.side(side)
+    if state.current is not None:
+        state.summary = summarize(VISIT, state, state.version, Reading(state.current, problems))
+        state.current = None
+    return pair
+
+
+def writes_of(writes):
+    return {side: write.op if write.op != "put" else write.fields for side, write in writes.items()}
+
+
+def outcome(pair, kind=VISIT, now=BEFORE):
+    merged = merge_appointment(pair, kind, now)
+    return writes_of(merged.writes), list(merged.conflicts)
+
+
+def with_field(name, **changes):
+    return replace(VISIT, fields=tuple(replace(f, **changes) if f.name == name else f for f in VISIT.fields))
+
+
+@pytest.mark.parametrize(
+    ("portal", "clinic", "writes"),
+    [
+        ({}, {}, {}),
+        (ELEVEN | {"room": "1"}, {}, {E: ELEVEN | {"room": "1"}}),
+        (ELEVEN, {"comment": "a"}, {E: ELEVEN, G: {"comment": "a"}}),
+        ({}, ELEVEN, {G: ELEVEN}),
+        (ELEVEN, DONE, {G: TEN | DONE}),
+        (
+            {"comment": "a", "room": "1"},
+            DONE,
+            {G: DONE | {name: AGREED[name] for name in ("comment", "room")}},
+        ),
+        (OTHER_DOCTOR | ELEVEN, NOON, {G: DOCTOR | NOON}),
+        (ELEVEN, {"room": "1"}, {G: TEN | {"room": "1"}}),
+        (ELEVEN, CANCELLED, {G: TEN | CANCELLED}),
+        (CANCELLED | ELEVEN, NOON, {E: CANCELLED}),
+        (CANCELLED | ELEVEN, CANCELLED, {G: TEN}),
+        (CANCELLED, {"status": "noshow"}, {G: {"status": "noshow"}}),
+        (ENDED_BY_CLINIC, {}, {G: BOOKED | {"cancel_reason": None}}),
+        (CANCELLED, DELETED, {}),
+        ({}, DELETED, {G: "delete"}),
+        (DONE, DELETED, {G: "delete"}),
+        (ELEVEN, DELETED, {G: ENDED_BY_CLINIC}),
+        ({"comment": "a"}, DELETED, {G: ENDED_BY_CLINIC}),
+        (DELETED, {}, {E: "delete"}),
+        (DELETED, {"room": "1"}, {E: CANCELLED}),
+        (DELETED, CANCELLED, {}),
+        ({}, NEVER, {E: "create"}),
+        (NEVER, {}, {G: "create"}),
+    ],
+)
+def test_ordinary_events_need_no_operator(portal, clinic, writes):
+    assert outcome(visit(portal, clinic)) == (writes, [])
+
+
+@pytest.mark.parametrize(
+    ("pair", "kind", "reason"),
+    [
+        (visit(ELEVEN, DONE), VISIT, answers.ALREADY_ATTENDED),
+        (visit(ELEVEN, NOON), VISIT, answers.CHANGED_BY_CLINIC),
+        (visit(ELEVEN, declined=DECLINED), VISIT, answers.SLOT_TAKEN),
+        (visit(ELEVEN), replace(VISIT, source=E), answers.READ_ONLY),
+        (visit(ELEVEN), with_field("starts_at", source=E), answers.READ_ONLY),
+    ],
+)
+def test_declined_move_is_explained(pair, kind, reason):
+    writes = merge_appointment(pair, kind, BEFORE).writes
+    assert (list(writes), writes[G].note) == ([G], f"[Перенос на 23.11.2026 11:00 отклонён: {reason.ru}]")
+
+
+@pytest.mark.parametrize(
+    ("portal", "clinic"), [({}, NOON), (DONE, NOON), ({"status": "rejected"}, CANCELLED)]
+)
+def test_only_a_request_gets_a_note(portal, clinic):
+    assert merge_appointment(visit(portal, clinic), VISIT, BEFORE).writes[G].note is None
+
+
+def test_note_replaces_the_previous_one_and_is_not_part_of_the_comment():
+    first = answers.with_note("С ребёнком [срочно]", answers.move_note(None, answers.SLOT_TAKEN))
+    second = answers.with_note(first, answers.cancellation_note(answers.READ_ONLY))
+    assert (second.count("отклон"), answers.without_notes(second)) == (1, "С ребёнком [срочно]")
+    assert answers.without_notes(answers.with_note(None, answers.move_note(None, answers.INVALID))) is None
+
+
+@pytest.mark.parametrize(
+    ("pair", "kind", "now", "writes"),
+    [
+        (visit({}, NEVER, declined=DECLINED), VISIT, AFTER, {G: rejected(answers.SLOT_TAKEN)}),
+        (visit({}, NEVER, declined=replace(DECLINED, version=1)), VISIT, BEFORE, {E: "create"}),
+        (visit({}, NEVER), replace(VISIT, source=E), BEFORE, {G: rejected(answers.READ_ONLY)}),
+        (visit({}, NEVER), replace(VISIT, source=E), AFTER, {}),
+        (visit(DELETED, declined=replace(DECLINED, was_delete=True)), VISIT, BEFORE, {E: CANCELLED}),
+        (visit(CANCELLED, declined=DECLINED), VISIT, BEFORE, {G: BOOKED}),
+        (visit({"comment": "a"}, NOON, rejection=Rejection("emias", "X")), VISIT, BEFORE, {G: NOON}),
+    ],
+)
+def test_request_that_the_clinic_does_not_accept_is_answered(pair, kind, now, writes):
+    assert outcome(pair, kind, now) == (writes, [])
+
+
+@pytest.mark.parametrize("pair", [visit(DELETED, DONE), visit(DELETED, declined=DECLINED)])
+def test_removed_booking_returns_if_it_cannot_be_canceled(pair):
+    merged = merge_appointment(pair, VISIT, BEFORE)
+    assert (merged.restores_copy, merged.writes, merged.conflicts) == (True, {}, {})
+    assert merged.note.startswith("[Отмена отклонена")
+
+
+@pytest.mark.parametrize(
+    ("pair", "now", "writes"),
+    [
+        (visit(DELETED, agreed=DONE), BEFORE, {}),
+        (visit(DELETED), AFTER, {}),
+        (visit(DELETED, agreed=CANCELLED), AFTER, {}),
+        (visit({"comment": "a"}, DELETED, holds={Hold.REASSIGNED}), BEFORE, {G: ENDED_BY_CLINIC}),
+        (visit({"comment": "a"}, DELETED, holds={Hold.REASSIGNED}), AFTER, {}),
+    ],
+)
+def test_deleted_history_and_reassignments_are_reviewed(pair, now, writes):
+    assert outcome(pair, now=now) == (writes, ["*"])
+
+
+def test_mapping_can_override_the_table():
+    moved_twice = visit(ELEVEN, NOON | OTHER_DOCTOR)
+    assert outcome(moved_twice, with_field("starts_at", owner=Owner.GOSUSLUGI)) == (
+        {E: ELEVEN, G: OTHER_DOCTOR},
+        [],
+    )
+    assert outcome(visit(ELEVEN, DONE), with_field("starts_at", owner=Owner.GOSUSLUGI)) == (
+        {G: TEN | DONE},
+        [],
+    )
+    reviewed = replace(VISIT, review={G: Review(fields=("starts_at",))})
+    assert outcome(visit(ELEVEN | OTHER_DOCTOR), reviewed) == ({}, ["starts_at"])
+
+
+def test_operators_choice_is_delivered_first():
+    pair = visit()
+    decisions.decide(pair, "starts_at", NOON["starts_at"])
+    pair.gosuslugi.current |= OTHER_DOCTOR
+    assert outcome(pair) == ({G: NOON, E: NOON}, [])
+
+
+def test_attended_visit_has_no_field_under_review():
+    pair = visit({"comment": "a"}, agreed=DONE, review_fields=["comment"])
+    assert outcome(pair) == ({G: {"comment": AGREED["comment"]}}, [])
+
+
+@pytest.mark.parametrize(("portal", "writes"), [(CANCELLED, {E: CANCELLED}), (ELEVEN, {G: TEN})])
+def test_first_comparison_grants_only_a_later_status(portal, writes):
+    pair = visit(portal)
+    pair.gosuslugi.baseline = pair.emias.baseline = None
+    assert outcome(pair) == (writes, [])
+
+
+def record_write(pair, side, op, fields):
+    return pairing.record_pending_write(
+        pair, side, op=op, fields=fields, doc=None, key="", origin=None, until=0
+    )
+
+
+def test_nothing_is_decided_until_a_write_is_read_back():
+    pair = visit(ELEVEN, DONE)
+    record_write(pair, E, "put", ELEVEN)
+    assert (outcome(pair), answer_blocked(pair, VISIT, frozenset(), BEFORE)) == (({}, []), {})
+
+
+def test_copy_that_the_portal_cannot_update_is_deleted_after_its_edits_are_sent():
+    pair = visit({"comment": "a"}, NOON)
+    pair.gosuslugi.must_recreate = True
+    assert outcome(pair) == ({E: {"comment": "a"}}, [])
+    pair.emias.current["comment"] = "a"
+    assert outcome(pair) == ({G: "delete"}, [])
+
+
+# ---------------------------------------------------------------- blocked pairs
+def blocked(pair, consent=Consent.MISSING, kind=VISIT):
+    return writes_of(plan_retractions(pair, kind, visibility(pair, kind, consent), BEFORE))
+
+
+@pytest.mark.parametrize(
+    ("portal", "clinic", "writes"),
+    [
+        ({}, NEVER, {G: rejected(answers.NOT_LINKED)}),
+        (DONE, NEVER, {}),
+        (CANCELLED, NOON, {E: CANCELLED}),
+        (CANCELLED, DONE, {}),
+        (ELEVEN, NOON, {G: "delete"}),
+        (ELEVEN, DONE, {G: {name: AGREED[name] for name in VISIT.slot_fields}}),
+    ],
+)
+def test_request_without_a_link_discloses_nothing_new(portal, clinic, writes):
+    assert blocked(unstore(unstore(visit(portal, clinic), G), E)) == writes
+
+
+def test_move_is_withdrawn_if_the_agreed_slot_is_not_stored():
+    pair = unstore(unstore(visit(ELEVEN), G), E)
+    pair.gosuslugi.baseline = pair.emias.baseline = None
+    assert blocked(pair) == {G: "delete"}
+
+
+def test_cancellation_that_the_clinic_took_back_is_not_sent_again():
+    pair = unstore(visit(CANCELLED, CANCELLED), E)
+    pair.emias.current = AGREED
+    assert blocked(unstore(pair, E)) == {}
+
+
+@pytest.mark.parametrize(
+    ("field", "reason", "writes"),
+    [
+        ("status", "unknown_code", {G: "delete"}),
+        ("participant[1].status", "unmapped", {G: "delete"}),
+        ("booked_by", "unknown_code", {}),
+    ],
+)
+def test_booking_that_the_clinic_no_longer_confirms_is_withdrawn(field, reason, writes):
+    pair = unstore(visit(), E, problem := Problem(field, reason, "text"))
+    pair.emias.problems = (problem,)
+    assert blocked(pair, Consent.GIVEN) == writes
+    assert (Reason.OUTDATED in visibility(pair, VISIT, Consent.GIVEN).reasons) is bool(writes)
+
+
+@pytest.mark.parametrize(
+    ("clinic", "now", "is_retained"), [({}, BEFORE, True), ({}, AFTER, False), (CANCELLED, BEFORE, False)]
+)
+def test_only_the_slot_of_an_upcoming_booking_survives_a_withdrawal(clinic, now, is_retained):
+    pair = visit({}, clinic)
+    expected = {*VISIT.slot_fields, "status"} if is_retained else set()
+    assert set(retained_baseline(pair, VISIT, pair.gosuslugi, now) or ()) == expected
+
+
+def test_only_a_record_that_decides_a_booking_is_read_again():
+    unknown_visit, unknown_booking = visit(), visit({}, NEVER)
+    unknown_visit.emias.current = unknown_booking.gosuslugi.current = None
+    assert unknown_sides(unknown_visit, VISIT, is_linked=False) == [E]
+    assert [unknown_sides(unknown_booking, VISIT, is_linked=linked) for linked in (True, False)] == [[G], []]
+
+
+@pytest.mark.parametrize(("clinic", "agreed"), [(ELEVEN, ELEVEN), (NOON, TEN), (None, TEN)])
+def test_unconfirmed_move_is_resolved_without_the_clinics_values(clinic, agreed):
+    pair = visit(ELEVEN, clinic or {})
+    record_write(pair, E, "put", ELEVEN).expected = 1
+    unstore(pair, E)
+    pair.emias.summary = pair.emias.summary if clinic else None
+    pairing.resolve_unconfirmed_write(pair, VISIT, E, in_flight=False, deadline_passed=False)
+    assert (pair.emias.sent, pair.gosuslugi.baseline["starts_at"]) == (None, agreed["starts_at"])

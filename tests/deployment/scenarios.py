@@ -60,8 +60,11 @@ def under_systemd(machine: Machine, portal: Portal, current: str, previous: str)
         state = machine.shell("systemctl show medmost -p NRestarts -p ActiveState").split()
         return {f"NRestarts={restarts}", "ActiveState=active"} == set(state)
 
+    def stop() -> None:
+        service(block("backup", "Restore", "systemctl stop"))
+
     def restore() -> None:
-        for text in ("systemctl stop", "medmost restore", "medmost sync"):
+        for text in ("medmost restore", "medmost sync"):
             service(block("backup", "Restore", text))
 
     def back_up() -> None:
@@ -105,6 +108,7 @@ def under_systemd(machine: Machine, portal: Portal, current: str, previous: str)
     back_up()
     yield done("write reports, and back up")
 
+    stop()
     restore()
     yield done("restore")
 
@@ -114,6 +118,7 @@ def under_systemd(machine: Machine, portal: Portal, current: str, previous: str)
         machine.shell("systemctl daemon-reload && systemctl restart medmost")
         yield done(step)
 
+    stop()
     machine.shell(f"RELEASE={previous}\n{block('backup', 'Rollback', '--rollback')}")
     service("cp /srv/backup/previous.db /srv/backup/state.db")
     restore()

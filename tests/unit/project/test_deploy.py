@@ -122,3 +122,7 @@ def test_other_targets_do_not_touch_the_live_build(tmp_path: Path) -> None:
     commands = subprocess.run(make, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
     assert "build/venv/bin/python -m medmost_demo" in commands
     assert ".venv" not in commands
+
+
+def test_containers_have_an_init_process() -> None:
+    assert SERVICES["medmost"]["init"] is SERVICES["deliver"]["init"] is True

@@ -23,6 +23,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.system }}: изменения ждут отправки больше 15 минут / changes are more than 15 minutes overdue"
+      - alert: MedmostUnverified
+        expr: max by (kind) (medmost_unverified_seconds > medmost_unverified_limit_seconds)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.kind }}: записи не перечитаны в заявленный срок / records were not verified within the stated time"
       - alert: MedmostOutOfDate
         expr: >-
           max by (kind) (medmost_freshness_seconds) > 1800

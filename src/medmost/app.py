@@ -9,7 +9,7 @@ import asyncio
 import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -40,6 +40,7 @@ from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.outbound.smev_replies import rejected_events
 from medmost.sync.pairs.context import Context
 from medmost.sync.remapping.mapping_amendments import AmendedMappings
+from medmost.sync.rereads.verification import Verification
 from medmost.systems.adapter.kind_router import KindRouter
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.connect import SecretsCallback, connect, create_transport
@@ -90,6 +91,13 @@ class App:
     def __post_init__(self) -> None:
         self.amended_mappings = AmendedMappings(self.context, self.database, self.in_person_codes)
         self.live_settings = LiveSettings(self.config, self.engine, self.amended_mappings)
+
+    @cached_property
+    def verification(self) -> Verification:
+        config, side = self.config, Side.EMIAS
+        return Verification(
+            self.engine.pollers[side], systems_of(config)[side], config.systems.emias, config.audit
+        )
 
     def renew_secrets(self, config: Config) -> None:
         """Switch all components to the secrets in `config`."""

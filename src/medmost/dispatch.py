@@ -35,6 +35,7 @@ MODULES: Final = (
     "brakes.service",
     "bulk.service",
     "checks.service",
+    "checks.unnoticed",
     "citizen.reports",
     "conflicts.restore",
     "conflicts.service",

@@ -34,6 +34,7 @@ LABELS: Final[dict[str, frozenset[str]]] = {
     "delivery": frozenset(DeliveryState),
     "brake": frozenset(REASONS),
     "stall": frozenset(("MM-STATE-STANDBY", "MM-STATE-CONTENDED", "MM-STATE-SERVER", "MM-STATE-STALLED")),
+    "group": frozenset(("upcoming", "recent", "all")),
     "breaker": frozenset(("closed", "half-open", "open")),
 }
 _SECONDS: Final = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2, 5, 10, 30, 60, 300, 900)
@@ -72,6 +73,12 @@ class Metrics:
         self._deliveries = self._gauge("deliveries", "Deliveries by state", ["state"])
         self._oldest_due = self._gauge(
             "oldest_due_delivery_seconds", "Age of the oldest delivery that is ready to be sent", system
+        )
+        self._unverified = self._gauge(
+            "unverified_seconds", "Age of the oldest record that has not been read again", ["kind", "group"]
+        )
+        self._unverified_limit = self._gauge(
+            "unverified_limit_seconds", "The stated limit for that age", ["kind", "group"]
         )
         self._roles = self._gauge("role", "1 for each role of this process", ["role"])
         self._reachable = self._gauge("system_reachable", "1 if the last request received a response", system)
@@ -149,6 +156,12 @@ class Metrics:
     def set_oldest_due(self, seconds_by_system: Mapping[str, float]) -> None:
         for system, seconds in seconds_by_system.items():
             self._oldest_due.labels(label("system", system)).set(round(seconds))
+
+    def set_unverified(self, kind: str, group: str, seconds: float, limit_seconds: float | None) -> None:
+        labels = kind if kind in self._kinds else OTHER, label("group", group)
+        self._unverified.labels(*labels).set(round(seconds))
+        if limit_seconds is not None:
+            self._unverified_limit.labels(*labels).set(limit_seconds)
 
     def set_sizes(self, sizes: Mapping[str, int]) -> None:
         """Set the size of each table in bytes. The table names are a fixed set from the schema."""

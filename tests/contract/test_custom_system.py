@@ -59,7 +59,7 @@ async def test_example_passes_system_trial(tmp_path: Path) -> None:
         trial = SystemProbe(system, mapping)
         await trial.run_all()
         await system.close()
-    assert [(step.en, step.why) for step in trial.steps if not step.kept] == []
+    assert [(step.en, step.why) for step in trial.steps if step.broken] == []
     assert len(trial.steps) == 17
     assert all(patient["removed"] for patient in clinic.patients.values())
     assert all("family" in patient for patient in clinic.patients.values())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import secrets
+from pathlib import Path
 from typing import Any
 
 from medmost.systems.adapter.definition.language import SystemFile
@@ -26,19 +27,24 @@ def required_settings(system: SystemFile) -> list[str]:
         placeholders = {*names_in_body({**(login.body or {}), **login.form, **login.headers})}
         placeholders |= {"client_id", "client_secret"} if "basic" in placeholders else set()
         required += [name for name in ("client_id", "client_secret") if name in placeholders]
-    if any("{api_key}" in value for value in system.headers.values()):
+    if "api_key" in names_in_body([system.headers, login.at, login.body, login.form, login.headers]):
         required.append("api_key")
     return required if system.webhooks is None else [*required, "webhook_secret"]
 
 
-def fill_missing_credentials(values: dict[str, Any]) -> None:
+def is_custom(name: object, folder: Path) -> bool:
+    """Return whether the clinic system is described by anything other than the built-in `emias` file."""
+    return name not in (None, "", EMIAS) or (folder / "systems" / f"{EMIAS}.yaml").is_file()
+
+
+def fill_missing_credentials(values: dict[str, Any], folder: Path) -> None:
     """Fill in placeholders for the missing credentials of a custom system.
 
     Validation reports any that the system actually requires. The placeholder webhook secret is random, so
     webhooks cannot be forged for a system that does not send any.
     """
     table = values["systems"].get(EMIAS)
-    if not isinstance(table, dict) or table.get("system") in (None, "", EMIAS):
+    if not isinstance(table, dict) or not is_custom(table.get("system"), folder):
         return
     for name in ("client_id", "client_secret", "api_key"):
         table.setdefault(name, "")

@@ -38,7 +38,7 @@ def load_config(folder: Path, environ: Mapping[str, str]) -> Config:
     references.resolve(raw.values)
     emias = raw.values["systems"].get("emias")
     explicit_settings = frozenset(emias) if isinstance(emias, dict) else frozenset()
-    fill_missing_credentials(raw.values)
+    fill_missing_credentials(raw.values, raw.folder)
     check(raw.values, raw.locate, raw.errors)
     raw.errors.raise_if_any()
     config = raw.config(references.read)

@@ -360,12 +360,21 @@ class AuditSettings(_Section, frozen=True, kw_only=True):
         repair: Whether to repair findings automatically.
         rotation_days: The number of scheduled audits in which every record is verified once. Each covers this
             fraction of the records, in addition to recent changes. With 1, each compares everything.
+        verify_share: The share of the clinic system's rate limit for background verification. 0 disables it.
+        verify_upcoming: The seconds within which verification notices a change to an upcoming appointment.
+        verify_recent: The same for the other personal records that changed in the last `recent_days` days.
+        verify_all: The same for any record.
     """
 
     at: str = "daily 03:00-05:00"
     memory: int = 512
     repair: bool = False
     rotation_days: Annotated[int, msgspec.Meta(ge=1)] = 30
+    verify_share: Annotated[float, msgspec.Meta(ge=0, le=0.5)] = 0.1
+    verify_upcoming: Annotated[float, msgspec.Meta(ge=1, le=366 * 86400)] = 900.0
+    verify_recent: Annotated[float, msgspec.Meta(ge=1, le=366 * 86400)] = 3600.0
+    verify_all: Annotated[float, msgspec.Meta(ge=1, le=366 * 86400)] = 86400.0
+    recent_days: Annotated[int, msgspec.Meta(ge=1, le=3660)] = 30
 
 
 class GateSettings(_Section, frozen=True, kw_only=True):

@@ -18,6 +18,7 @@ from medmost.i18n.system_titles import set_system_titles
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import DataClass
 from medmost.mapping.load import KindFolders
+from medmost.mapping.overlay import ONLY_REMARKS
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import SHIPPED, find_system, shipped
 from medmost.systems.adapter.record import ADDED, metadata_paths
@@ -194,13 +195,8 @@ def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Ite
                 "find.key.personal_data_in_url is true"
             ).format(kind=kind, title=field.title)
         prefix, __, name = path.at.partition(".")
-        names = (
-            *system.ids,
-            *system.times,
-            *system.signs,
-            *(("patient",) if system.nested_in_patient else ()),
-        )
-        if prefix == ADDED and name not in names:
+        names = system.added_paths
+        if prefix == ADDED and name not in names and path.at != ONLY_REMARKS:
             available = ", ".join(f"{ADDED}.{member}" for member in names) or "–"
             yield _(
                 '{at} is not defined, but the field {field} of "{kind}" reads it; defined: {available}'

@@ -9,7 +9,7 @@ import re
 from collections.abc import Collection
 from urllib.parse import urlsplit
 
-from medmost.config.custom_system import EMIAS, required_settings
+from medmost.config.custom_system import EMIAS, is_custom, required_settings
 from medmost.config.errors import ConfigErrors, Key, dotted
 from medmost.config.secrets import KEYS
 from medmost.config.settings import EVENTS, Config, known_kinds
@@ -505,13 +505,14 @@ class ConfigValidator:
 
     def check_custom_system(self, explicit_settings: Collection[str]) -> None:
         """Report the `[emias]` settings that a custom system requires but that were not set."""
-        name = self.config.systems.emias.system
-        if name in ("", EMIAS):
+        name = self.config.systems.emias.system or EMIAS
+        if not is_custom(name, self.config.folder):
             return
         try:
             system = find_system(name, self.config.folder / "systems")
         except Fatal as error:
-            self._report(("systems", EMIAS, "system"), Message.of(error), error.code)
+            if name != EMIAS:  # no setting names that file, so the commands that load it report its errors
+                self._report(("systems", EMIAS, "system"), Message.of(error), error.code)
             return
         for setting in required_settings(system):
             if setting not in explicit_settings:

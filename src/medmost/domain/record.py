@@ -72,6 +72,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     read_back: bool = False
     skew_ms: int = 0  # the clock skew that medmost has subtracted from `stamp`
     superseded: bool = False  # a tombstone of a record whose content has moved into another record
+    may_be_revised: bool = False  # the content can change while the version stays the same
 
     @property
     def modified_ms(self) -> int | None:

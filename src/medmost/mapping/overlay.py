@@ -11,10 +11,12 @@ import re
 from typing import Any
 
 from medmost.domain.errors import Fatal
-from medmost.domain.record import BOTH
+from medmost.domain.record import BOTH, Side
 from medmost.files.yaml_source import YamlSource
 from medmost.translation import gettext as _
 
+ONLY_REMARKS = "medmost.remarks"
+"""The path of a removed field that still receives the remarks of a list. No document has a value there."""
 _NAMED = ("fields", "rows")
 """The lists whose items are merged by name."""
 _MEMBER = re.compile(r"\.(fields|rows)\[(\d+)\]")
@@ -153,6 +155,18 @@ def _merge_by_name(base: list[Any], over: list[Any]) -> list[Any]:
     own = {_name(item): item for item in over}
     changed = [_merge_field(item, own[_name(item)]) if _name(item) in own else item for item in base]
     known = {_name(item) for item in base}
+    remark_targets = {item.get("remarks_in") for item in changed if isinstance(item, dict)}
+    for index, item in enumerate(base):
+        removal = own.get(_name(item))
+        if not isinstance(removal, dict) or removal.get(Side.EMIAS, "") is not None:
+            continue
+        if _name(item) in remark_targets and Side.EMIAS in item:
+            changed[index] = changed[index] | {Side.EMIAS.value: {"at": ONLY_REMARKS, "as": "text"}}
+        elif Side.GOSUSLUGI not in item and not item.get("required"):  # no system has the field any more
+            changed[index] = None
+    changed = [
+        item for item, original in zip(changed, base, strict=True) if item is not None or original is None
+    ]
     return changed + [item for item in over if _name(item) is None or _name(item) not in known]
 
 

@@ -46,6 +46,8 @@ class MetricsRefresher:
                 app.metrics.observed(system, kind, account, max(0, increase))  # a rollback lowers counters
         self._previous = current
         app.metrics.set_status(await status(app.engine))
+        for age in await app.verification.ages():
+            app.metrics.set_unverified(age.kind, age.group, age.seconds, age.limit_seconds)
         app.metrics.set_oldest_due(await app.database.read(partial(_oldest_due, app=app)))
         if app.context.clock.now() - self._sized_at >= SIZES_SECONDS:
             self._sized_at = app.context.clock.now()

@@ -51,5 +51,5 @@ class RemoteClock:
         `started` is from the remote clock, and `started_at` is from the local monotonic clock. A list that an
         audit reads is ignored, because it would hide a jump from the next polling cycle.
         """
-        if PURPOSE.get() != "audit":
+        if PURPOSE.get() not in ("audit", "verify"):
             self._cycle_starts[kind] = (started, started_at)

@@ -19,6 +19,8 @@ list:
   pages: {by: token, at: nextPageToken, stable: true}
   clock: serverTime
 
+announces_changes: true # true of the simulator; a file that extends this one does not inherit it
+
 read: {missing: [404]}
 document: {at: "{records}/{id}/document"} # assumed, because the real endpoint is unknown
 create:

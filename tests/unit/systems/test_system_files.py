@@ -58,7 +58,6 @@ MISTAKES = [
     ("a line break in a header", EMIAS, 'X-API-Key: "{api_key}"', 'X-API-Key: "a\\nHost: b"', "заголовка"),
     ("a key in an address", FHIR, "method: POST", "method: GET", "POST"),
     ("a code with two meanings", EMIAS, "busy: [409]", "busy: [409, 412]", "stale"),
-    ("deletes without their versions", FHIR, "gone: [410]", "gone: [410]", "tombstones"),
 ]
 
 
@@ -73,9 +72,6 @@ def test_error_is_reported_with_line_number(
     assert text.count(original) >= 1
     line = text[: text.index(original)].count("\n") + 1
     changed = text.replace(original, replacement, 1)
-    if original == replacement:  # the error is that another section is missing
-        changed = changed[: changed.index("tombstones:")] + changed[changed.index("read:") :]
-        line = changed[: changed.index(original)].count("\n") + 1
     path = tmp_path / "mine.yaml"
     path.write_text(changed, encoding="utf-8")
     with pytest.raises(Fatal) as caught:

@@ -12,11 +12,13 @@ import msgspec
 from medmost.app import App
 from medmost.domain.errors import Transient
 from medmost.domain.rollout.stages import Stage
+from medmost.features.audit.owner_changes import ingest_owner_changes
 from medmost.features.audit.period import compared_periods
 from medmost.features.audit.period_report import write_period
 from medmost.features.audit.repair import plan, release_quarantined, repair
 from medmost.features.audit.report import check_target, finding_rows, write_report
 from medmost.features.audit.restores import changed_around_restore
+from medmost.features.audit.schedule import SCHEDULE
 from medmost.features.audit.schemas import FOR_INFORMATION, AuditFinding, AuditReport
 from medmost.features.audit.sliced import audit_in_full, audit_in_slices
 from medmost.features.common.service import resolve_kinds
@@ -91,6 +93,8 @@ async def _process_report(
         app.wakeup.notify("deliver.gosuslugi", "deliver.emias")
         await until_delivered(app)
     unresolved = report.findings if repaired is None else repaired.left
+    if repaired is None and request.actor == SCHEDULE:
+        unresolved = await ingest_owner_changes(app, report.findings)
     await _update_gates(app, report, unresolved)
     result = report.as_json()
     run.summary |= report.summary()

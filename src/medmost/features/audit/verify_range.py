@@ -7,26 +7,23 @@ the differences are read from both systems. The counterpart itself is verified b
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
 from functools import partial
 
-from medmost.domain.errors import Transient
 from medmost.domain.record import BOTH, Observation, Reading, Side
 from medmost.domain.states import PairState, Presence
 from medmost.features.audit.compare import Classifier
 from medmost.features.audit.digest import Digester, is_valid_alone
 from medmost.features.audit.known_state import one_sided_category
-from medmost.features.audit.scan import MAX_ATTEMPTS, MAX_RETRY_SECONDS, RETRY_SECONDS
 from medmost.features.audit.schemas import MISSING_AT, KindCounts
 from medmost.features.audit.sql_compare import BATCH, ComparedObject
-from medmost.features.runs.slices import lists
 from medmost.features.runs.slices.store import Slice
 from medmost.store.database import Database
 from medmost.store.records import links, pair_queries, pairs, refs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.rereads.list_ranges import read_range
 from medmost.systems.contract import System
 from medmost.systems.http.limits import request_purpose
 
@@ -58,39 +55,24 @@ class RangeVerifier:
             since_ms=part.since_ms,
             until_ms=part.until_ms,
         )
-        unlisted = await self._database.read(query)
-        part.position = lists.start_of(part, self._system, overlap_seconds)
-        for retries_left in reversed(range(MAX_ATTEMPTS)):
-            try:
-                await self._read(unlisted)
-                break
-            except Transient as error:  # continue after the last page that was checked
-                if not retries_left:
-                    raise
-                await asyncio.sleep(min(error.retry_after or RETRY_SECONDS, MAX_RETRY_SECONDS))
-        # A record that changed during the read has moved to a later range.
-        missing = sorted(unlisted & await self._database.read(query)) if unlisted else []
+        with request_purpose("audit"):
+            stored_refs = partial(self._database.read, query)
+            missing = await read_range(
+                self._system, part, overlap_seconds, stored_refs=stored_refs, on_page=self._check
+            )
         for start in range(0, len(missing), BATCH):
             await self._add(
                 await self._database.read(partial(self._vanished, missing[start : start + BATCH]))
             )
 
-    async def _read(self, unlisted: set[str]) -> None:
-        part = self._part
-        with request_purpose("audit"):
-            async for page in self._system.changes(part.kind, part.position):
-                unlisted.difference_update(record.ref for record in page.observations)
-                inside = [record for record in page.observations if lists.contains(part, record)]
-                if inside:
-                    self._restricted.clear()
-                    verdicts = await self._database.read(partial(self._check_page, inside))
-                    await self._classifier.copies[part.kind].collect(inside, self._restricted)
-                    await self._classifier.confirm_copies()
-                    await self._add(verdicts)
-                self._counts.increment(part.side, sum(not record.gone for record in inside))
-                part.position = page.cursor
-                if lists.is_passed(part, page):
-                    return
+    async def _check(self, records: list[Observation]) -> None:
+        if records:
+            self._restricted.clear()
+            verdicts = await self._database.read(partial(self._check_page, records))
+            await self._classifier.copies[self._part.kind].collect(records, self._restricted)
+            await self._classifier.confirm_copies()
+            await self._add(verdicts)
+        self._counts.increment(self._part.side, sum(not record.gone for record in records))
 
     async def _add(self, verdicts: Sequence[Verdict]) -> None:
         for verdict in verdicts:

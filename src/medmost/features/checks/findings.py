@@ -64,6 +64,7 @@ ADVICE: Final[dict[str, Message]] = {
     "CYCLE": _(
         "records will be late: ask the system's operator for a higher rate limit or a list of changes"
     ),
+    "UNNOTICED": _("correct the system file, or increase audit.verify_share or the times in [audit]"),
     "GUESS": _("compare the marked lines with the specification and with the output of medmost system try"),
     "LIMITS": _(
         "set per_minute in systems.toml 10% below the limit in the agreement; "

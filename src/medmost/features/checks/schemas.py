@@ -51,3 +51,22 @@ class CheckSystems(Request[CheckedSystems]):
 
     def exit_code(self, response: CheckedSystems) -> int:
         return 0 if response.healthy else 1
+
+
+class UnverifiedGroup(Struct, frozen=True):
+    """The age in seconds of the oldest record in a group that has not been read again."""
+
+    kind: str
+    group: str
+    seconds: float
+    limit_seconds: float | None
+    overdue: bool
+
+
+class Unverified(Struct):
+    groups: list[UnverifiedGroup]
+
+
+@operation("unverified", Right.STATE)
+class ShowUnverified(Request[Unverified]):
+    """Show how long ago the clinic's records were last verified"""

@@ -13,7 +13,7 @@ from litestar.response import Redirect
 from medmost.auth.roles import STATE, WORK
 from medmost.domain.record import Side
 from medmost.features.booking.schemas import Bookings, ShowBookings
-from medmost.features.checks.schemas import CheckSystems
+from medmost.features.checks.schemas import CheckSystems, ShowUnverified
 from medmost.features.common.views import apply_pause_form
 from medmost.features.schedule.schemas import ShowSchedule
 from medmost.features.status.presenters import build_overview
@@ -44,6 +44,10 @@ BOOKING_OUTCOME_LABELS: Final = Choices(
     }
 )
 
+GROUP_LABELS: Final = Choices(
+    {"upcoming": Label("upcoming"), "recent": Label("recently changed"), "all": Label("all records")}
+)
+
 SEVERITY_LABELS: Final = Choices(
     {
         "ok": Label("OK"),
@@ -67,6 +71,8 @@ async def _render_page(request: WebRequest, ports: ConsolePorts, check_result: A
         overview=view,
         connections=schedule.systems,
         check_result=check_result,
+        unverified=(await ports.run(ShowUnverified())).groups,
+        group_labels=GROUP_LABELS,
         bookings=bookings,
         booking_action_labels=BOOKING_ACTION_LABELS,
         booking_outcome_labels=BOOKING_OUTCOME_LABELS,

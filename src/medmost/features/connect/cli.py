@@ -139,7 +139,8 @@ def try_(
     system: Annotated[str, typer.Argument(metavar="SYSTEM", help="gosuslugi or emias")],
     *,
     kind: Annotated[
-        str | None, typer.Option("--kind", help="data type to test (default: read all, write a policy)")
+        str | None,
+        typer.Option("--kind", help="data type to test, or all (default: read all, write a policy)"),
     ] = None,
     values: Annotated[
         bool, typer.Option("--values", help="print received values, including personal data")

@@ -27,7 +27,11 @@ def _print_steps(steps: list[Step]) -> None:
         mark = ("✓", "green") if step.kept else ("✗", "red") if step.promised else ("–", "yellow")
         reason = localized(Message(step.why_ru, step.why))
         why = f": {reason}" if reason else ""
-        why += "" if step.promised or step.kept else localized(_(" (not declared in the system file)"))
+        why += (
+            ""
+            if step.promised or step.kept or step.explained
+            else localized(_(" (not declared in the system file)"))
+        )
         out.print(Text.assemble(mark, f" {localized(Message.of(step))}{why}"))
         for request in step.requests:
             out.print(f"    {request.request} [{request.key}] → {request.status or '–'}")

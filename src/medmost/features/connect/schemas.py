@@ -38,6 +38,7 @@ class Step(Struct, frozen=True):
     why_ru: str = ""
     kind: str = ""
     requests: list[TracedRequest] = []
+    explained: bool = False  # `why` states why the step does not count
 
     @property
     def broken(self) -> bool:

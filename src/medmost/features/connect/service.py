@@ -6,13 +6,16 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from msgspec.structs import replace
+
 from medmost.app import App, connect_exchanges
 from medmost.config.guesses import unconfirmed_error
 from medmost.config.system_files import systems_of
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import Side
+from medmost.domain.rollout.stages import Stage
 from medmost.features.common.service import append_journal_entry, resolve_kinds
-from medmost.features.connect.schemas import SystemProbeResult, TrySystem
+from medmost.features.connect.schemas import Step, SystemProbeResult, TrySystem
 from medmost.features.connect.system_probe import PAGE_SIZE, SystemProbe
 from medmost.features.connect.trace import Tracer
 from medmost.features.mappings.coverage import coverage_of
@@ -23,9 +26,11 @@ from medmost.systems.adapter.record import metadata_paths
 from medmost.systems.channels import EXCHANGE, EXCHANGE_CHANNELS
 from medmost.systems.http.client import TRACE
 from medmost.systems.http.context_vars import set_temporarily
+from medmost.translation import Message
 from medmost.translation import gettext as _
 
 SAMPLE_PATIENTS = 10
+ALL = "all"
 
 
 async def try_system(app: App, request: TrySystem) -> SystemProbeResult:
@@ -35,8 +40,9 @@ async def try_system(app: App, request: TrySystem) -> SystemProbeResult:
         Fatal: MM-SYSTEM-TRY if writing is requested while the running engine would synchronize the test
             record, or in production without confirmation.
     """
-    side, kinds = request.side, resolve_kinds(app, request.kind)
-    if request.kind is None:
+    is_all = request.kind is None or (request.kind == ALL and ALL not in app.context.mappings)
+    side, kinds = request.side, resolve_kinds(app, None if is_all else request.kind)
+    if is_all:
         kinds = (
             sorted((kind for kind in kinds if _is_exchanged(app, side, kind)), key="policy".__ne__) or kinds
         )
@@ -46,6 +52,12 @@ async def try_system(app: App, request: TrySystem) -> SystemProbeResult:
     for kind in kinds:
         if not await _try_kind(app, request, kind, result):
             break
+    if request.kind is None and not systems_of(app.config)[side].kinds:
+        statuses = await app.database.read(stages.stages)
+        unused = {kind for kind in kinds[1:] if statuses[kind].stage in (Stage.STOPPED, Stage.OBSERVE)}
+        result.steps = [
+            _not_counted(step) if step.broken and step.kind in unused else step for step in result.steps
+        ]
     entry: dict[str, Any] = {
         "act": "system.try",
         "side": side.value,
@@ -56,6 +68,14 @@ async def try_system(app: App, request: TrySystem) -> SystemProbeResult:
     entry |= {"values": True} if request.values else {}
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     return result
+
+
+def _not_counted(step: Step) -> Step:
+    """Exempt the failure of a kind that is not synchronized, because scripts expect a test of policies."""
+    why = _("{reason} (not counted without --kind, because this data type is not synchronized yet)").format(
+        reason=Message(step.why_ru, step.why)
+    )
+    return replace(step, promised=False, explained=True, why=why.en, why_ru=why.ru)
 
 
 def _is_exchanged(app: App, side: Side, kind: str) -> bool:
@@ -92,6 +112,7 @@ async def _try_kind(app: App, request: TrySystem, kind: str, result: SystemProbe
                 *(reference.id for reference in definition.ids.values()),
             ]
             result.coverage[kind] = coverage_of(mapping, side, (await probe.sample()).docs, metadata)
+            probe.check_required(result.coverage[kind])
             if request.write and kind == result.kind:
                 await probe.check_writes()
     finally:

@@ -18,10 +18,13 @@ from medmost.features.acceptance.sample_records import CHANGES, TestRecords
 from medmost.features.connect.schemas import Step
 from medmost.features.connect.trace import Tracer
 from medmost.features.mappings.coverage import SAMPLE_SIZE, Sample
+from medmost.features.mappings.schemas import Coverage
 from medmost.mapping.compiler import KindMapping
 from medmost.systems.adapter.definition.capabilities import repeats_creates_safely, reports_deletes
 from medmost.systems.adapter.definition.language import SystemFile
-from medmost.systems.contract import Cursor, System, Write, complete_record
+from medmost.systems.adapter.kind_router import KindRouter
+from medmost.systems.adapter.record_headers import headers_only_for
+from medmost.systems.contract import Cursor, System, Write, complete_record, no_records
 from medmost.systems.error_mapping import GatewayError
 from medmost.systems.fhir.system import FhirSystem
 from medmost.translation import EMPTY, Message, verbatim
@@ -91,7 +94,9 @@ class SystemProbe:
     async def check_lists(self) -> None:
         await self._lists(None, _("the list of changes can be read"))
         if not self.steps[-1].broken:
-            await self._pages_follow()
+            with headers_only_for(no_records):  # polling uses this decoder
+                await self._pages_follow()
+        await self._embedded_lists()
         await self._key_filters()
 
     async def sample(self) -> Sample:
@@ -101,19 +106,63 @@ class SystemProbe:
         try:
             async for page in self._system.everything(self._kind):
                 live = [row for row in page.observations if not row.gone][:SAMPLE_SIZE]
-                sample.add(filter(None, [await complete_record(self._system, row) for row in live]))
-                first, pages = first or next(iter(live), None), pages + 1
+                records = [*filter(None, [await complete_record(self._system, row) for row in live])]
+                sample.add(records)
+                first, pages = first or next(iter(records), None), pages + 1
                 if len(sample.docs) >= SAMPLE_SIZE or pages == FIRST_PAGES:
                     break
             if self._tracer is not None:
                 self._tracer.exchanges.clear()  # the earlier steps show the list
             if first is not None:
                 read = await self._system.read(self._kind, first.ref)
-                self._note(message, read is not None and read.ref == first.ref)
+                self._note(message, *self._compare_read(first, read))
         except MedmostError as error:
             if first is not None or not any(step.broken for step in self.steps):
                 self._note(message, False, self._why_read_failed(error))
         return sample
+
+    def _compare_read(self, listed: Observation, read: Observation | None) -> tuple[bool, Message]:
+        """Return whether a record is read as it was listed, and otherwise the fields that differ."""
+        if read is None or read.doc is None or read.ref != listed.ref:
+            return False, EMPTY
+        fields, other = (
+            self._mapping.read(self._system.side, row.doc or {}).fields for row in (listed, read)
+        )
+        names = [
+            name for name in fields if fields[name] != other.get(name) and read.version == listed.version
+        ]
+        return not names, _("the list and `read` return different values: {names}").format(
+            names=", ".join(names)
+        )
+
+    def check_required(self, coverage: Coverage) -> None:
+        """Report the required fields that no record has, because every record would be held."""
+        required = {
+            field.name for field in self._mapping.rule.fields if field.required and field.empty is None
+        }
+        if names := [
+            item.field
+            for item in coverage.fields
+            if item.field in required and item.total and not item.present
+        ]:
+            why = _("no record has {names}").format(names=", ".join(names))
+            self._note(_("the records have their required fields"), False, why)
+
+    async def _embedded_lists(self) -> None:
+        """List the changes to each collection in `depends`, and check that its rows name their record."""
+        router = self._system if isinstance(self._system, KindRouter) else None
+        embedding = router.embedding.get(self._kind) if router else None
+        for config, collection, client in embedding.embedded if embedding else ():
+            message = _("changes to {collection} can be read").format(collection=collection)
+            try:
+                await anext(client.raw_changes(collection, client.position_at(self._start)))
+                rows = (await anext(client.raw_changes(collection, None))).observations
+            except MedmostError as error:
+                self._note(message, False, self._why_read_failed(error))
+                continue
+            path = config.parent
+            is_linked = path is None or not rows or any(client.ref_at(path, row.doc) for row in rows)
+            self._note(message, is_linked, _("no record has {names}").format(names=path))
 
     def _why_read_failed(self, error: MedmostError | None) -> Message:
         """Describe an error. The system's own message is omitted if it may name a real patient."""
@@ -130,7 +179,7 @@ class SystemProbe:
 
     async def check_writes(self) -> None:
         """Create, update and delete a test record, unless an earlier step failed."""
-        if not all(step.kept for step in self.steps):
+        if any(step.broken for step in self.steps):
             return
         file = self._file
         if (
@@ -141,7 +190,7 @@ class SystemProbe:
             why = _(
                 "not tested, because the data type is read-only, is listed per patient or has no `delete`"
             )
-            self._note(_("a record can be created"), False, why, promised=False)
+            self._note(_("a record can be created"), False, why, promised=False, explained=True)
             return
         record = await self._probe_create()
         if record is None:
@@ -336,7 +385,7 @@ class SystemProbe:
         record changed.
         """
         message = _("paging through a list works")
-        seen, pages, idle = set[tuple[str, int]](), 0, 0
+        seen, pages, idle, reached = set[tuple[str, int]](), 0, 0, False
         boundary: Observation | None = None
         total: int | None = None
         try:
@@ -345,7 +394,8 @@ class SystemProbe:
                 total = total or page.total
                 boundary = boundary or next((row for row in reversed(page.observations) if row.stamp), None)
                 records = {(record.ref, record.version) for record in page.observations}
-                idle += records <= seen
+                idle += bool(records) and records <= seen
+                reached = reached or (bool(seen) and not records <= seen and not self._per_patient)
                 if idle > 1 and not self._per_patient:
                     why = _("page {pages} contains only records from earlier pages").format(pages=pages)
                     self._note(message, False, why)
@@ -365,8 +415,15 @@ class SystemProbe:
             )
             self._note(message, False, why)
             return
+        is_complete = len(seen) >= (total or 0)
+        if is_complete and not reached:
+            why = _("not tested, because the list had only one page (records: {count})").format(
+                count=len(seen)
+            )
+            self._note(message, False, why, promised=False, explained=True)
+            return
         why = _("only {count} of {total} records were read").format(count=len(seen), total=total)
-        self._note(message, len(seen) >= (total or 0), why)
+        self._note(message, is_complete, why)
 
     async def _is_listed_again(self, record: Observation) -> bool:
         """Return whether a list that starts at a record's own timestamp contains that record."""
@@ -423,14 +480,24 @@ class SystemProbe:
             except MedmostError:
                 await asyncio.sleep(0.5)
 
-    def _note(self, message: Message, passed: bool, why: Message = EMPTY, *, promised: bool = True) -> None:
+    def _note(
+        self,
+        message: Message,
+        passed: bool,
+        why: Message = EMPTY,
+        *,
+        promised: bool = True,
+        explained: bool = False,
+    ) -> None:
         """Record the result of a step. `why` is the failure reason."""
         reason = EMPTY if passed else why
         requests = []
         if self._tracer is not None:
             requests = self._tracer.take(self._kind, failed=not passed)
             reason = reason.map(self._tracer.without_secrets)
-        self.steps.append(Step(*message, passed, reason.en, promised, reason.ru, self._kind, requests))
+        self.steps.append(
+            Step(*message, passed, reason.en, promised, reason.ru, self._kind, requests, explained)
+        )
 
 
 def _why(result: Any) -> Message:

@@ -12,6 +12,7 @@ from medmost.features.mappings.members import likely_members, members_of, rows_i
 from medmost.features.mappings.schemas import Coverage, FieldCoverage
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import FieldRule, Place, RowField
+from medmost.mapping.overlay import ONLY_REMARKS
 from medmost.mapping.preview import found_at
 from medmost.translation import EMPTY, Message, join, verbatim
 from medmost.translation import gettext as _
@@ -52,6 +53,7 @@ def coverage_of(
 
     def measure(fields: Sequence[RowField], rows: Sequence[Doc], name_prefix: str, path_prefix: str) -> None:
         located = [(field, place) for field in fields if (place := field.location(side)) is not None]
+        located = [(field, place) for field, place in located if place.at != ONLY_REMARKS]
         read = [path for __, place in located for path in (place.at, *place.also, *place.last.values())]
         read += () if name_prefix else (*metadata, rule.moved_from or "", rule.moved_to or "")
         members = members_of(rows)

@@ -26,6 +26,7 @@ from medmost.store.records.pair_queries import count_at_side
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.inbound.poll import PollLeaseLost, PollResult, ProgressCallback
 from medmost.sync.inbound.ranges import RangePoller
+from medmost.sync.rereads import list_ranges
 from medmost.systems.contract import Page
 from medmost.systems.gosuslugi.orders import KIND as REQUEST
 
@@ -154,11 +155,11 @@ async def _pages(app: App, part: Slice) -> AsyncIterator[Page]:
     """Yield the remaining pages of a range, and store the position after each has been ingested."""
     side, page_count = Side(part.side), 0
     system = app.systems[side]
-    part.position = part.position or lists.start_of(part, system, lists.sorted_lists(app)[side])
+    part.position = part.position or list_ranges.start_of(part, system, lists.sorted_lists(app)[side])
     # A list ends at the time when its reading started, which may be before the end that a split has set.
     for _ in range(2):
         async for page in system.changes(part.kind, part.position):
-            if inside := tuple(record for record in page.observations if lists.contains(part, record)):
+            if inside := tuple(record for record in page.observations if list_ranges.contains(part, record)):
                 yield Page(inside, page.cursor, None if part.since_ms else page.total)
             page_count += 1
             part.position = page.cursor
@@ -166,7 +167,7 @@ async def _pages(app: App, part: Slice) -> AsyncIterator[Page]:
             may_split = app.database.shared and page_count % PAGES_BETWEEN_SPLITS == 0
             middle = _middle(app, part, page) if may_split else None
             part.until_ms = await app.database.write(partial(_save, part=part, middle=middle))
-            if lists.is_passed(part, page):
+            if list_ranges.is_passed(part, page):
                 return
         if part.until_ms is None:
             return
@@ -174,7 +175,7 @@ async def _pages(app: App, part: Slice) -> AsyncIterator[Page]:
 
 def _middle(app: App, part: Slice, page: Page) -> int | None:
     """Return the time at which to split the rest of a range, or None if the rest is too short."""
-    reached = max(lists.latest_time(page), part.since_ms)
+    reached = max(list_ranges.latest_time(page), part.since_ms)
     skew_seconds = app.systems[Side(part.side)].health().skew_seconds or 0.0
     end = part.until_ms or int((app.context.clock.now() + skew_seconds) * 1000)
     return (reached + end) // 2 if reached and end - reached >= 2 * MIN_SPLIT_MS else None

@@ -304,7 +304,8 @@ def _incident_key(group: str, event: Event) -> str:
     system_wide = group in ("outage", "token")
     key = f"{group}|{event.system}" if system_wide else f"{group}|{event.system}|{event.object_kind}"
     # In these groups, each code is a separate incident.
-    return f"{key}|{event.code}" if group in ("brake", "drift", "certificate") else key
+    has_own_incident = group in ("brake", "drift", "certificate") or event.code == "MM-UNVERIFIED"
+    return f"{key}|{event.code}" if has_own_incident else key
 
 
 def _with_incident(state: NotifierState, key: str, incident: OngoingIncident | None) -> NotifierState:

@@ -27,6 +27,13 @@ async def show_status(app: App, _: ShowStatus) -> Status:
 async def sync_now(app: App, request: SyncNow, progress: Progress) -> SyncResult:
     """Poll both systems immediately, then deliver until the engine is idle."""
     poll_results = await app.engine.poll_once(resolve_kinds(app, request.kind), progress)
+    polled = [
+        kind for (side, kind), result in poll_results.items() if side is Side.EMIAS and not result.error
+    ]
+    for kind, error in (
+        await app.verification.run_for_command(polled, in_service=app.engine.running)
+    ).items():
+        poll_results[Side.EMIAS, kind].error = error
     await link_waiting(app)
     await TrialMonitor(app.engine, app.config.gate).check()
     return await deliver_all(app, poll_results, progress)

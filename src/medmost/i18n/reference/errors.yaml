@@ -1789,6 +1789,13 @@ records:
       ru:
         - Изменение не доставлено за 72 часа.
         - Выполните `medmost dead list`, затем `medmost dead retry` или `medmost dead drop`.
+    MM-UNVERIFIED:
+      en:
+        - Some records have not been read again within the stated time, so an unannounced change may be unnoticed.
+        - Run `medmost check`, and look for failed verifications or audits in the log. Increase `audit.verify_share` or the time.
+      ru:
+        - Часть записей не перечитана в заявленный срок, поэтому необъявленное изменение могло остаться незамеченным.
+        - Выполните `medmost check` и поищите в журнале ошибки проверки или сверки. Увеличьте `audit.verify_share` или срок.
     MM-STALE:
       en:
         - A data type has not been read for too long, although the system is responding.
@@ -2396,6 +2403,13 @@ check:
       ru:
         - Встречается ли каждое сопоставленное поле в выборке записей.
         - Если поле не относится к редким, исправьте путь. Его подскажет `medmost system try`.
+    MM-CHECK-UNNOTICED:
+      en:
+        - The changes that polling cannot see in a data type, and how long they can go unnoticed.
+        - If it is a warning, set `read.gone` in the system file, or adjust the `audit.verify_*` settings.
+      ru:
+        - Какие изменения типа данных не видны при опросе и как долго они могут оставаться незамеченными.
+        - Если это предупреждение, задайте `read.gone` в файле системы или измените настройки `audit.verify_*`.
     MM-CHECK-CYCLE:
       en:
         - The estimated duration of a polling cycle of the per-patient lists.

@@ -24,3 +24,5 @@ medmost_outdated_copies: Ошибочные или устаревшие копи
 medmost_visible_records_ratio: Доля записей подключённых граждан, которые им видны
 medmost_webhooks_total: Полученные вебхуки по результатам обработки
 medmost_writes_total: Запросы на запись по результатам
+medmost_unverified_seconds: Возраст самой старой записи, которая не была перечитана
+medmost_unverified_limit_seconds: Заявленный предел этого возраста

@@ -283,6 +283,21 @@ audit.repair:
 audit.rotation_days:
   en: The number of scheduled audits in which every record is verified once. Each checks this fraction of the records and all recent changes. With 1, each compares all records
   ru: За сколько плановых сверок каждая запись проверяется один раз. Каждая сверка проверяет такую долю записей и все недавние изменения. При значении 1 каждый раз сверяются все записи
+audit.verify_share:
+  en: The share of the clinic system's rate limit for [background verification](systems.md#unannounced-changes), up to 0.5. `0` leaves only the scheduled audit
+  ru: Доля лимита запросов к системе клиники для [фоновой проверки](systems.md#необъявленные-изменения), не более 0,5. При `0` остаётся только плановая сверка
+audit.verify_upcoming:
+  en: The time within which an unannounced change to an upcoming appointment is noticed, in seconds
+  ru: За какое время обнаруживается необъявленное изменение предстоящего приёма, в секундах
+audit.verify_recent:
+  en: The same for recent results and vaccinations
+  ru: То же для недавних результатов и прививок
+audit.verify_all:
+  en: The same for any record
+  ru: То же для любой записи
+audit.recent_days:
+  en: The number of days after its last change for which a record counts as recent
+  ru: Сколько дней после последнего изменения запись считается недавней
 gate.profile:
   en: 'The set of [promotion criteria](going-live.md): `production`, or `demo` for the simulator'
   ru: 'Набор [критериев перехода](going-live.md): `production` или `demo` для стенда'

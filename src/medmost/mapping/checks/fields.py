@@ -232,8 +232,7 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
             _("the data type already has a `source`: remove `source` from the field"),
         )
     # An overlay describes another clinic system, which need not have every optional field.
-    is_needed = field.required or any(other.remarks_in == field.name for other in errors.rule.fields)
-    may_be_absent = isinstance(errors.source, LayeredSource) and source is Side.EMIAS and not is_needed
+    may_be_absent = isinstance(errors.source, LayeredSource) and source is Side.EMIAS and not field.required
     if source is not None and field.location(source) is None and not may_be_absent:
         yield errors.error(
             where,

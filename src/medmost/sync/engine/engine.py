@@ -116,14 +116,14 @@ class Engine:
         housekeeping_loop = failures.restarting(
             partial(self._housekeeping_loop, stop, may_lead="schedule" in roles), stop
         )
-        loops = [_cancel_on_stop(housekeeping_loop, stop), self._wake_on_stop(stop)]
+        loops = [cancel_on_stop(housekeeping_loop, stop), self._wake_on_stop(stop)]
         loops.append(self.leaders.run_until(stop, delivers="deliver" in roles, polls="poll" in roles))
         loops.append(failures.restarting(partial(remap.run, self.context, self.database, stop), stop))
         if "deliver" in roles:
             loops += [deliverer.run(stop) for deliverer in self.deliverers.values()]
         if "poll" in roles:
             loops += [
-                _cancel_on_stop(failures.restarting(partial(loop, side, stop), stop), stop)
+                cancel_on_stop(failures.restarting(partial(loop, side, stop), stop), stop)
                 for side in BOTH
                 for loop in (self._poll_loop, self._watch_loop)
             ]
@@ -132,7 +132,7 @@ class Engine:
             loops.append(self.relay.run(stop))
         self.running = True
         await self._clock_monitor.check()  # must run before any deadline is stored using the current time
-        await _cancel_on_stop(self._environment_guard.check(), stop)  # must run before anything is sent
+        await cancel_on_stop(self._environment_guard.check(), stop)  # must run before anything is sent
         tasks = [asyncio.create_task(loop) for loop in loops]
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
@@ -367,7 +367,7 @@ class Engine:
         return more
 
 
-async def _cancel_on_stop(work: Coroutine[Any, Any, object], stop: asyncio.Event) -> None:
+async def cancel_on_stop(work: Coroutine[Any, Any, object], stop: asyncio.Event) -> None:
     """Run work that is safe to interrupt, and cancel it if it is still running shortly after `stop`."""
     task, stopping = asyncio.create_task(work), asyncio.create_task(stop.wait())
     try:

@@ -32,6 +32,7 @@ from medmost.sync.identity.filing import file_record
 from medmost.sync.inbound import marking
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
 from medmost.sync.inbound.repair import reset_if_content_changed
+from medmost.sync.inbound.revisions import is_renumbered, is_revised
 from medmost.sync.inbound.unstored_versions import lacks_summary, update_summary
 from medmost.sync.matching import old_records, patient, previous_pairs
 from medmost.sync.matching.find_pair import find_or_create_pair, follow_moved_visit
@@ -58,6 +59,8 @@ REPAIR = "audit.repair"
 
 It also accepts fields that were previously missing from the same version.
 """
+VERIFY, FOUND_AGAIN = "verify", "verify.found"
+"""The actions for a record that verification has read, and for one that it has found after its deletion."""
 MIN_SAMPLE_SIZE, MAX_SAMPLE_STEP = 10, 50
 """Unchanged records are sampled for schema drift: about 10 per page, or every 50th on a large page."""
 _NO_COUNTS: Final[Mapping[tuple[Side, str], int]] = MappingProxyType({})
@@ -94,7 +97,7 @@ def ingest_mapped(
     `action` is the action that produced the observations. It is recorded in the journal.
     """
     context.refresh_indexes(records)
-    work = UnitOfWork(tx, context, action, correlation, may_be_outdated=action in (WEBHOOK, READ))
+    work = UnitOfWork(tx, context, action, correlation, may_be_outdated=action in (WEBHOOK, READ, VERIFY))
     return _ingest(work, records, _may_be_new(work, [record.observation for record in records]), len(records))
 
 
@@ -108,6 +111,7 @@ def ingest_list_page(
     cursor: tuple[str, str, dict[str, Any]] | None = None,
     mapped: dict[int, MappedObservation] | None = None,
     unchanged: Mapping[tuple[Side, str], int] = _NO_COUNTS,
+    requested_at: float = 0.0,
 ) -> IngestResult:
     """Ingest one page of a list and advance the cursor in the same transaction (rule: cursor-with-page).
 
@@ -120,6 +124,7 @@ def ingest_list_page(
             PostgreSQL requires the transaction to be retried.
         unchanged: The number of unchanged records that were left out of the page, by side and kind. These
             records are only counted.
+        requested_at: The time at which the page was requested (`revisions`).
     """
     read_count = len(page) + sum(unchanged.values())
     if not read_count:  # most polling cycles find nothing, so they skip the queries of a unit of work
@@ -132,6 +137,8 @@ def ingest_list_page(
         cursors.move_cursor(tx, *cursor)
     _count_unchanged(work, unchanged)
     records = _map(work, page, maybe_new, {} if mapped is None else mapped)
+    for record in records.values():
+        record.requested_at = requested_at if record.observation.may_be_revised else 0.0
     return _ingest(work, [*records.values()], [maybe_new[index] for index in records], read_count)
 
 
@@ -212,11 +219,11 @@ def _may_be_new(work: UnitOfWork, page: Sequence[Observation]) -> list[bool]:
     Every polling cycle reads some records again. Most of them are in sync and have the stored version, so
     they can be skipped.
     """
-    if work.action == REPAIR:
+    if work.action in (REPAIR, VERIFY):
         return [True] * len(page)
     versions: defaultdict[tuple[Side, str], ListedVersions] = defaultdict(ListedVersions)
     for observation in page:
-        if not observation.known:
+        if not (observation.known or observation.may_be_revised):
             listed = versions[observation.side, observation.kind]
             listed.add(observation.ref, observation.version, observation.modified_ms)
     unchanged = {
@@ -285,7 +292,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     """
     observation = record.observation
     work.count(observation.side, observation.kind, "detected")
-    reconcile_history(work, record, repairing=work.action == REPAIR)
+    reconcile_history(work, record, repairing=work.action in (REPAIR, FOUND_AGAIN))
     row = find_or_create_pair(work, record)
     # No pair was found or created. The record is an outdated version of a deleted record, a duplicate that
     # needs manual review, or a record of an erased patient.
@@ -318,16 +325,19 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
         work.context.kind(row.pair.kind), row.pair, record
     ):
         reset_if_content_changed(row.pair, record)
+    revised = is_revised(work, row, record)
     other_patient = patient.refers_to_other_patient(work, row, record)
     if Hold.QUARANTINED in row.pair.holds and work.context.kind(observation.kind).personal:
         patient.record_reread(work, row, record, is_direct=work.action in (READ, REPAIR))
     # Skip the record if its version is not newer, it maps as it did before, and no write is unconfirmed.
-    mixed_up = other_patient and observation.version == state.version
+    mixed_up = other_patient and observation.version == state.version and not is_renumbered(work, row, record)
     # A retraction may need the summary of a known version whose values are not stored.
     rechecked = state.is_unread and (
         (work.action == REPAIR and was_synchronized(row.pair)) or lacks_summary(work, row, record)
     )
-    if not (is_newer or mixed_up or rechecked) and not _needs_reprocessing(state, record.reading, readable):
+    if not (is_newer or revised or mixed_up or rechecked) and not _needs_reprocessing(
+        state, record.reading, readable
+    ):
         if (
             observation.version < state.version
             and not work.may_be_outdated
@@ -354,6 +364,8 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
         retracted = verify_mismatch(work, row, record, is_reread=work.action in (READ, REPAIR))
         return patient.quarantine_observed(work, row, record) or retracted
     # The record belongs to this pair, has the correct patient and contains new data.
+    if revised:  # a version is applied again if its document is missing
+        row.pair.side(observation.side).doc = None
     return _store_version(work, row, record, readable=readable, is_newer=is_newer)
 
 

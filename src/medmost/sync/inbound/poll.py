@@ -11,13 +11,13 @@ import msgspec
 
 from medmost import failures
 from medmost.domain.errors import MedmostError, Transient, Unusable
-from medmost.domain.record import BOTH, Observation, Side
+from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database, T, Work
 from medmost.store.history import journal
 from medmost.store.leader import Leadership, SoleProcess
-from medmost.store.records import cursors, unknown_keys, wakeups
+from medmost.store.records import cursors, pairs, unknown_keys, wakeups
 from medmost.store.records import refs as record_refs
 from medmost.store.records.pair_queries import count_at_side
 from medmost.store.transaction import Transaction
@@ -33,6 +33,7 @@ from medmost.sync.inbound.ingest import (
 from medmost.sync.matching.patient import quarantine_ref
 from medmost.sync.pairs.context import Context
 from medmost.sync.stops.brakes import check_emptied
+from medmost.systems.adapter.dependencies import STORED
 from medmost.systems.adapter.kind_router import lists_per_patient
 from medmost.systems.adapter.paging.guards import EmptyPages
 from medmost.systems.adapter.record_headers import headers_only_for
@@ -158,7 +159,11 @@ class Poller:
         correlation = self.context.new_correlation_id()
         pages = self.system.changes(kind, position) if mode == "changes" else self.system.everything(kind)
         age = await self.database.read(partial(journal.age_seconds, now=now())) if known else None
-        with headers_only_for(self._unchanged), set_temporarily(KNOWN_FOR_SECONDS, age):
+        with (
+            headers_only_for(self._unchanged),
+            set_temporarily(KNOWN_FOR_SECONDS, age),
+            set_temporarily(STORED, self._stored_documents),
+        ):
             await self._ingest_pages(
                 kind,
                 pages,
@@ -218,13 +223,21 @@ class Poller:
         empty_pages = EmptyPages(self.side)
 
         async def ingest_part(observations: Sequence[Observation]) -> IngestResult:
-            return await self._write(leadership, partial(ingest, page=observations))
+            return await self._write(
+                leadership, partial(ingest, page=observations, requested_at=requested_at)
+            )
 
+        requested_at = self.context.clock.now()
         async for page in pages:
             if not await leadership.is_leader():
                 raise PollLeaseLost
             cursor = (self.side.value, kind, dict(page.cursor)) if save_cursor else None
-            commit = partial(ingest, unchanged={(self.side, kind): page.unchanged}, cursor=cursor)
+            commit = partial(
+                ingest,
+                unchanged={(self.side, kind): page.unchanged},
+                cursor=cursor,
+                requested_at=requested_at,
+            )
             try:
                 ingested = await self._write(leadership, partial(commit, page=page.observations, mapped={}))
             except (MedmostError, PollLeaseLost):
@@ -245,6 +258,16 @@ class Poller:
             self.wakeup.notify(*delivery_topics(ingested.due_sides))
             if not lists_per_patient(self.system, kind):
                 empty_pages.count(page.scanned + page.unchanged + len(page.observations))
+            requested_at = self.context.clock.now()
+
+    async def _stored_documents(self, kind: str) -> AsyncIterator[list[tuple[str, Doc]]]:
+        """Yield the ID and the stored document of each record of a kind, in batches."""
+        after = 0
+        while ids := await self.database.read(partial(pairs.open_ids, kind=kind, after=after, limit=1000)):
+            rows = await self.database.read(partial(self.context.load_pairs, ids=ids))
+            states = (row.pair.side(self.side) for row in rows.values())
+            yield [(state.ref, doc) for state in states if state.ref and (doc := state.doc) is not None]
+            after = ids[-1]
 
     async def _unchanged(self, kind: str, versions: Mapping[str, int]) -> set[str]:
         """Return the IDs of listed records that can be skipped because they are in sync at this version.

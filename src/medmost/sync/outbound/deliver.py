@@ -29,6 +29,7 @@ from medmost.sync.outbound.patient_turns import start_turns
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import MatchType, OutboundRequest, Outcome, not_sent, send
 from medmost.sync.outbound.send_slots import SendSlots
+from medmost.sync.outbound.wrong_slots import reject_wrong_slot
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 from medmost.systems.http.limits import request_deadline
@@ -152,6 +153,7 @@ class Deliverer:
                 self.context.clock.now,
                 schema_check=self._schema_check,
             )
+            outcome = await reject_wrong_slot(outcome, self.context.mappings[request.kind], self.system)
             # Access the list only after the await, because a commit may have replaced it.
             self._results.append(outcome)
         finally:
@@ -164,7 +166,7 @@ class Deliverer:
         time), so a request that the user is no longer waiting for does not occupy a connection.
         """
         with request_deadline(until):
-            return await send(
+            outcome = await send(
                 request,
                 self.system,
                 self._classify_match,
@@ -172,6 +174,7 @@ class Deliverer:
                 schema_check=self._schema_check,
                 purpose="interactive",
             )
+            return await reject_wrong_slot(outcome, self.context.mappings[request.kind], self.system)
 
     async def _classify_match(self, request: OutboundRequest, record: Observation) -> MatchType:
         """Classify a record returned by a search as this pair's own, a duplicate or unrelated.

@@ -57,6 +57,7 @@ class MappedObservation(msgspec.Struct):
     key_version: int = 0  # version of the keys used to compute the indexes
     # When the read started, if it was made to verify the record. Such a read is not a delayed response.
     read_at: float = 0.0
+    requested_at: float = 0.0  # the same for any request, if the content of a known version is compared
 
 
 class RetentionPeriods(msgspec.Struct, frozen=True):

@@ -43,6 +43,7 @@ class RequestBuilder:
 
     def __init__(self, http: HttpClient, system: SystemFile, collections: Mapping[str, str]) -> None:
         self.side: Side = http.side
+        self.clock = http.clock
         self._http = http
         self._system = system
         self._names = collections
@@ -151,8 +152,9 @@ class RequestBuilder:
 
     def record_of(self, kind: str, response: SystemResponse) -> Any:
         """Return the record in a response, or None if it contains none."""
-        record = self._system.answer.record
-        return response.object() if record is None else self._reader(kind, record)(response.object())
+        path, body = self._system.answer.record, response.object()
+        body.pop("@odata.context", None)  # it describes the response, so a listed record does not have it
+        return body if path is None else self._reader(kind, path)(body)
 
     # Lists
     async def search(

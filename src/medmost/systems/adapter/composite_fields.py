@@ -20,7 +20,11 @@ from medmost.translation import gettext as _
 class CompositeFields:
     def __init__(self, side: Side, system: SystemFile) -> None:
         self._side = side
-        self._times, self._signs = system.times, system.signs
+        self._times = system.times
+        self._signs: dict[str, dict[str, Sign]] = {
+            name: {text: {}} for name, text in system.constants.items()
+        }
+        self._signs |= system.signs
         self.names = (*self._times, *self._signs)
 
     def values_in(self, doc: Doc) -> Iterator[tuple[str, str]]:

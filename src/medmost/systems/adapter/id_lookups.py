@@ -1,15 +1,22 @@
-"""Translation between a system's record IDs and the numbers that the mappings use.
+"""Translation between a system's record IDs and the values that the mappings use.
 
 For example, an appointment has `patient_id: 82`, but the mapping needs a policy number. On a read, the
-referenced record's number is added under `medmost`. On a write, the number is replaced with the ID.
+referenced record's values are added under `medmost`. On a write, they are replaced with the ID of the only
+record that has them.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
-from typing import Any
+import math
+import re
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from contextvars import ContextVar
+from datetime import datetime
+from functools import partial
+from typing import Any, NamedTuple, Protocol
 
+from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Doc, Observation
 from medmost.domain.values import path_writer
 from medmost.systems.adapter.calls import RequestBuilder
@@ -17,27 +24,54 @@ from medmost.systems.adapter.composite_fields import CompositeFields
 from medmost.systems.adapter.definition.language import NamedRecord
 from medmost.systems.adapter.paths import keys_at, path_reader
 from medmost.systems.adapter.record import ADDED
-from medmost.systems.contract import Page
+from medmost.systems.adapter.record_headers import KNOWN
+from medmost.systems.contract import Cursor, Page
 from medmost.systems.error_mapping import RemoteError, rejection_error
+from medmost.systems.http.context_vars import set_temporarily
+from medmost.systems.http.limits import gather_requests
 from medmost.translation import gettext as _
 
 CACHE_SECONDS = 3600.0
-"""The cache lifetime of a number, in seconds. A write always verifies the number."""
-BETWEEN_LISTS = 60.0
-"""The minimum interval, in seconds, between full scans of a collection for an unknown number."""
-
-ListAll = Callable[[str], AsyncIterator[Page]]
-"""A function that lists every record in a collection."""
-ReadRecord = Callable[[str, str, float], Awaitable[Doc | None]]
-"""A function that reads a record by collection and ID before a deadline. It returns None if there is none."""
+"""The cache lifetime of a referenced record, in seconds. A write always verifies its match."""
+BETWEEN_LISTS, BETWEEN_UPDATES = 60.0, 5.0
+"""The minimum interval in seconds between full scans of a collection, and between lists of its changes."""
+FRESH_SINCE: ContextVar[float] = ContextVar("fresh_since", default=-math.inf)
+"""The monotonic time before which the current task does not trust cached records, except policies."""
+_TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:")
 
 
-class _NumberCache:
+class Collection(Protocol):
+    """The requests for the records of one collection, without resolved references."""
+
+    def id_value(self, ref: str) -> str | int | None: ...
+
+    def raw_changes(self, collection: str, cursor: Cursor | None) -> AsyncIterator[Page]: ...
+
+    async def raw_record(self, collection: str, ref: str, until: float) -> Doc | None: ...
+
+    @property
+    def list_scope(self) -> str:
+        """`changes`, `all` or `patient`: the records that a repeated list returns."""
+        ...
+
+
+class _Target(NamedTuple):
+    """A cached record. It has no values if it does not exist."""
+
+    values: dict[str, Any]  # by the names in `NamedRecord.shown`
+    refs: dict[str, str]  # the IDs for the references that lead through it, by their names
+    cached_at: float
+
+
+class _Cache:
     """The cache for one reference definition."""
 
     def __init__(self) -> None:
-        self.numbers: dict[str, tuple[str | None, float]] = {}  # ID -> number and time cached
-        self.listed: float | None = None  # the time of the last full scan
+        self.targets: dict[str, _Target] = {}
+        self.listed: float | None = None  # the time at which the last full scan ended
+        self.updated = -math.inf  # the same for any scan
+        self.cursor: Cursor | None = None  # the position at which an interrupted full scan resumes
+        self.changes: Cursor | None = None  # the position in the list of changes
         self.listing = asyncio.Lock()
 
 
@@ -48,110 +82,226 @@ class NamedRecords:
         self,
         requests: RequestBuilder,
         definition: Mapping[str, NamedRecord],
-        id_value: Callable[[str, str], str | int | None],
+        collections: Callable[[str], Collection],
         *,
-        list_all: ListAll,
-        read: ReadRecord,
-        now: Callable[[], float],
+        policies: str | None,
         composites: CompositeFields,
     ) -> None:
-        """Initialize the resolver. `now` is monotonic. `composites` provides the composite fields."""
+        """Initialize the resolver. `policies` is the name of the collection of policies."""
         self.enabled = bool(definition or composites.names)
-        self._composites = composites
-        self._requests, self._configs, self._id_value = requests, definition, id_value
-        self._list_all, self._read, self._now = list_all, read, now
-        self._known = {name: _NumberCache() for name in definition}
+        self._requests, self._configs, self._collections = requests, definition, collections
+        self._policies, self._composites = policies, composites
+        self._now = requests.clock.monotonic
+        self._known = {name: _Cache() for name in definition}
 
+    def _following(self, name: str | None) -> dict[str, NamedRecord]:
+        """Return the references whose IDs are in a referenced record or, with None, in the record itself."""
+        return {other: config for other, config in self._configs.items() if config.through == name}
+
+    # Reading
     async def expand(self, docs: list[Any], until: float) -> list[Any]:
-        """Add the numbers of the referenced records to the documents, and return the documents."""
-        for name, config in self._configs.items():
-            reader = path_reader(config.id)
-            refs = [self._ref(reader(doc)) if isinstance(doc, dict) else None for doc in docs]
-            unique_refs = sorted({ref for ref in refs if ref is not None})
-            resolved = await asyncio.gather(*(self._number(name, ref, until) for ref in unique_refs))
-            numbers = dict(zip(unique_refs, resolved, strict=True))
-            for doc, ref in zip(docs, refs, strict=True):
-                if ref is not None and numbers[ref] is not None:
-                    doc[ADDED] = {**doc.get(ADDED, {}), name: numbers[ref]}
-        for doc in docs if self._composites.names else ():
-            if isinstance(doc, dict) and (members := dict(self._composites.values_in(doc))):
+        """Add the values of the referenced records to the documents, and return the documents."""
+        records = [doc for doc in docs if isinstance(doc, dict)]
+        for name, config in self._following(None).items():
+            await self._expand(name, records, [self._ref(config, doc) for doc in records], until)
+        for doc in records if self._composites.names else ():
+            if members := dict(self._composites.values_in(doc)):
                 doc[ADDED] = {**doc.get(ADDED, {}), **members}
         return docs
 
-    async def written(self, doc: Doc, base: Doc | None, until: float) -> Doc:
-        """Return a copy of the document with each number replaced by the record's ID.
+    async def _expand(self, name: str, docs: list[Doc], refs: list[str | None], until: float) -> None:
+        unique_refs = sorted({ref for ref in refs if ref is not None})
+        found = await gather_requests([partial(self._target, name, ref, until) for ref in unique_refs])
+        by_ref = dict(zip(unique_refs, found, strict=True))
+        targets = [None if ref is None else by_ref[ref] for ref in refs]
+        for doc, target in zip(docs, targets, strict=True):
+            if target is not None and any(value is not None for value in target.values.values()):
+                doc[ADDED] = {**doc.get(ADDED, {}), name: target.values.get("") or dict(target.values)}
+        for other in self._following(name):
+            await self._expand(
+                other, docs, [target.refs.get(other) if target else None for target in targets], until
+            )
+
+    def _ref(self, config: NamedRecord, doc: Doc | None) -> str | None:
+        """Return the ID from a value that is either an ID or a URL that ends with one."""
+        value = path_reader(config.id)(doc)
+        return self._requests.ref_in(value) if isinstance(value, str | int) and value != "" else None
+
+    async def _target(self, name: str, ref: str, until: float) -> _Target:
+        oldest = self._now() - CACHE_SECONDS
+        if self._configs[name].of != self._policies:  # polling keeps those current
+            oldest = max(oldest, FRESH_SINCE.get())
+        target = self._known[name].targets.get(ref)
+        return (
+            target
+            if target is not None and target.cached_at > oldest
+            else await self._fetch(name, ref, until)
+        )
+
+    async def _fetch(self, name: str, ref: str, until: float) -> _Target:
+        collection = self._configs[name].of
+        return self._cache(name, ref, await self._collections(collection).raw_record(collection, ref, until))
+
+    def cache_records(self, collection: str, observations: Iterable[Observation]) -> None:
+        """Cache the records that a list returned in full."""
+        for name, config in self._configs.items():
+            if config.of == collection:
+                for observation in observations:
+                    if not observation.known:
+                        self._cache(name, observation.ref, observation.doc)
+
+    def _cache(self, name: str, ref: str, doc: Doc | None) -> _Target:
+        values = {member: path_reader(path)(doc) for member, path in self._configs[name].shown.items()}
+        if "" in values:
+            values[""] = str(values[""]) if isinstance(values[""], str | int) else None
+        refs = {other: self._ref(config, doc) for other, config in self._following(name).items()}
+        target = self._known[name].targets[ref] = _Target(
+            {member: None if value == "" else value for member, value in values.items()},
+            {other: id_ for other, id_ in refs.items() if id_ is not None},
+            self._now(),
+        )
+        return target
+
+    # Writing
+    async def written(self, doc: Doc, base: Doc | None, until: float, *, for_search: bool = False) -> Doc:
+        """Return a copy of the document in which the values of each reference are replaced with an ID.
 
         A reference that is the same in `base`, the document that `doc` was derived from, is left unchanged.
-        Raises Refused `unknown_parent` if the system has no record with that number.
+        Raises Refused unless exactly one record matches. A search omits an ambiguous reference instead.
         """
         added, previous = doc.get(ADDED) or {}, (base or {}).get(ADDED) or {}
         copy = {name: value for name, value in doc.items() if name != ADDED}
-        for name, config in self._configs.items():
-            number = added.get(name)
-            if number == previous.get(name):
+        for name, config in self._following(None).items():
+            wanted, keys = self._wanted(name, added), keys_at(config.writes or config.id)
+            if isinstance(copy.get(name), dict) and name not in (keys[0], keys_at(config.id)[0]):
+                del copy[name]  # the referenced record itself, which the system has embedded
+            if wanted == self._wanted(name, previous):
                 continue
-            keys = keys_at(config.writes or config.id)
-            if number is None:
-                path_writer.drop(copy, keys)
+            if not wanted.get(name):
+                if self._wanted(name, previous).get(name):
+                    path_writer.drop(copy, keys)
                 continue
-            ref = await self._find(name, str(number), until)
-            if ref is None:
-                reason = _("{kind}: there is no record with this number").format(kind=config.of).ru
-                raise rejection_error(
-                    self._requests.side, RemoteError("unknown_record", reason, name, "unknown_parent")
-                )
-            path_writer.put(copy, keys, self._id_value(config.of, ref))
+            refs = await self._find(name, wanted, until)
+            if len(refs) == 1:
+                path_writer.put(copy, keys, self._collections(config.of).id_value(refs[0]))
+            elif not (refs and for_search):
+                raise self._mismatch(name, len(refs))
         for name in self._composites.names:
             if added.get(name) != previous.get(name):
                 self._composites.put(copy, name, added.get(name))
         return copy
 
-    def _ref(self, value: Any) -> str | None:
-        """Return the ID from a value that is either an ID or a URL that ends with one."""
-        return self._requests.ref_in(value) if isinstance(value, str | int) and value != "" else None
+    def _wanted(self, name: str, added: Doc) -> dict[str, dict[str, Any]]:
+        """Return the values that identify a referenced record and those that it refers to, by reference."""
+        config, given = self._configs[name], added.get(name)
+        values = given if isinstance(given, dict) else {"": given}
+        members = config.shown if config.match is None else config.match
+        own = {member: _comparable(values[member]) for member in members if values.get(member) is not None}
+        wanted = {name: own} if own else {}
+        for other in self._following(name):
+            wanted |= self._wanted(other, added)
+        return wanted
 
-    async def _number(self, name: str, ref: str, until: float) -> str | None:
-        number, cached_at = self._known[name].numbers.get(ref, (None, None))
-        if cached_at is not None and self._now() - cached_at < CACHE_SECONDS:
-            return number
-        return await self._fetch_number(name, ref, until)
+    def _mismatch(self, name: str, count: int) -> Refused:
+        config = self._configs[name]
+        if count:
+            reason = _("{kind}: several records match, so none was chosen").format(kind=config.of)
+            return rejection_error(self._requests.side, RemoteError("ambiguous_reference", reason.ru, name))
+        reason = _("{kind}: no record has these values")
+        if isinstance(config.shows, str) and not self._following(name):
+            reason = _("{kind}: there is no record with this number")
+        error = RemoteError("unknown_record", reason.format(kind=config.of).ru, name, "unknown_parent")
+        return rejection_error(self._requests.side, error)
 
-    async def _fetch_number(self, name: str, ref: str, until: float) -> str | None:
-        """Fetch a record and return its current number."""
-        return self._cache_number(name, ref, await self._read(self._configs[name].of, ref, until))
+    async def _find(self, name: str, wanted: dict[str, dict[str, Any]], until: float) -> list[str]:
+        """Return the IDs of up to two records that currently have the wanted values.
 
-    async def _find(self, name: str, number: str, until: float) -> str | None:
-        """Return the ID of the record that currently has this number.
-
-        Not every system can search by number, so a cache miss triggers a rate-limited full scan.
+        Not every system can search by them, and only the entire collection shows that a match is unique. It
+        is therefore scanned once, and then updated from its list of changes.
         """
+        await self._update(name)
+        if refs := await self._find_cached(name, wanted, until):
+            return refs
+        await self._update(name, after_miss=True)
+        return await self._find_cached(name, wanted, until)
+
+    async def _find_cached(self, name: str, wanted: dict[str, dict[str, Any]], until: float) -> list[str]:
+        """Search the cache. Each match is fetched again, because it may have changed."""
+        refs: list[str] = []
+        for ref, cached in list(self._known[name].targets.items()):
+            is_candidate = _has_values(cached, wanted[name])
+            if is_candidate and await self._leads_to(name, cached, wanted, until, verify=False):
+                target = await self._fetch(name, ref, until)
+                if _has_values(target, wanted[name]) and await self._leads_to(name, target, wanted, until):
+                    refs.append(ref)
+            if len(refs) == 2:
+                break
+        return refs
+
+    async def _leads_to(
+        self,
+        name: str,
+        target: _Target,
+        wanted: dict[str, dict[str, Any]],
+        until: float,
+        *,
+        verify: bool = True,
+    ) -> bool:
+        """Return whether the records that a target refers to have the wanted values."""
+        for other in self._following(name):
+            if not self._is_constrained(other, wanted):
+                continue
+            if (ref := target.refs.get(other)) is None:
+                return False
+            following = await (self._fetch if verify else self._target)(other, ref, until)
+            if not _has_values(following, wanted.get(other, {})):
+                return False
+            if not await self._leads_to(other, following, wanted, until, verify=verify):
+                return False
+        return True
+
+    def _is_constrained(self, name: str, wanted: dict[str, dict[str, Any]]) -> bool:
+        return name in wanted or any(self._is_constrained(other, wanted) for other in self._following(name))
+
+    async def _update(self, name: str, *, after_miss: bool = False) -> None:
+        """Bring the cache of a collection up to date. A miss may be due to a change that is not listed."""
         known = self._known[name]
-        if (ref := await self._find_known(name, number, until)) is not None:
-            return ref
+        scope = self._collections(self._configs[name].of).list_scope
         async with known.listing:  # concurrent callers share one scan
-            if known.listed is None or self._now() - known.listed >= BETWEEN_LISTS:
-                async for page in self._list_all(self._configs[name].of):
-                    self.cache_numbers(self._configs[name].of, page.observations)
-                known.listed = self._now()
-        return await self._find_known(name, number, until)
+            is_old = known.listed is not None and self._now() - known.listed >= BETWEEN_LISTS
+            if scope == "patient" or (is_old and (after_miss or scope == "all")):
+                known.listed = known.cursor = None
+            is_due = after_miss or self._now() - known.updated >= BETWEEN_UPDATES
+            if known.listed is not None and scope == "changes" and is_due:
+                try:
+                    await self._scan(name, known.changes)
+                except (Refused, Transient) as error:
+                    if isinstance(error, Transient) and error.code != "MM-SYS-PAGE":
+                        raise
+                    known.listed = known.cursor = None  # the collection cannot be filtered by time
+            if known.listed is None:
+                await self._scan(name, known.cursor)
+                known.listed, known.cursor = self._now(), None
 
-    async def _find_known(self, name: str, number: str, until: float) -> str | None:
-        """Search the cache for a number. Each match is fetched again because its number may have changed."""
-        for ref in [ref for ref, (cached, __) in self._known[name].numbers.items() if cached == number]:
-            if await self._fetch_number(name, ref, until) == number:
-                return ref
-        return None
+    async def _scan(self, name: str, cursor: Cursor | None) -> None:
+        known, collection = self._known[name], self._configs[name].of
+        with set_temporarily(KNOWN, None):
+            async for page in self._collections(collection).raw_changes(collection, cursor):
+                self.cache_records(collection, page.observations)
+                known.changes = page.cursor
+                known.cursor = page.cursor if known.listed is None else None
+        known.updated = self._now()
 
-    def cache_numbers(self, collection: str, observations: Iterable[Observation]) -> None:
-        """Cache the numbers of the records that a list returned in full."""
-        for name, config in self._configs.items():
-            if config.of == collection:
-                for observation in observations:
-                    if not observation.known:
-                        self._cache_number(name, observation.ref, observation.doc)
 
-    def _cache_number(self, name: str, ref: str, doc: Doc | None) -> str | None:
-        value = path_reader(self._configs[name].shows)(doc)
-        number = str(value) if isinstance(value, str | int) and value != "" else None
-        self._known[name].numbers[ref] = number, self._now()
-        return number
+def _has_values(target: _Target, wanted: Mapping[str, Any]) -> bool:
+    return all(_comparable(target.values.get(member)) == value for member, value in wanted.items())
+
+
+def _comparable(value: Any) -> Any:
+    """Return a form in which a number equals its text, and one moment is the same in every time zone."""
+    if isinstance(value, str) and _TIME.match(value):
+        try:
+            return datetime.fromisoformat(value)
+        except ValueError:
+            return value
+    return None if value is None else str(value)

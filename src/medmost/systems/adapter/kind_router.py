@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.definition.language import SystemFile
+from medmost.systems.adapter.dependencies import Embedded, EmbeddedChanges, definition_of_rows
 from medmost.systems.adapter.patients import DIRECTORY, PATIENT, FixedPatients, Patient, PatientDirectory
 from medmost.systems.adapter.per_patient import Pacer, PerPatientClient
 from medmost.systems.adapter.system import DeclarativeSystem
@@ -26,7 +27,7 @@ _UNKNOWN_PATIENT = Patient("0", "0" * 16)
 
 
 def client_class(system: SystemFile) -> type[DeclarativeSystem]:
-    return KindRouter if system.kinds or system.lists_per_patient else DeclarativeSystem
+    return KindRouter if system.kinds or system.lists_per_patient or system.depends else DeclarativeSystem
 
 
 def lists_per_patient(system: System, kind: str) -> bool:
@@ -74,12 +75,27 @@ class KindRouter(DeclarativeSystem):
                 self.clients[kind] = PerPatientClient(
                     client, lambda: DIRECTORY.get() or self.patients, self._pacer
                 )
+        self.embedding: dict[str, EmbeddedChanges] = {}
+        for kind, definition in definitions.items():
+            embedded = []
+            for dependency in definition.depends:
+                name = settings.collections.get(dependency.on, dependency.on)
+                base = next(
+                    (each for other, each in definitions.items() if settings.collections[other] == name),
+                    system,
+                )
+                rows = definition_of_rows(system if base.lists_per_patient else base, dependency)
+                own_settings = replace(settings, collections={name: name})
+                client = DeclarativeSystem(http, rows, own_settings, tokens, parent=self)
+                embedded.append(Embedded(dependency, name, client))
+            if embedded:
+                self.embedding[kind] = EmbeddedChanges(self._by_kind[kind], embedded)
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         client = self.clients[kind]
         if cursor is not None and "time" in cursor:
             cursor = client.position_at(datetime.fromisoformat(cursor["time"]))
-        async for page in client.changes(kind, cursor):
+        async for page in (self.embedding.get(kind) or client).changes(kind, cursor):
             yield page
 
     async def everything(self, kind: str) -> AsyncIterator[Page]:
@@ -90,7 +106,10 @@ class KindRouter(DeclarativeSystem):
         return {"time": at.isoformat()}
 
     async def read(self, kind: str, ref: str, until: float | None = None) -> Observation | None:
-        return await self.clients[kind].read(kind, ref, until)
+        record = await self.clients[kind].read(kind, ref, until)
+        if record is not None and kind in self.embedding:
+            self.embedding[kind].index([(record.ref, record.doc)])
+        return record
 
     async def signed_file(self, kind: str, ref: str) -> SignedFile | None:
         return await self.clients[kind].signed_file(kind, ref)

@@ -138,7 +138,8 @@ class PerPatientClient:
     async def _list(self, kind: str, patient: Patient) -> list[Observation]:
         with _for(patient), set_temporarily(KNOWN, None):
             pages = [page async for page in self._client.everything(kind)]
-        return [self._filed(record, patient) for page in pages for record in page.observations]
+        records = (replace(record, may_be_revised=True) for page in pages for record in page.observations)
+        return [self._filed(record, patient) for record in records]
 
     # Single records
     async def read(self, kind: str, ref: str, until: float | None = None) -> Observation | None:

@@ -127,6 +127,7 @@ class RecordForm:
             origin=origin if origin.__class__ is str and origin else None,
             stamp=self.parse_time(changed),
             author=self._author_of(row) if self._author is not None else "",
+            may_be_revised=self._by_time,
         )
 
     def observation_if_valid(self, kind: str, record: Any) -> Observation | None:
@@ -168,6 +169,11 @@ class RecordForm:
         return Observation(
             side=self._side, kind=kind, ref=ref, version=version, doc=None, stamp=self.stamp(row)
         )
+
+    def tombstone_at(self, kind: str, ref: str, at: datetime) -> Observation:
+        """Return a tombstone for a record that was missing at a time. A later record can reuse its ID."""
+        version = (at - BEGINNING) // _MICROSECOND if self._by_time else LAST_VERSION
+        return Observation(side=self._side, kind=kind, ref=ref, version=version, doc=None, stamp=at)
 
     def id_value(self, ref: str | None) -> str | int | None:
         """Convert an ID to the type that request bodies use."""

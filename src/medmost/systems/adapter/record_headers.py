@@ -46,6 +46,7 @@ class RecordHeaderReader:
         # The rows and their records stay undecoded, so no other path may lead into them.
         self._supported = (
             config.rows == "whole"
+            and system.record.version.order != "time"  # such a version does not identify the content
             and all(keys_at(path) == (path,) and "{" not in path for path in named)
             and self._items not in page_members
             and (config.skip is None or self._record not in (None, *_members_in(config.skip)))

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import base64
-from collections.abc import AsyncIterator
-from datetime import datetime
+from collections.abc import AsyncIterator, Sequence
+from datetime import datetime, timedelta
 from typing import Any
 
 import msgspec
@@ -72,7 +72,7 @@ class DeclarativeSystem:
         """
         self._parent = parent
         self._peers: dict[str, DeclarativeSystem] = parent._peers if parent else {}  # by collection
-        self._remote_clock: RemoteClock = parent._remote_clock if parent else RemoteClock(http.clock)
+        self.remote_clock: RemoteClock = parent.remote_clock if parent else RemoteClock(http.clock)
         self.write_block: Fatal | None = None  # the error that every write raises
         self.side = http.side
         self._http = http
@@ -87,10 +87,8 @@ class DeclarativeSystem:
         self._named: NamedRecords = NamedRecords(
             self._requests,
             system.ids,
-            lambda name, ref: self._peers.get(name, self)._form.id_value(ref),
-            list_all=lambda name: self._peers.get(name, self)._raw_pages.pages(name, None, until_end=True),
-            read=lambda name, ref, until: self._peers.get(name, self)._read_named(name, ref, until),
-            now=http.clock.monotonic,
+            lambda name: self._peers.get(name, self),
+            policies=settings.collections.get("policy"),
             composites=CompositeFields(self.side, system),
         )
         self._references = self._named if self._named.enabled else references
@@ -103,7 +101,7 @@ class DeclarativeSystem:
             )
 
     def _lists_with(self, references: ReferenceExpander | NamedRecords) -> PageReader:
-        clock = self._remote_clock
+        clock = self.remote_clock
         return PageReader(
             self._requests,
             self._system,
@@ -117,8 +115,7 @@ class DeclarativeSystem:
     # Reading
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         async for page in self._pages.pages(kind, cursor):
-            for client in {self, *self._peers.values()}:
-                client._named.cache_numbers(self._settings.collections[kind], page.observations)
+            self.cache_references(self._settings.collections[kind], page.observations)
             yield page
 
     async def everything(self, kind: str) -> AsyncIterator[Page]:
@@ -163,9 +160,37 @@ class DeclarativeSystem:
     async def _read_from_list(self, kind: str, ref: str) -> Observation | None:
         with set_temporarily(KNOWN, None):
             listed = {row.ref: row async for page in self.everything(kind) for row in page.observations}
-        return listed.get(ref, self._form.tombstone(kind, ref, None) if self._system.read.gone else None)
+        return listed.get(ref, self._missing_now(kind, ref) if self._system.read.gone else None)
 
-    async def _read_named(self, collection: str, ref: str, until: float) -> Doc | None:
+    # Collections that records refer to
+    def cache_references(self, collection: str, records: Sequence[Observation]) -> None:
+        """Pass listed records to every kind that refers to them."""
+        for client in {self, *self._peers.values()}:
+            client._named.cache_records(collection, records)
+
+    def ref_at(self, path: str, doc: Doc | None) -> str | None:
+        """Return the ID at a path, whose value may also be a URL."""
+        value = path_reader(path)(doc)
+        return self._requests.ref_in(value) if isinstance(value, str | int) and value != "" else None
+
+    def id_value(self, ref: str) -> str | int | None:
+        return self._form.id_value(ref)
+
+    @property
+    def list_scope(self) -> str:
+        return (
+            "patient"
+            if self._system.lists_per_patient
+            else "changes"
+            if self._system.lists_changes
+            else "all"
+        )
+
+    def raw_changes(self, collection: str, cursor: Cursor | None) -> AsyncIterator[Page]:
+        """List the changes to a collection without resolving its references."""
+        return self._raw_pages.pages(collection, cursor, until_end=cursor is None)
+
+    async def raw_record(self, collection: str, ref: str, until: float) -> Doc | None:
         """Return the raw document of a referenced record, or None if it does not exist."""
         config = self._system.read
         values = {"id": self._form.id_value(ref)}
@@ -227,7 +252,7 @@ class DeclarativeSystem:
         find, until = self._system.find, self._end()
         if natural and self._named.enabled:
             try:
-                natural = await self._named.written(natural, None, until)
+                natural = await self._named.written(natural, None, until, for_search=True)
             except Refused:  # the key refers to a missing record, so there can be no match
                 return []
         if origin is not None and (config := find.origin) is not None:
@@ -287,11 +312,22 @@ class DeclarativeSystem:
             reason = _("The system file does not allow this change: make it in the system itself").ru
             raise rejection_error(self.side, RemoteError("not_supported", reason))
 
+    async def _with_ids(self, write: Write, until: float) -> Doc:
+        """Return the document with resolved references. A visit's slot that does not exist is not free."""
+        try:
+            return await self._references.written(write.doc, write.base, until)
+        except Refused as refusal:
+            reference = self._system.ids.get(refusal.field or "")
+            is_slot = write.kind == "visit" and reference is not None and isinstance(reference.shows, dict)
+            if is_slot and refusal.field != "patient" and refusal.means == "unknown_parent":
+                refusal.means = "slot_taken"
+            raise
+
     async def _write(self, write: Write, until: float) -> Observation | Accepted:
         doc, method = write.doc, _METHODS[write.ref is None]
         config: language.Write
         if self._references.enabled:
-            doc = await self._references.written(doc, write.base, until)
+            doc = await self._with_ids(write, until)
         if write.ref is None:
             config = self._system.create
             body = self._form.created(doc, write.origin)
@@ -483,6 +519,8 @@ class DeclarativeSystem:
         self, kind: str, ref: str, response: SystemResponse | None, until: float
     ) -> Observation:
         """Return a tombstone, with the version from the response body or from the deletion list."""
+        if self._system.infers_deletes:
+            return self._missing_now(kind, ref)
         if self._lists.tombstones is None:
             has_record = response is not None and response.body and self._system.record.deleted is not None
             record = self._requests.record_of(kind, response) if response and has_record else None
@@ -491,6 +529,10 @@ class DeclarativeSystem:
         if gone is None:
             raise invalid_response_error(self.side, _("a deleted record has no version"))
         return gone
+
+    def _missing_now(self, kind: str, ref: str) -> Observation:
+        """Return a tombstone with the system's time, rounded up because that is known to a second."""
+        return self._form.tombstone_at(kind, ref, self.remote_clock.now() + timedelta(seconds=1))
 
     async def _guard(self, kind: str, ref: str, expected: int) -> Observation:
         """Return the current record. Raises Stale if its version is not the expected one."""

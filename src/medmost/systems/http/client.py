@@ -24,7 +24,7 @@ from medmost.systems.clock import Clock
 from medmost.systems.error_mapping import RemoteError
 from medmost.systems.http.calls import Call, ResponseRules, SystemResponse, decode_json
 from medmost.systems.http.gateway import GATEWAY_STATUSES, IN_HEALTH_CHECK, ApiCheck, ErrorForm, Sender
-from medmost.systems.http.limits import TASK_DEADLINE, CallLimits
+from medmost.systems.http.limits import PURPOSE, TASK_DEADLINE, CallLimits
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, ResponseTooLarge, Transport
 
@@ -33,6 +33,7 @@ _log = logging.getLogger("medmost.systems")
 FORM_CONTENT_TYPE = "application/x-www-form-urlencoded"
 TOKEN_PLACEHOLDER = f"session-{secrets.token_hex(16)}"
 """A placeholder for the access token in a request. It is random, so record data cannot collide with it."""
+BACKGROUND_TIMEOUT_SECONDS = 60.0
 ENVIRONMENT_HEADER = "X-Environment"
 """The response header that identifies a system's environment. Real systems may omit it."""
 
@@ -185,6 +186,9 @@ class HttpClient:
         await self._transport.close()
 
     async def _send(self, call: Call, token: str | None) -> SystemResponse:
+        if PURPOSE.get() == "verify" and call.operation != "auth":  # the wait is not part of the timeout
+            await self.limits.wait_for_turn(immediately=IN_HEALTH_CHECK.get())
+            call = msgspec.structs.replace(call, until=self.clock.monotonic() + BACKGROUND_TIMEOUT_SECONDS)
         breaker = await self.limits.acquire(call.operation, call.until)
         try:
             started = self.clock.monotonic()

@@ -11,9 +11,13 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation, Side
+from medmost.features.connect import service
+from medmost.features.connect.schemas import TrySystem
 from medmost.features.connect.system_probe import PAGE_SIZE, SystemProbe
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Cursor, Page, Write
+from support.console.server import app_of
+from support.memory.app import memory_env
 from support.memory.systems import MemorySystem
 
 MAPPINGS = load_mappings()
@@ -94,7 +98,10 @@ async def run_trial(
 @pytest.mark.parametrize("kind", ["policy", "organization"])
 async def test_conforming_system_passes(kind: str) -> None:
     trial, system = await run_trial(MemorySystem, kind)
-    assert [step.en for step in trial.steps if not step.kept] == []
+    assert [step.en for step in trial.steps if not step.kept] == [
+        "paging through a list works"
+    ]  # an empty list
+    assert not any(step.broken for step in trial.steps)
     assert len(trial.steps) == 17
     assert system.refs(kind) == []
 
@@ -111,7 +118,7 @@ async def test_conforming_system_passes(kind: str) -> None:
 )
 async def test_violated_guarantee_is_reported(factory: Callable[..., MemorySystem], failed_step: str) -> None:
     trial, system = await run_trial(factory)
-    assert next(step.en for step in trial.steps if not step.kept) == failed_step
+    assert next(step.en for step in trial.steps if step.broken) == failed_step
     assert system.refs("policy") == []
 
 
@@ -146,3 +153,21 @@ async def test_trial_stops_if_the_system_is_unreachable() -> None:
     trial = SystemProbe(system, MAPPINGS["policy"])
     await trial.run_all()
     assert [step.kept for step in trial.steps] == [False]
+
+
+@pytest.mark.parametrize(
+    ("stage", "kind", "code"), [("observe", None, 0), ("observe", "all", 1), ("shadow", None, 1)]
+)
+async def test_a_type_that_is_not_synchronized_fails_only_on_request(
+    tmp_path, monkeypatch, stage, kind, code
+):
+    async def connect(*_, **__):
+        return env.systems
+
+    monkeypatch.setattr(service, "connect_exchanges", connect)
+    async with memory_env(tmp_path, stage) as env:
+        env.emias._list_errors["result"] = Transient("MM-SYS-PAGE", "ошибка", "error")
+        request = TrySystem(side=Side.EMIAS, kind=kind)
+        result = await service.try_system(app_of(env, tmp_path), request)
+    assert request.exit_code(result) == code
+    assert any("MM-SYS-PAGE" in step.why for step in result.steps if step.kind == "result")

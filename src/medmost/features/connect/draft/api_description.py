@@ -13,7 +13,7 @@ import orjson
 
 from medmost.domain.errors import Fatal
 from medmost.domain.limits import MAX_DEPTH, is_too_deep
-from medmost.features.connect.draft.vocabulary import collection_of, kind_named
+from medmost.features.connect.draft.vocabulary import LOGIN, collection_of, kind_named, named
 from medmost.features.mappings.members import Members, members_of
 from medmost.files.access import read_limited_text
 from medmost.files.yaml_source import SYSTEM_FILE, ForeignYaml
@@ -22,7 +22,7 @@ from medmost.translation import gettext as _
 
 MAX_SCHEMA_DEPTH, MAX_SCHEMA_NODES, MAX_TOTAL_NODES = 8, 3_000, 300_000
 """The limits on expanding references, which can be recursive or multiply each other."""
-_FORMAT_SAMPLES: Final = {"date": "2000-01-31", "date-time": "2000-01-31T10:00:00+03:00"}
+_FORMAT_SAMPLES: Final = {"date": "2000-01-31", "date-time": "2000-01-31T10:00:00+03:00", "boolean": True}
 
 
 class Scalar(NamedTuple):
@@ -43,11 +43,14 @@ class Endpoint(NamedTuple):
     body: Any = None
     error: Any = None
     is_saved: bool = False
+    flags: frozenset[str] = frozenset()  # the boolean parameters
 
 
 @dataclass
 class Api:
     endpoints: list[Endpoint] = field(default_factory=list)
+    other_lists: list[Endpoint] = field(default_factory=list)  # of collections that are not kinds
+    logins: list[Endpoint] = field(default_factory=list)
     security: list[dict[str, Any]] = field(default_factory=list)
     skipped_references: set[str] = field(default_factory=set)
 
@@ -128,6 +131,11 @@ class _Specification:
         for path, item in (document.get("paths") or {}).items():
             if collection_of(path) is not None:
                 self._api.endpoints += self._endpoints(base + path, self._resolved(item))
+        for path, item in (document.get("paths") or {}).items():  # with the nodes that remain
+            if collection_of(path) is None and "{" not in path:
+                is_login = named(LOGIN, path.rstrip("/").split("/")[-1:])
+                method, found = ("post", self._api.logins) if is_login else ("get", self._api.other_lists)
+                found += self._endpoints(base + path, {method: self._resolved(item).get(method)})
 
     def _endpoints(self, path: str, item: dict[str, Any]) -> Iterator[Endpoint]:
         for method in ("get", "post", "put", "patch", "delete"):
@@ -155,6 +163,11 @@ class _Specification:
                 tuple(str(parameter["name"]) for parameter in located["header"]),
                 self._body(next(iter(located["body"]), operation.get("requestBody"))),
                 error,
+                flags=frozenset(
+                    str(parameter["name"])
+                    for parameter in located["query"]
+                    if self._resolved(parameter.get("schema", parameter)).get("type") == "boolean"
+                ),
             )
 
     def _body(self, holder: Any) -> Any:
@@ -198,7 +211,7 @@ class _Specification:
         if members or parts:
             return members or parts[0]
         samples = schema.get("enum") or [
-            schema.get("example") or _FORMAT_SAMPLES.get(schema.get("format", ""))
+            schema.get("example") or _FORMAT_SAMPLES.get(schema.get("format") or str(schema.get("type")))
         ]
         return Scalar(
             schema.get("type") in ("integer", "number"),

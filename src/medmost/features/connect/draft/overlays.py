@@ -8,7 +8,7 @@ from typing import Any
 from medmost.domain.record import Side
 from medmost.features.connect.draft.api_description import sampled_members
 from medmost.features.connect.draft.marked_yaml import Guess
-from medmost.features.connect.draft.vocabulary import CODES, named
+from medmost.features.connect.draft.vocabulary import CODES, KINDS, bookkeeping, named
 from medmost.features.mappings.members import Members, likely_members, plain_name, rows_in
 from medmost.features.mappings.propose_overlay import location_patch
 from medmost.mapping.compiler import lens_of
@@ -18,12 +18,23 @@ from medmost.translation import gettext as _
 
 SIDE = Side.EMIAS
 MAX_LISTED_MEMBERS = 40
+PARENT = "|".join([*KINDS["result"].split(), "parent"])
+"""The names of the member that links a row to its record."""
 
 
 def draft_overlay(
-    rule: KindRule, members: Members, matches: dict[str, str], *, ignored: Sequence[str]
+    rule: KindRule,
+    members: Members,
+    matches: dict[str, str],
+    *,
+    ignored: Sequence[str],
+    is_complete: bool = False,
 ) -> dict[str, Any]:
-    """Return the keys of an overlay. `ignored` lists members that only the system file reads."""
+    """Return the keys of an overlay.
+
+    `ignored` lists members that only the system file reads. `is_complete` means that a specification lists
+    all members, so an optional field without a match needs no mark.
+    """
     overlay: dict[str, Any] = {"extends": rule.kind, "sample": None}
     # Without its own declaration, an overlay would skip unknown clinical members silently.
     parts: dict[str, Any] = {}
@@ -34,7 +45,14 @@ def draft_overlay(
             and field.emias.at in declared
             and matches.get(field.name) != field.emias.at
         ):
-            parts |= {field.emias.at: None} | ({matches[field.name]: {}} if field.name in matches else {})
+            parts[field.emias.at] = None
+            if path := matches.get(field.name):
+                inner = sampled_members(rows_in(members.get(path, ())))
+                keys = [
+                    name for name in inner if named(f"id (uu|gu)id ({PARENT})(id)?", [name.partition(".")[0]])
+                ]
+                own = dict.fromkeys(name.partition(".")[0] for name in (*keys, *bookkeeping(inner)))
+                parts[path] = {"ignore": [*own]} if own else {}
     if "." in declared:
         parts["."] = {"ignore": [path.partition(".")[0] for path in ignored]}
     unmapped = [path for path in members if path not in (*matches.values(), *ignored)]
@@ -49,14 +67,19 @@ def draft_overlay(
         if unmapped
         else clinical_parts
     )
-    needed = [*rule.key, *rule.key_fallback, *(field.remarks_in or "" for field in rule.fields)]
-    needed += [field.name for field in rule.fields if field.withhold or field.required_unless]
-    overlay["fields"] = list(_fields(rule.fields, members, matches, needed))
+    needed = [*rule.key, *rule.key_fallback]
+    needed += [field.name for field in rule.fields if field.required_unless]
+    overlay["fields"] = list(_fields(rule.fields, members, matches, needed, is_complete=is_complete))
     return overlay
 
 
 def _fields(
-    fields: Sequence[RowField], members: Members, matches: dict[str, str], needed: Sequence[str]
+    fields: Sequence[RowField],
+    members: Members,
+    matches: dict[str, str],
+    needed: Sequence[str],
+    *,
+    is_complete: bool,
 ) -> Iterator[Any]:
     for field in fields:
         if field.emias is None:
@@ -67,6 +90,13 @@ def _fields(
             yield Guess(
                 entry | {SIDE.value: {"at": field.emias.at}}, _("not found, but important: set its path")
             )
+        elif path is None and isinstance(field, FieldRule) and field.withhold:
+            yield Guess(
+                entry | {SIDE.value: None},
+                _("not found, so nothing is withheld; set its path if the API has it"),
+            )
+        elif path is None and is_complete:
+            yield entry | {SIDE.value: None}
         elif path is None and field.gosuslugi is not None:
             yield Guess(
                 entry | {SIDE.value: None},
@@ -74,13 +104,15 @@ def _fields(
             )
         elif path is not None and isinstance(field, FieldRule) and field.rows:
             inner = sampled_members(rows_in(members[path]))
-            rows = list(_fields(field.rows, inner, likely_members(field.rows, SIDE, inner), field.row_key))
+            row_key = () if is_complete else field.row_key
+            row_matches = likely_members(field.rows, SIDE, inner)
+            rows = list(_fields(field.rows, inner, row_matches, row_key, is_complete=is_complete))
             yield entry | {SIDE.value: Guess({"at": path}, _("matched by name or format")), "rows": rows}
         elif path is not None:
             yield _matched(field, path, members.get(path, []))
 
 
-def _matched(field: RowField, path: str, values: list[Any]) -> Guess:
+def _matched(field: RowField, path: str, values: list[Any]) -> Any:
     lens = lens_of(field, SIDE)
     assert lens is not None
     assert field.emias is not None
@@ -107,5 +139,8 @@ def _matched(field: RowField, path: str, values: list[Any]) -> Guess:
     }
     entry |= {"codes": codes} if codes else {}
     entry |= {"examples": []} if formats or codes else {}
+    is_certain = plain_name(path) == plain_name(field.name) or path.startswith("medmost.")
+    if is_certain and not (field.codes or unread):
+        return entry
     note = _("verify the system's value for each code: {codes}").format(codes=", ".join(field.codes))
     return Guess(entry, note if field.codes else _("matched by name or format"))

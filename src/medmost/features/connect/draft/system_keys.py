@@ -31,14 +31,24 @@ class Resource:
     def __init__(self, listing: Endpoint, api: Api, *, personal: bool) -> None:
         self.listing, self.name = listing, collection_of(listing.path) or ""
         self._related = [endpoint for endpoint in api.endpoints if collection_of(endpoint.path) == self.name]
-        self._items, rows = _records_in(listing.response, self.name)
+        self._items, rows = records_in(listing.response, self.name)
         saved = [
             each for each in api.endpoints if each.is_saved and kind_named(each.path) == kind_named(self.name)
         ]
         self.rows = rows + [
-            row for each in saved if each is not listing for row in _records_in(each.response, self.name)[1]
+            row for each in saved if each is not listing for row in records_in(each.response, self.name)[1]
         ]
         self.members = sampled_members(self.rows)
+        # An object next to its own ID is a referenced record, which the API may embed only on request.
+        stems = {match[1] for path in self.members if (match := re.fullmatch(r"(\w+?)_?(?:ID|[Ii]d)", path))}
+        self.embedded_references = sorted(
+            stems & {path.partition(".")[0] for path in self.members if "." in path}
+        )
+        self.members = {
+            path: values
+            for path, values in self.members.items()
+            if path.partition(".")[0] not in self.embedded_references
+        }
         body = listing.body if listing.method == "POST" and isinstance(listing.body, dict) else {}
         self._parameters = listing.parameters | dict.fromkeys(body, False)
         self._patient_filter = self._find_patient_filter() if personal else {}
@@ -75,7 +85,7 @@ class Resource:
         return {}
 
     def _endpoint(self, methods: Sequence[str], *, by_id: bool) -> Endpoint | None:
-        ending = re.escape(self.name) + (r"/\{[^/]*\}/?$" if by_id else "/?$")
+        ending = re.escape(self.name) + (r"[/(][^/]*\{[^/]*\}[^/]*/?$" if by_id else "/?$")
         matches = [
             endpoint
             for endpoint in self._related
@@ -87,23 +97,27 @@ class Resource:
         return min(matches, key=lambda endpoint: len(endpoint.path), default=None)
 
     def _address(self, endpoint: Endpoint) -> str:
-        path = re.sub(r"\{patient_id\}(/?)$", r"{id}\1", _VARIABLE.sub("{patient_id}", endpoint.path))
+        path = re.sub(r"\{patient_id\}([^/]*/?)$", r"{id}\1", _VARIABLE.sub("{patient_id}", endpoint.path))
         return path.replace(self._records, "{records}", 1) if path.startswith(self._records) else path
 
-    def keys(self, *, writable: bool) -> dict[str, Any]:
-        """Return the kind's section of the system file."""
+    def keys(self, *, writable: bool, embedded: Sequence[str] = ()) -> dict[str, Any]:
+        """Return the kind's section of the system file. `embedded` names the mapped nested members."""
+        records = self._records.removesuffix(self.name) + "{collection}"
         keys: dict[str, Any] = {
-            "records": Guess(self._records, _("the URL path of this data type")),
+            "records": Guess(records, _("the URL path of this data type")),
             "record": dict(self._record()),
-            "list": dict(self._list()),
+            "list": dict(self._list(_expansion(self.listing, embedded))),
         }
-        read = {"from": "list"} if self.nested else {"at": "{records}/{id}"}
+        read: dict[str, Any] = {"from": "list"} if self.nested else {"at": "{records}/{id}"}
         if self._read is not None and (not self.nested or self._read.path.count("{") > 1):
             read = {"at": self._address(self._read)}
+            read |= {"ask": ask} if (ask := _expansion(self._read, embedded)) else {}
             if wrapper := self._wrapper(self._read.response):
                 keys["answer"] = Guess({"record": wrapper}, _("the path of a single record in a response"))
-        note = _("how one record is read; add gone: [404] if a missing record was deleted or moved")
-        keys["read"] = Guess(read, note if self.per_patient else _("how one record is read"))
+        note = _("how one record is read; remove `gone` unless a missing record is a deleted one")
+        keys["read"] = (
+            Guess(read, _("how one record is read")) if self.deleted else Guess(read | {"gone": [404]}, note)
+        )
         if writable and (change := self._endpoint(["PUT", "PATCH"], by_id=True)):
             return keys | dict(self._writes(change))
         note = _("no update request was found, so changes at Gosuslugi are overwritten")
@@ -147,16 +161,20 @@ class Resource:
                 Guess(self.origin, _("medmost stores its own ID here in the records that it creates")),
             )
 
-    def _list(self) -> Iterator[tuple[str, Any]]:
+    def _list(self, expansion: dict[str, str]) -> Iterator[tuple[str, Any]]:
         parameters, envelope = self._parameters, sampled_members([self.listing.response])
         since, size, page, offset, token = (
-            named(pattern, parameters)
+            named(pattern, [name for name in parameters if name not in self.listing.flags])
             for pattern in (names.SINCE, names.SIZE, names.PAGE, names.OFFSET, names.TOKEN)
         )
         following, total = (named(pattern, envelope, nested=True) for pattern in (names.NEXT, names.TOTAL))
         ask = {
             name: text for name, text in ((since, "{since}"), (size, "{size}")) if name
         } | self._patient_filter
+        ask |= expansion | self._odata_options()
+        total = (
+            "@odata.count" if "$count" in ask else total or (named("count", envelope) if following else None)
+        )
         ask |= {
             name: UNKNOWN
             for name in parameters
@@ -175,25 +193,46 @@ class Resource:
             )
         elif page or offset or (total and self.listing.is_saved):
             ask[offset or page or UNKNOWN] = "{offset}" if offset else "{page}"
-            pages = {"by": "border", "first": int(not offset)} | ({"total": total} if total else {})
+            pages = {"by": "border", "first": int(not offset)}
             pages |= {} if size else {"size": max(len(self.rows), 2)}
         elif size:
             del ask[size]  # without further pages, a size would truncate the list
+        pages |= {"total": total} if total else {}
+        if pages["by"] == "link" and size == "$top":
+            del ask[size]  # it limits the entire result
         if self.listing.method != "GET":
             yield "method", self.listing.method
         if self._path != self._records:
             yield "at", Guess(self._address(self.listing), _("the URL path of this data type"))
         unused = ", ".join([name for name in parameters if name not in (*ask, token)][:12]) or "–"
         note = _("{{since}} must filter by modification time; other parameters: {names}")
-        yield "ask", Guess(ask, note.format(names=unused))
+        if expansion:
+            note = _("{{since}} must filter by modification time; {names} must request the nested members")
+        yield "ask", Guess(ask, note.format(names=next(iter(expansion), unused)))
         if since and parameters[since]:
             yield "since", 1970
         if "{policy_number}" in ask.values() and self.listing.method == "GET":
             yield "personal_data_in_url", Guess(True, _("the policy number may appear in server logs"))
         yield "items", Guess(self._items, _("the path of the records in a page"))
         yield "pages", Guess(pages, _("the pagination method, the first page's number and any fixed size"))
-        if not self.per_patient:
+        if not self.per_patient and "$orderby" not in ask:
             yield "order", Guess("any", _("use `changed` if the list is sorted by modification time"))
+
+    def _odata_options(self) -> dict[str, str]:
+        """Return the standard options with which an OData list is filtered, sorted and counted."""
+        options = {"$count": "true"}
+        if self.changed and not self.per_patient:
+            options |= {"$filter": f"{self.changed} ge {{since}}", "$orderby": f"{self.changed},{self.id}"}
+        return {name: text for name, text in options.items() if name in self._parameters}
+
+    def search_by_patient(self, kind: str, patient_id: str) -> dict[str, Any] | None:
+        """Return a `find.key` that filters the list by the patient's ID, if the list can do that."""
+        name, text = named(names.PATIENT_ID, self._parameters), f"{{{patient_id}}}"
+        if "$filter" in self._parameters:
+            name, text = "$filter", f"{patient_id} eq {text}"
+        if name is None or self.per_patient or self.listing.method != "GET":
+            return None
+        return {"key": {"method": "GET", "at": self._address(self.listing), "fields": {kind: {name: text}}}}
 
     def _writes(self, change: Endpoint) -> Iterator[tuple[str, Guess]]:
         create, delete = self._endpoint(["POST"], by_id=False), self._endpoint(["DELETE"], by_id=True)
@@ -219,14 +258,20 @@ class Resource:
             if each.method == "POST" and re.search("(search|find|query)/?$", each.path)
         ]
         if searches and not self.per_patient and "{" not in searches[0].path:
-            items = _records_in(searches[0].response, self.name)[0]
+            items = records_in(searches[0].response, self.name)[0]
             search = {"at": self._address(searches[0]), "body": "key"} | (
                 {} if items in (self._items, UNKNOWN) else {"items": items}
             )
             yield "find", Guess({"key": search}, _("the search that prevents duplicates"))
 
 
-def _records_in(response: Any, name: str) -> tuple[str, list[dict[str, Any]]]:
+def _expansion(endpoint: Endpoint, embedded: Sequence[str]) -> dict[str, str]:
+    """Return the parameter that requests nested members, if the endpoint has one."""
+    name = named(names.EXPAND, [name for name in endpoint.parameters if name not in endpoint.flags])
+    return {name: ",".join(embedded)} if name and embedded else {}
+
+
+def records_in(response: Any, name: str) -> tuple[str, list[dict[str, Any]]]:
     """Return the path of the records in a list response, and the records."""
     if isinstance(response, list):
         return ROOT_PATH, rows_in([response])
@@ -244,7 +289,7 @@ def find_resource(api: Api, kind: str, *, personal: bool) -> Resource | None:
 
     def is_list(endpoint: Endpoint) -> bool:
         path = endpoint.path.rstrip("/")
-        if kind_named(collection_of(path) or "") != kind or path.endswith("}"):
+        if kind_named(collection_of(path) or "") != kind or "{" in path.rpartition("/")[2]:
             return False
         under_patient = (
             path.count("{") == 1 and kind_named(collection_of(path.partition("{")[0]) or "") == "policy"
@@ -268,6 +313,17 @@ def find_resource(api: Api, kind: str, *, personal: bool) -> Resource | None:
     return None if best is None else Resource(best, api, personal=personal)
 
 
+def _session_login(endpoint: Endpoint) -> dict[str, Any] | None:
+    """Return the login for an endpoint that exchanges a name and a password for a token."""
+    sent = members_of([endpoint.body])
+    user, password = named("user(name)? login email identifier identity", sent), named("password", sent)
+    token = named("access(token)? (auth|id)?token jwt key", members_of([endpoint.response]), nested=True)
+    if not (user and password and token):
+        return None
+    body = {user: "{client_id}", password: "{client_secret}"}
+    return {"by": "session", "at": endpoint.path, "body": body, "token": token}
+
+
 def shared_keys(api: Api) -> dict[str, Any]:
     """Return the authentication and the error format."""
     login: dict[str, Any] = {"by": "none"}
@@ -284,6 +340,8 @@ def shared_keys(api: Api) -> dict[str, Any]:
             if scheme["tokenUrl"]
             else {"by": "fixed token"}
         )
+    if login["by"] in ("none", "fixed token"):
+        login = next(filter(None, map(_session_login, api.logins)), login)
     keys["login"] = Guess(login, _("the authentication method; the secrets belong in systems.toml"))
     if scheme is not None and key_header and key_header.lower() != "authorization":
         keys["headers"] = Guess(

@@ -12,7 +12,7 @@ KINDS: Final = {
     "organization": "(medical)?organi[sz]ations? clinics? lpus? facilit(y|ies) hospitals? "
     "offices? businesses",
     "policy": "patients? polic(y|ies) persons? people insured (patient)?cards? clients? customers?",
-    "schedule": "schedules? timetables?",
+    "schedule": "schedules? timetables? doctors? practitioners? physicians?",
     "slot": "(time)?slots?",
     "visit": "(individual)?appointments? visits? bookings? receptions? encounters?",
     "result": "(lab|laboratory|test)?results? (lab|diagnostic)reports? labs? labtests? "
@@ -20,6 +20,8 @@ KINDS: Final = {
     "vaccination": "vaccinations? immuni[sz]ations? patientvaccine(s|records) shots",
     "request": "requests? applications?",
 }
+_KEY: Final = re.compile(r"\([^/]*\)")
+"""An ID that follows the name of its collection, as in `Patients({ID})`."""
 LIST_VERBS: Final = "changes changed list search query find"
 PATIENT_ID: Final = "(patient|person|client|customer|card)(id|uid|uuid|guid|ref|no|code|linksself)? pid"
 POLICY_NUMBER: Final = "policy(number|no)? enp oms(number)?"
@@ -36,7 +38,9 @@ PAGE: Final = "page(no|num|number|index)?"
 OFFSET: Final = "offset skip start(index)?"
 TOKEN: Final = "(next|page|continuation)*(token|cursor) continuation after"  # noqa: S105  # parameter names
 NEXT: Final = "(odata)?next(page)?(token|cursor|url|link)? cursor continuation(token)?"
-TOTAL: Final = "total(count|entries|items|elements|records)?"
+TOTAL: Final = "total(count|entries|items|elements|records)? odatacount"
+EXPAND: Final = "expand include embed populate with"
+LOGIN: Final = "(auth|obtain|api)?token(auth)? (log|sign)in auth(enticate)? sessions? jwt"
 ITEMS: Final = "items data results rows content records entries value list"
 CODES: Final = {
     "male": "m man",
@@ -70,6 +74,15 @@ def kind_named(name: str) -> str | None:
 def collection_of(path: str) -> str | None:
     """Return the segment of a URL that names a known kind, ignoring IDs and verbs after it."""
     names = [
-        name for name in re.split("[/:]", path) if name and "{" not in name and not named(LIST_VERBS, [name])
+        name
+        for name in re.split(r"[/:]", _KEY.sub("/", path))
+        if name and "{" not in name and not named(LIST_VERBS, [name])
     ]
     return names[-1] if names and kind_named(names[-1]) else None
+
+
+def bookkeeping(paths: Iterable[str]) -> list[str]:
+    """Return the members that only state when or by whom a row was created or saved."""
+    return [
+        path for path in paths if named(f"{CHANGED} (date)?created(at|on|by)? (modified|updated)by", [path])
+    ]

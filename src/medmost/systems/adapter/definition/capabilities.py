@@ -51,7 +51,7 @@ def _limits(system: SystemFile) -> Iterator[Message]:
     if system.record.version.order == "time":
         yield _(
             "The modification time is used as the version, so two changes within one tick of the system's "
-            "clock count as one until the next change or audit."
+            "clock are told apart only by their content."
         )
     if not reports_deletes(system):
         yield _(
@@ -101,3 +101,21 @@ def repeats_creates_safely(system: SystemFile) -> bool:
 
 def reports_deletes(system: SystemFile) -> bool:
     return system.tombstones is not None or system.record.deleted is not None or bool(system.read.gone)
+
+
+def announces_everything(system: SystemFile) -> bool:
+    """Return whether the file declares that the list has every change, and nothing contradicts that."""
+    lists_deletes = system.tombstones is not None or system.record.deleted is not None
+    has_versions = system.record.version.order == "number"
+    refers = bool(system.depends or system.ids.keys() - {"patient"})
+    return system.announces_changes and lists_deletes and has_versions and not refers
+
+
+def is_sorted(system: SystemFile) -> bool:
+    """Return whether a list can be read in ranges of modification times.
+
+    A custom class promises no order, and a FHIR record is assembled from resources with different times.
+    """
+    if system.python or system.fhir or system.system == "fhir-r4":
+        return False
+    return system.lists_changes and system.list.order == "changed" and system.list.pages.by != "whole"

@@ -65,7 +65,8 @@ class _Validator:
         yield from self._writes()
         yield from self._bulk()
         yield from self._find()
-        yield from self._deletes()
+        yield from self._ids()
+        yield from self._depends()
         yield from self._meanings()
         yield from self._added()
 
@@ -383,22 +384,40 @@ class _Validator:
                                 where, _('"{place}" is not a valid path').format(place=placeholder)
                             )
 
-    def _deletes(self) -> Iterator[_LineError]:
-        system = self._system
-        has_versions = system.tombstones is not None or system.record.deleted is not None
-        if system.read.gone and not has_versions and not system.lists_per_patient:
-            yield self._error(
-                "$.read.gone",
-                _(
-                    "`read.gone` requires `tombstones` or `record.deleted` to provide the version of a "
-                    "deleted record"
-                ),
-            )
+    def _ids(self) -> Iterator[_LineError]:
+        references = self._system.ids
+        for name, config in references.items():
+            where = f"$.ids.{name}"
+            if isinstance(config.shows, dict):
+                names_are_valid = all(member and "." not in member for member in config.shows)
+                if not (config.shows and names_are_valid and all(map(paths.parse, config.shows.values()))):
+                    yield self._error(f"{where}.shows", _("`shows` must map names without periods to paths"))
+            if not {*(config.match or ())} <= config.shown.keys():
+                yield self._error(f"{where}.match", _("`match` may list only the names in `shows`"))
+            visited, through = {name}, config.through
+            while through in references and through not in visited:
+                visited.add(through)
+                through = references[through].through
+            if through is not None or (config.through and config.writes):
+                message = _(
+                    "`through` must name another entry of `ids`, without a cycle and without `writes`"
+                )
+                yield self._error(f"{where}.through", message)
+
+    def _depends(self) -> Iterator[_LineError]:
+        for index, dependency in enumerate(self._system.depends):
+            where = f"$.depends[{index}]"
+            if (dependency.parent is None) == (dependency.at is None):
+                yield self._error(where, _("specify exactly one of `parent` and `at`"))
+            if self._system.lists_per_patient or self._system.fhir is not None:
+                yield self._error(where, _("`depends` applies neither to per-patient lists nor to FHIR"))
+            yield from self._names(f"{where}.records", dependency.records or "", ("collection",))
+            yield from self._parameters(where, self._system.list.method, dependency.ask or {}, _LIST)
 
     def _added(self) -> Iterator[_LineError]:
         """Check that the members added under `medmost` are unique and not combined with `references`."""
         names: set[str] = set()
-        for keyword in ("ids", "times", "signs"):
+        for keyword in ("ids", "times", "signs", "constants"):
             for name in getattr(self._system, keyword):
                 if self._system.references:
                     message = _(

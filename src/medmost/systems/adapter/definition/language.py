@@ -359,8 +359,27 @@ class NamedRecord(FileSection, frozen=True):
 
     id: FieldPath  # the path of the ID, or of a URL that ends with it
     of: NonEmptyString  # the collection of the referenced record
-    shows: FieldPath  # the path of the referenced record's number, which the mappings use
+    # The path of the referenced record's number, which the mappings use, or several paths by name.
+    shows: FieldPath | dict[str, FieldPath]
     writes: FieldPath | None = None  # the path of the ID in a write, if it differs
+    through: NonEmptyString | None = None  # the reference whose record contains `id`
+    match: tuple[str, ...] | None = None  # the names in `shows` that a write must match; defaults to all
+
+    @property
+    def shown(self) -> dict[str, str]:
+        """The paths by name. A single path has an empty name."""
+        return {"": self.shows} if isinstance(self.shows, str) else self.shows
+
+
+class Dependency(FileSection, frozen=True):
+    """A collection whose rows are part of a record, but do not change its modification time."""
+
+    on: NonEmptyString  # a collection or a kind
+    parent: FieldPath | None = None  # the path of the record's ID in a row
+    at: FieldPath | None = None  # the path of the row's ID in a record
+    changed: FieldPath | None = None  # these three replace the settings that the collection inherits
+    records: Address | None = None
+    ask: Body | None = None
 
 
 class DividedTime(FileSection, frozen=True):
@@ -412,6 +431,9 @@ class KindSettings(FileSection, frozen=True):
     ids: Override = msgspec.UNSET
     times: Override = msgspec.UNSET
     signs: Override = msgspec.UNSET
+    constants: Override = msgspec.UNSET
+    depends: tuple[Any, ...] | msgspec.UnsetType | None = msgspec.UNSET
+    announces_changes: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class SystemFile(FileSection, frozen=True):
@@ -444,6 +466,9 @@ class SystemFile(FileSection, frozen=True):
     ids: dict[str, NamedRecord] = {}  # name under `medmost` -> a reference by ID
     times: dict[str, DividedTime] = {}  # name under `medmost` -> the paths of its date and time
     signs: dict[str, dict[str, Sign]] = {}  # name under `medmost` -> value -> condition; first match wins
+    constants: dict[str, NonEmptyString] = {}  # name under `medmost` -> its value in every record
+    depends: tuple[Dependency, ...] = ()
+    announces_changes: bool = False  # the list includes every change, even to the rows that a record embeds
     tombstones: Tombstones | None = None
     webhooks: Webhooks | None = None
     environment: Literal["shown", "not shown"] = "shown"  # whether the system reports its environment
@@ -477,6 +502,18 @@ class SystemFile(FileSection, frozen=True):
     def lists_changes(self) -> bool:
         """Whether a polling cycle requests only the records that have changed."""
         return "since" in self.list_placeholders and not self.lists_per_patient
+
+    @property
+    def infers_deletes(self) -> bool:
+        """Whether the only sign of a deletion is the response to a read of the record."""
+        return bool(self.read.gone) and self.tombstones is None and self.record.deleted is None
+
+    @property
+    def added_paths(self) -> tuple[str, ...]:
+        """The paths under `medmost` that mappings can read."""
+        ids = (f"{name}.{member}".rstrip(".") for name, config in self.ids.items() for member in config.shown)
+        patient = ("patient",) if self.nested_in_patient else ()
+        return (*ids, *self.times, *self.signs, *self.constants, *patient)
 
     @property
     def nested_in_patient(self) -> bool:

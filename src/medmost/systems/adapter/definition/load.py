@@ -131,6 +131,10 @@ def _extend(source: YamlSource) -> None:
     base = _extended(SHIPPED / f"{name}.yaml")
     # A login and a set of collections are replaced, because a mixture of two makes no sense.
     replaced = {"login", "collections"} & source.plain.keys()
+    # Assurances about the built-in API say nothing about another one.
+    replaced.add("announces_changes")
+    if isinstance(listing := source.plain.get("list"), dict) and listing.keys() & {"pages", "next"}:
+        base.plain = _merged(base.plain, {"list": {"pages": {"stable": None}}})
     source.plain = _merged({key: v for key, v in base.plain.items() if key not in replaced}, source.plain)
 
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 from email.utils import parsedate_to_datetime
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -25,6 +25,7 @@ from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.contract import Cursor, KnownRecords, Page
 from medmost.systems.error_mapping import invalid_response_error
+from medmost.systems.http.limits import gather_requests
 from medmost.systems.settings import SystemSettings
 from medmost.translation import gettext as _
 
@@ -169,7 +170,7 @@ class PageReader:
                 raise invalid_response_error(self.side, _("a listed record does not exist"))
             return msgspec.structs.replace(observation, stamp=form.stamp(row) or observation.stamp)
 
-        return list(await asyncio.gather(*map(read, rows)))
+        return await gather_requests([partial(read, row) for row in rows])
 
     async def deleted_since(self, kind: str, since: datetime | None) -> list[Observation]:
         """Return the deletions since a time (all, if None), if the system has a separate list of them."""

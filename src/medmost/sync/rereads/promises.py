@@ -1,0 +1,115 @@
+"""The longest time for which a change that polling cannot see goes unnoticed, and the current ages.
+
+Ages are stored for each pass over a group of records. A pass vouches for the time at which it started.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, Literal, NamedTuple
+
+import msgspec
+
+from medmost.config.settings import AuditSettings
+from medmost.domain.kinds import Kind
+from medmost.domain.record import Side
+from medmost.store import settings
+from medmost.store.history import journal
+from medmost.store.transaction import Transaction
+from medmost.systems.adapter.definition.capabilities import announces_everything
+from medmost.systems.adapter.definition.language import SystemFile
+
+DAY: Final = 86400.0
+TRACKED_SINCE: Final = "verified.since"
+Group = Literal["upcoming", "recent", "all"]
+Method = Literal["verification", "audit", "polling"]
+
+
+class Promise(NamedTuple):
+    """The number of seconds within which a group of a kind's records is read again, if there is a limit."""
+
+    kind: str
+    group: Group
+    method: Method
+    seconds: float | None
+
+
+class Passes(msgspec.Struct, omit_defaults=True):
+    """The last complete pass over a group, and the pass in progress."""
+
+    verified_at: float | None = None
+    seconds: float = 0.0
+    rows_per_page: int = 0
+    oldest_ms: int | None = None  # the earliest modification time of an upcoming appointment
+    started_at: float | None = None
+    resume_ms: int = 0
+
+
+def promises_for(kind: Kind, system: SystemFile, audit: AuditSettings) -> list[Promise]:
+    """Return the promises for one kind of the clinic system, narrowest group first."""
+    if kind.source is Side.GOSUSLUGI:
+        return []
+    if system.lists_per_patient:
+        return [Promise(kind.name, "all", "polling", None)]
+    if system.python or announces_everything(system) or not audit.verify_share:
+        # The rotation can end one audit late, because the list grows in the meantime.
+        return [Promise(kind.name, "all", "audit", (audit.rotation_days + 1) * DAY if audit.at else None)]
+    limits: dict[Group, float] = {}
+    if kind.is_appointment:
+        limits["upcoming"] = audit.verify_upcoming
+    elif kind.personal:
+        limits["recent"] = audit.verify_recent
+    limits = {group: seconds for group, seconds in limits.items() if seconds < audit.verify_all}
+    limits["all"] = audit.verify_all
+    return [Promise(kind.name, group, "verification", seconds) for group, seconds in limits.items()]
+
+
+def load(tx: Transaction, kind: str, group: Group) -> Passes:
+    stored = settings.setting(tx, f"verified.{kind}.{group}")
+    return Passes() if stored is None else msgspec.json.decode(stored, type=Passes)
+
+
+def save(tx: Transaction, kind: str, group: Group, passes: Passes) -> None:
+    settings.set_setting(tx, f"verified.{kind}.{group}", msgspec.json.encode(passes).decode())
+
+
+def verified_at(tx: Transaction, promise: Promise, now: float) -> float:
+    """Return the time since which every record of a group has been read."""
+    times = [journal.first_entry_at(tx) or now]  # no record was read earlier
+    if promise.method == "verification":
+        times += [load(tx, promise.kind, group).verified_at or 0.0 for group in {promise.group, "all"}]
+    elif promise.method == "audit":
+        query = "SELECT MIN(verified_at), MIN(since_ms), SUM(until_ms - since_ms), MAX(until_ms) "
+        query += "FROM audit_coverage WHERE kind = ? AND side = ?"
+        oldest, start_ms, covered_ms, end_ms = tx.execute(query, (promise.kind, Side.EMIAS.value)).fetchone()
+        times += [oldest] if start_ms == 0 and covered_ms == end_ms else []
+    else:
+        query = "SELECT listed_until FROM cursor WHERE system = ? AND kind = ?"
+        times += [row[0] or 0.0 for row in tx.execute(query, (Side.EMIAS.value, promise.kind))]
+    return float(max(times))
+
+
+class Age(msgspec.Struct, frozen=True):
+    """The age in seconds of the oldest unverified record in a group, and its limit."""
+
+    kind: str
+    group: Group
+    method: Method
+    seconds: float
+    limit_seconds: float | None
+    overdue: bool
+    pass_seconds: float  # the duration of the last pass
+
+
+def ages(tx: Transaction, promises: Mapping[str, list[Promise]], now: float) -> list[Age]:
+    """Return the age of each group. After an upgrade, a group is overdue only after it has had its time."""
+    tracked_seconds = now - float(settings.setting(tx, TRACKED_SINCE) or now)
+    result = []
+    for promise in (promise for of_kind in promises.values() for promise in of_kind):
+        seconds = max(0.0, now - verified_at(tx, promise, now))
+        overdue = promise.seconds is not None and min(seconds, tracked_seconds) > promise.seconds
+        pass_seconds = load(tx, promise.kind, promise.group).seconds
+        result.append(
+            Age(promise.kind, promise.group, promise.method, seconds, promise.seconds, overdue, pass_seconds)
+        )
+    return result

@@ -181,6 +181,8 @@ TABLES: dict[str, dict[str, tuple[str, str, tuple[Callable[..., Any], Callable[.
         ),
         "cancel_reason": ("Причина отмены", "cancelReason", TEXT),
         "comment": ("Комментарий", "comment", TEXT),
+        "visit_form": ("Вид приёма", "visitForm", TEXT),
+        "patient_instructions": ("Указания пациенту", "patientInstruction", TEXT),
         "booked_by": (
             "Кем записан",
             "source",

@@ -238,7 +238,8 @@ def _without_notes(read: Reader, name: str) -> Reader:
 
     def read_without_notes(doc: Doc) -> Reading:
         reading = read(doc)
-        reading.fields[name] = without_notes(reading.fields.get(name))
+        if isinstance(comment := reading.fields.get(name), str):
+            reading.fields[name] = without_notes(comment)
         return reading
 
     return read_without_notes
@@ -253,11 +254,11 @@ def _start_field(rule: KindRule) -> str | None:
 
 
 def _rejected_move_field(rule: KindRule) -> str | None:
-    """Return `on_refused_move` if it is a text field that medmost can write in both systems."""
+    """Return `on_refused_move` if it is a text field that medmost can write at Gosuslugi."""
     for field in rule.fields:
-        if field.name == rule.on_refused_move and (field.source or rule.source) is None:
-            is_text = all((lens := lens_of(field, side)) and lens.canon == "text" for side in BOTH)
-            return field.name if is_text else None
+        if field.name == rule.on_refused_move and (field.source or rule.source) is not Side.GOSUSLUGI:
+            lens = lens_of(field, Side.GOSUSLUGI)
+            return field.name if lens is not None and lens.canon == "text" else None
     return None
 
 

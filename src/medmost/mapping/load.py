@@ -20,6 +20,7 @@ from medmost.mapping.crosswalk import CrosswalkTable, load_crosswalks, with_code
 from medmost.mapping.example_times import with_canonical_times
 from medmost.mapping.language import KindRule, load_rules
 from medmost.mapping.restrictions import withholding_services
+from medmost.mapping.version import VISIT_EXTRAS
 from medmost.translation import gettext as _
 
 BUILTIN_DIR = Path(__file__).parent / "kinds"
@@ -123,7 +124,7 @@ def _load(
     folders: KindFolders | None = None,
 ) -> tuple[KindMapping, YamlSource]:
     rule, source = load_rules(path, *below)
-    rule = with_canonical_times(rule)
+    rule = _with_adapted_extras(with_canonical_times(rule))
     folders = folders or KindFolders()
     if (supported := folders.supported) is not None:  # do not wait for a parent kind that is not synchronized
         parents = {field: parent for field, parent in rule.parents.items() if parent in supported}
@@ -133,6 +134,18 @@ def _load(
         if mapping.rule.source is None:
             mapping = KindMapping(_one_way(mapping.rule, side))
     return mapping, source
+
+
+def _with_adapted_extras(rule: KindRule) -> KindRule:
+    """Adapt the newer fields of a visit to an overlay that is one-way, or removes or reuses their paths."""
+    others = [field.emias.at for field in rule.fields if field.emias and field.name not in VISIT_EXTRAS]
+    fields = list(rule.fields)
+    for index, field in enumerate(fields):
+        if rule.kind == "visit" and field.name in VISIT_EXTRAS:
+            place = None if field.emias is None or field.emias.at in others else field.emias
+            source = field.source if place and field.gosuslugi and rule.source is None else None
+            fields[index] = msgspec.structs.replace(field, emias=place, source=source)
+    return msgspec.structs.replace(rule, fields=tuple(fields))
 
 
 def _one_way(rule: KindRule, source: Side) -> KindRule:

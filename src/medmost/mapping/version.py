@@ -17,6 +17,8 @@ from medmost.operations.results import RuleChange
 WORDING = frozenset({"title", "example", "examples", "sample", "fhir", "data", "nsi", "reason"})
 """Keywords that do not affect the values that are read or written."""
 _CONNECTOR_REMARKS = "extension[url=urn:medmost:remarks].valueString"
+VISIT_EXTRAS = frozenset({"visit_form", "patient_instructions"})
+"""Optional fields of the built-in visit that an earlier release did not have, and that most visits lack."""
 
 
 def meaning(rule: KindRule) -> dict[str, Any]:
@@ -67,7 +69,10 @@ def changes_restrictions(old: dict[str, Any], new: dict[str, Any]) -> bool:
 def _is_inert(field: dict[str, Any]) -> bool:
     """Return whether a new field cannot change a stored record's copy."""
     is_derived = field.get("emias", {}).get("at") == _CONNECTOR_REMARKS  # no stored document has it yet
-    return (is_derived or ("gosuslugi" in field) != ("emias" in field)) and not field.get("required")
+    is_extra = field["name"] in VISIT_EXTRAS  # it is sent with the next change of a visit
+    return (is_derived or is_extra or ("gosuslugi" in field) != ("emias" in field)) and not field.get(
+        "required"
+    )
 
 
 def _only_accepts_more(change: RuleChange) -> bool:

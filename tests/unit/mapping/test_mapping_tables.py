@@ -85,7 +85,10 @@ def test_every_field_has_metadata() -> None:
     bare = [
         leaf.name
         for _, _, leaf in FLAT
-        if leaf.example is None and is_mapped_on_both_sides(leaf) and not getattr(leaf, "rows", ())
+        if leaf.example is None
+        and not leaf.examples
+        and is_mapped_on_both_sides(leaf)
+        and not getattr(leaf, "rows", ())
     ]
     assert bare == []
     assert all(mapping.rule.sample is not None for mapping in MAPPINGS.values())

@@ -14,6 +14,7 @@ from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import FieldRule, Place, RowField
 from medmost.mapping.overlay import ONLY_REMARKS
 from medmost.mapping.preview import found_at
+from medmost.mapping.version import VISIT_EXTRAS
 from medmost.translation import EMPTY, Message, join, verbatim
 from medmost.translation import gettext as _
 
@@ -64,6 +65,7 @@ def coverage_of(
         absent = [
             field
             for field, place in located
+            if field.name not in VISIT_EXTRAS
             if rows and not present[field.name] and members.keys().isdisjoint((place.at, *place.also))
         ]
         suggestions = likely_members(absent, side, unmapped)

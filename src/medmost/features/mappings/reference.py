@@ -86,10 +86,10 @@ MEANINGS: dict[tuple[str, str], Message] = {
     ("KindRule", "moved_to"): _("The field that refers to the record that replaces this one"),
     ("KindRule", "on_refused"): _(
         "Maps a rejection category or code to values for the source record. "
-        "`null` is the error message, `at` is the rejecting system, and `*` matches any other final rejection"
+        "`null` is the reason, `at` is the rejecting system, and `*` matches any other final rejection"
     ),
     ("KindRule", "on_refused_move"): _(
-        "The field that receives the reason if EMIAS rejects a move. Only a two-way text field is written"
+        "The text field that shows at Gosuslugi why a move or a cancellation was declined"
     ),
     ("KindRule", "review"): _(
         "The changes that become conflicts for an operator, by the system in which they are made: "

@@ -25,6 +25,7 @@ from medmost.mapping.formats import Lens, code_text
 from medmost.mapping.language import Example, FieldRule, RowField
 from medmost.mapping.preview import describe_problem
 from medmost.mapping.value_errors import BadValue
+from medmost.mapping.version import VISIT_EXTRAS
 from medmost.translation import EMPTY, Message
 from medmost.translation import gettext as _
 
@@ -325,7 +326,8 @@ def _check_sample_value(
         yield _mismatch_error(
             errors, f"{field.name}.{inner.name}", side, example=inner.example, read=rows, where=where
         )
-    if not field.rows and read != field.example:
+    is_optional = field.name in VISIT_EXTRAS and field.example is None  # the sample may predate the field
+    if not field.rows and read != field.example and not is_optional:
         yield _mismatch_error(errors, field.name, side, example=field.example, read=read, where=where)
 
 

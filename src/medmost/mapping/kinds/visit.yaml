@@ -1,4 +1,4 @@
-# A visit to a doctor. Both systems can book and cancel it. EMIAS owns the data that the clinic records.
+# A visit to a doctor. The portal can ask to book, move or cancel it, and the clinic decides.
 kind: visit
 collection: visits
 title: {ru: Запись на приём, en: Visit}
@@ -14,9 +14,9 @@ moved_from: movedFrom # EMIAS reschedules a visit by canceling it and creating a
 moved_to: movedTo
 review: {gosuslugi: {deletes: past}} # a citizen can remove a future booking, but not the history
 on_refused:
-  slot_taken: {at: emias, status: rejected, cancel_reason: null} # null is replaced with the rejection's message
+  slot_taken: {at: emias, status: rejected, cancel_reason: null} # null is replaced with a sentence for the citizen
   "*": {at: emias, status: rejected, cancel_reason: null} # any other rejection, once retries have ended
-on_refused_move: comment # the portal returns to the clinic's time, and this field explains why
+on_refused_move: comment # at the portal, this field explains a declined move or cancellation
 clinical_parts: {emias: {}} # no part contains clinical findings
 
 fields:
@@ -160,6 +160,28 @@ fields:
     gosuslugi: {at: Комментарий, as: text}
     emias: {at: comment, as: text}
     example: Первичный приём
+
+  - name: visit_form # for example, a video consultation or a home visit
+    title: {ru: Вид приёма, en: Form of the visit}
+    fhir: Appointment.serviceType
+    data: health
+    on_invalid: omit
+    source: emias
+    gosuslugi: {at: Вид приёма, as: text}
+    emias: {at: visitForm, as: text}
+    examples:
+      - {value: Телемедицина, gosuslugi: Телемедицина, emias: Телемедицина}
+
+  - name: patient_instructions
+    title: {ru: Указания пациенту, en: Instructions for the patient}
+    fhir: Appointment.patientInstruction
+    data: health
+    on_invalid: omit
+    source: emias
+    gosuslugi: {at: Указания пациенту, as: text}
+    emias: {at: patientInstruction, as: text}
+    examples:
+      - {value: Приходите натощак, gosuslugi: Приходите натощак, emias: Приходите натощак}
 
   - name: booked_by
     title: {ru: Кем записан, en: Booked by}

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Any
 
 from medmost.domain.record import Doc
+from medmost.systems.fhir.comments import with_citizens_part
 from medmost.systems.fhir.contacts import current_contact, current_name, full_name, name_parts
 from medmost.systems.fhir.datatypes import UnreadableError, copied, element, elements, strings
 from medmost.systems.fhir.graph import Graph
@@ -58,6 +59,8 @@ def updated(stored: Doc, base: Doc, edited: Doc, graph: Graph) -> Doc:
             )
         elif name == "name" and stored.get("resourceType") == "Patient":
             _update_name(result, base, edited, graph.today)
+        elif name == "comment" and stored.get("resourceType") == "Appointment":
+            result[name] = with_citizens_part(stored.get(name), edited.get(name))
         elif name in ("participant", "supportingInformation"):
             _update_entries(
                 result,

@@ -30,6 +30,7 @@ from support.memory.fhir_clinic import (
     slot,
 )
 
+OWN_COMMENT = "[Госуслуги] Опоздаю [/Госуслуги]"
 OLD_PHONE = {"system": "phone", "value": "+79100000001", "use": "old"}
 PHONE = {"system": "phone", "value": "+79100000002", "use": "mobile"}
 MAIDEN_NAME = {"use": "maiden", "family": "Старая"}
@@ -115,7 +116,27 @@ async def test_rejected_appointment_releases_its_slot_and_reports_the_reason() -
 
 async def test_update_of_an_appointment_adds_nothing_from_its_slot() -> None:
     clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment())
-    assert await clinic.update("visit", "a", comment="Опоздаю") == appointment(comment="Опоздаю")
+    assert await clinic.update("visit", "a", comment="Опоздаю") == appointment(comment=OWN_COMMENT)
+
+
+async def test_citizen_sees_instructions_and_their_own_comment_but_no_staff_notes() -> None:
+    forms, notes = [{"text": "Терапия"}, {"coding": [{"display": "Телемедицина"}]}], "Конфликтный пациент"
+    stored = appointment(serviceType=forms, patientInstruction="https://video.example/17", comment=notes)
+    clinic = Clinic(*directory(), patient(), slot(status="busy"), stored)
+    names = ("visit_form", "patient_instructions", "comment")
+    shown = ["Терапия; Телемедицина", "https://video.example/17", None]
+    assert [*map((await clinic.fields("visit", "a")).get, names)] == shown
+    assert await clinic.update("visit", "a", comment="Опоздаю") == stored | {
+        "comment": f"{notes}\n{OWN_COMMENT}"
+    }
+    assert (await clinic.fields("visit", "a"))["comment"] == "Опоздаю"
+    assert await clinic.update("visit", "a", comment=None) == stored
+
+
+async def test_comment_of_a_new_booking_is_read_back() -> None:
+    clinic = Clinic(*directory(), patient(), slot())
+    created = await clinic.create("visit", BOOKING | {"comment": "Опоздаю"})
+    assert (await clinic.fields("visit", created.ref))["comment"] == "Опоздаю"
 
 
 async def test_version_conflict_is_recognized_without_its_message() -> None:

@@ -35,7 +35,9 @@ fields:
       - {value: cancelled, gosuslugi: Отменена, emias: cancelled}
       - {value: rejected, gosuslugi: Отклонена, emias: entered-in-error}
   - {name: cancel_reason, emias: {at: cancelationReason.text}}
-  - {name: comment, emias: {at: comment}}
+  - {name: comment, emias: {at: comment}} # the connector passes only the citizen's own part
+  - {name: visit_form, emias: {at: "serviceType[0].text"}}
+  - {name: patient_instructions, emias: {at: patientInstruction}}
   - name: booked_by
     emias: {at: "appointmentType.coding[system=urn:medmost:booked-by].code"}
 sample:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from medmost.domain.record import Doc
+from medmost.systems.fhir.comments import citizens_part
 from medmost.systems.fhir.contacts import address_text, keep_current_contacts
 from medmost.systems.fhir.datatypes import (
     by_preference,
@@ -12,6 +13,7 @@ from medmost.systems.fhir.datatypes import (
     elements,
     fill_text,
     has_ended,
+    label,
     period_days,
     string,
     trim_fractions,
@@ -74,6 +76,10 @@ def appointment(record: Normalized, graph: Graph) -> None:
         record.unread.append("status")
     for concept in (*elements(doc, "specialty"), element(doc, "cancelationReason")):
         fill_text(concept)
+    if forms := [text for concept in elements(doc, "serviceType") if (text := label(concept))]:
+        doc["serviceType"][0]["text"] = "; ".join(dict.fromkeys(forms))
+    if "comment" in doc:  # an explicit null does not count as a field that the server has lost
+        doc["comment"] = citizens_part(doc["comment"])
     participants = elements(doc, "participant")
     record.unread += _participant_problems(doc, participants)
     participants.sort(key=lambda entry: (entry.get("status") == "declined", not _is_main(entry)))

@@ -8,7 +8,7 @@ passes it to the components that need it.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final
+from typing import TYPE_CHECKING, Final
 
 from prometheus_client import (
     CONTENT_TYPE_LATEST,
@@ -21,6 +21,9 @@ from prometheus_client import (
 
 from medmost.domain.states import DeliveryState, PairState, SendResult
 from medmost.i18n.brakes import REASONS
+
+if TYPE_CHECKING:
+    from medmost.features.status.schemas import Status, SystemStatus
 
 OTHER: Final = "other"
 CONTENT_TYPE: Final = CONTENT_TYPE_LATEST
@@ -121,22 +124,22 @@ class Metrics:
     def delivered(self, system: str, kind: str, seconds: float) -> None:
         self._delivered.labels(label("system", system), self._kind(kind)).observe(seconds)
 
-    def set_status(self, status: Mapping[str, Any]) -> None:
+    def set_status(self, status: Status) -> None:
         """Update the gauges from a status report. A value of None is unknown, and its series is removed."""
-        for name, system in status.get("systems", {}).items():
+        for name, system in status.systems.items():
             self._set_system(label("system", name), system)
-        for name, values in status.get("kinds", {}).items():
+        for name, values in status.kinds.items():
             kind = self._kind(name)
-            for state in sorted(LABELS["state"] & set(values)):
-                self._pairs.labels(kind, state).set(values[state])
-            _set(self._freshness, (kind,), values.get("freshness_seconds"))
-        for state in sorted(LABELS["delivery"] & set(status.get("deliveries", {}))):
-            self._deliveries.labels(state).set(status["deliveries"][state])
+            for state in sorted(LABELS["state"].intersection(values.__struct_fields__)):
+                self._pairs.labels(kind, state).set(getattr(values, state))
+            _set(self._freshness, (kind,), values.freshness_seconds)
+        for state in sorted(LABELS["delivery"].intersection(status.deliveries.__struct_fields__)):
+            self._deliveries.labels(state).set(getattr(status.deliveries, state))
         self._brakes.clear()
-        for brake in status.get("brakes", []):
-            self._brakes.labels(label("brake", brake["code"])).inc()
-        self._outdated.set(status.get("tasks", {}).get("outdated_copies", 0))
-        self._decided.set(status.get("decided_conflicts", 0))
+        for brake in status.brakes:
+            self._brakes.labels(label("brake", brake.code)).inc()
+        self._outdated.set(status.tasks.outdated_copies)
+        self._decided.set(status.decided_conflicts)
 
     def set_coverage(self, visible: int, total: int) -> None:
         _set(self._visible, ("gosuslugi",), visible / total if total else None)
@@ -168,15 +171,15 @@ class Metrics:
         for table, size in sizes.items():
             self._state.labels(table).set(size)
 
-    def _set_system(self, system: str, values: Mapping[str, Any]) -> None:
-        self._reachable.labels(system).set(bool(values.get("reachable")))
-        self._maintenance.labels(system).set(bool(values.get("maintenance")))
-        breaker = label("breaker", values.get("breaker"))
+    def _set_system(self, system: str, values: SystemStatus) -> None:
+        self._reachable.labels(system).set(values.reachable)
+        self._maintenance.labels(system).set(values.maintenance)
+        breaker = label("breaker", values.breaker)
         for state in sorted(LABELS["breaker"]):
             self._breaker.labels(system, state).set(state == breaker)
-        _set(self._token, (system,), values.get("token_seconds"))
-        _set(self._certificate, (system,), values.get("certificate_days"))
-        _set(self._calls, (system,), values.get("calls_per_minute"))
+        _set(self._token, (system,), values.token_seconds)
+        _set(self._certificate, (system,), values.certificate_days)
+        _set(self._calls, (system,), values.calls_per_minute)
 
     def render(self) -> bytes:
         return generate_latest(self.registry)

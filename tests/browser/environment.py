@@ -65,10 +65,10 @@ class BrowserEnv:
         """Open a page by its name in the menu."""
         await page.locator("#menu").get_by_role("link", name=name).click()
 
-    async def open_work_list(self, page: Page, name: str) -> None:
-        """Open a tab of the task list."""
+    async def open_task(self, page: Page, title: str) -> None:
+        """Open a task by a part of its title."""
         await self.open_page(page, "Задачи")
-        await page.locator(".work-lists").get_by_role("link", name=name).click()
+        await page.locator("[data-task]").get_by_role("link", name=title).click()
 
     async def policy(self, system: str, number: str) -> Body:
         name = {"emias": "policyNumber", "gosuslugi": "Номер полиса"}[system]

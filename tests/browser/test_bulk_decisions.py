@@ -22,7 +22,7 @@ async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(
         page = await browser.page(viewport={"width": 1280, "height": 900})
         token = await server.console.state.gate.sign_in("operator", PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
-        await page.goto(f"{server.url}/conflicts")
+        await page.goto(f"{server.url}/tasks?next=")
         counts = page.locator("[data-similar-count]")
         await expect(counts).to_have_text(["4"] * 8)
 
@@ -36,7 +36,7 @@ async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(
 
         await first.get_by_role("button", name="Во всех похожих").last.click()
         await expect(page.get_by_role("status")).to_have_text("Решение применено ко всем похожим конфликтам.")
-        await expect(page.locator("h1")).to_contain_text("0")
+        await expect(page.locator("h1")).to_have_text("Задача закрыта")
         await server.backend.synchronize()
         emias, gosuslugi = server.backend.emias, server.backend.gosuslugi
         assert {gosuslugi.doc("policy", ref)["Фамилия"] for ref in gosuslugi.refs("policy")} == {"Чижова"}

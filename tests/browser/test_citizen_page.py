@@ -191,8 +191,8 @@ async def test_wrong_record_is_reported_reviewed_and_resolved(env: Environment) 
     await run_operation(
         env.systems, "user.add", name="olga", role="operator", password=PASSWORD, actor="test"
     )
-    console = await BrowserEnv(env.systems, env.running, env.browser, []).sign_in("olga")
-    await console.locator("main a[href='/reports']").first.click()
+    console = await BrowserEnv(env.systems, env.running, env.browser, []).sign_in("olga", "/tasks")
+    await console.locator("[data-task=disputed] a").click()
     task = console.locator("[data-report]", has_text=title)
     await expect(task.locator("blockquote")).to_have_text(markup)
     await task.get_by_label("Ответ гражданину").fill("<i>Поликлиника</i> исправит запись")

@@ -31,7 +31,7 @@ async def test_operator_decision_reaches_both_systems(env: BrowserEnv) -> None:
     number = str(citizen["policy_number"])
     id_ = await env.create_conflict(citizen, "Сорокина", "Сорокин")
     page = await env.sign_in("anna")
-    await env.open_work_list(page, "Конфликты")
+    await env.open_task(page, "Конфликт в поле «Фамилия»")
     await save_translated_screenshots(page, "console-conflicts")
     await page.locator(f"[data-conflict='{id_}'] a").first.click()
     displayed = [
@@ -67,10 +67,10 @@ async def test_operator_decision_reaches_both_systems(env: BrowserEnv) -> None:
 async def test_conflict_is_resolved_from_the_list_with_one_key(env: BrowserEnv) -> None:
     citizen = env.linked[1]
     number, id_ = str(citizen["policy_number"]), await env.create_conflict(citizen, "Левина", "Лёвина")
-    page, second_page = await env.sign_in("anna", "/conflicts"), await env.sign_in("boris", "/own")
+    page, second_page = await env.sign_in("anna", "/tasks?cause=conflict"), await env.sign_in("boris", "/own")
     # Otherwise, a live update would remove the second operator's buttons before the click.
     await env.browser.add_script(second_page, DISABLE_LIVE_UPDATES)
-    await second_page.goto(f"{env.running.url}/conflicts")
+    await second_page.goto(f"{env.running.url}/tasks?cause=conflict")
     row = f"[data-conflict='{id_}']"
     await page.locator(row).get_by_role("button", name="Выбрать: ЕМИАС").press("Enter")
     await expect(page.locator(row).get_by_role("status")).to_have_text("выбрано значение ЕМИАС")
@@ -103,7 +103,7 @@ async def test_retried_dead_letter_reaches_only_its_target(env: BrowserEnv) -> N
     first, second = await env.dead_letters(env.linked[3:5])
     before = {system: await env.systems.last_effect(system) for system in ("gosuslugi", "emias")}
     page = await env.sign_in("anna")
-    await env.open_work_list(page, "Не доставлено")
+    await env.open_task(page, "Не доставлено")
     await page.locator(f"[data-dead-letter='{first}'] [name=id]").check()
     await page.get_by_role("button", name="Повторить выбранные").click()
     await expect(page.get_by_role("status")).to_have_text("Повторная отправка запущена.")

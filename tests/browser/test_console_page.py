@@ -14,15 +14,17 @@ from typing import Any
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow, save_translated_screenshots
+from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow
 from medmost.console.app import make_console
 from medmost.domain.record import Side
+from medmost.features.status.schemas import Status
 from medmost.operations.base import Attention
 from medmost.operations.conditions import Conditions, Disruption
 from medmost.operations.results import Coverage
 from medmost.server.http import serve
 from medmost.web.ports import ConsolePorts
 from support.console.users import PASSWORD, auth_with_accounts
+from support.status import status_with
 
 pytestmark = MARKS
 KINDS: dict[str, tuple[str, int, int, dict[str, int]]] = {
@@ -63,31 +65,21 @@ class StubBackend:
         }
         self.kinds = {name: kind_status(*numbers) for name, numbers in KINDS.items()}
         self.calls = 0
-        self.attention: list[Attention] = [
-            {
-                "what": "conflict",
-                "code": "MM-CONFLICT",
-                "kind": "policy",
-                "count": 2,
-                "since": "2026-11-23T07:00:00Z",
-            },
-            {"what": "refused", "kind": "visit", "system": "emias", "code": "MM-REFUSED", "count": 3},
-            {"what": "invalid", "kind": "result", "system": "emias", "code": "MM-INVALID"},
-        ]
+        self.attention: list[Attention] = []
 
-    async def status(self) -> dict[str, Any]:
+    async def status(self) -> Status:
         self.calls += 1
         deliveries = {"due": 12, "in_flight": 4, "waiting": 0, "awaiting_answer": 1, "dead": 0}
         healthy = all(system["reachable"] for system in self.systems.values())
-        return {
-            "healthy": healthy,
-            "systems": self.systems,
-            "kinds": self.kinds,
-            "deliveries": deliveries,
-            "decided_conflicts": 31,
-            "tasks": {"open": 3},
-            "oldest_delivery_seconds": 4,
-        }
+        return status_with(
+            healthy=healthy,
+            systems=self.systems,
+            kinds=self.kinds,
+            deliveries=deliveries,
+            decided_conflicts=31,
+            tasks={"open": 3, "waiting": 1, "waiting_citizens": 2},
+            oldest_delivery_seconds=4,
+        )
 
     async def hook(self, side: Side, headers: Mapping[str, str], body: bytes) -> int:
         return 204
@@ -169,10 +161,10 @@ async def screen(browser: MonitoredBrowser, tmp_path: Path) -> AsyncIterator[Scr
 async def test_page_updates_automatically(screen: Screen) -> None:
     page = await screen.open(viewport={"width": 1280, "height": 900})
     await expect(page.locator(".overview-header .pill")).to_have_text("Синхронизация работает, есть задачи")
-    await expect(page.locator("[data-chart][data-outages='1']")).to_have_count(4)
-    await expect(page.locator("[data-chart=errors] .series-emias")).to_have_text("ЕМИАС 32")
     await expect(page.locator("[data-banner]")).to_have_count(0)
-    await save_translated_screenshots(page, "console")
+    wall = await screen.open("/wall")
+    await expect(wall.locator("[data-chart][data-outages='1']")).to_have_count(4)
+    await expect(wall.locator("[data-chart=errors] .series-emias")).to_have_text("ЕМИАС 32")
     screen.backend.systems["emias"] = {
         **screen.backend.systems["emias"],
         "reachable": False,
@@ -180,10 +172,10 @@ async def test_page_updates_automatically(screen: Screen) -> None:
     }
     screen.backend.systems["gosuslugi"]["signer"] = "ecdsa"
     screen.backend.kinds["policy"]["level"] = 1000
-    await expect(page.locator("[data-system=emias] h3 .pill")).to_have_text("Нет связи")
+    await expect(wall.locator("[data-system=emias] h2 .pill")).to_have_text("Нет связи")
     await expect(page.locator("[data-health=unhealthy]")).to_be_visible()
-    await expect(page.locator("[data-kind=policy] .percent")).to_contain_text("100")
-    await expect(page.locator("[data-system=gosuslugi] .warning")).to_contain_text("ECDSA")
+    await expect(wall.locator("[data-kind=policy] .percent")).to_contain_text("100")
+    await expect(wall.locator("[data-system=gosuslugi] .warning")).to_contain_text("ECDSA")
     banner = page.locator("[data-banner=outage]")
     await expect(banner).to_contain_text("ЕМИАС: нет связи в очереди: 13")
     await expect(page).to_have_title(re.compile("^ЕМИАС: нет связи · "))
@@ -199,7 +191,7 @@ async def test_page_warns_when_it_is_stale(screen: Screen) -> None:
 
 
 async def test_page_fits_every_screen(screen: Screen) -> None:
-    page = await screen.open(viewport={"width": 360, "height": 800})
+    page = await screen.open("/wall", viewport={"width": 360, "height": 800})
     await expect(page.locator("[data-kind]")).to_have_count(8)
     for width in (360, 768, 1280):
         await page.set_viewport_size({"width": width, "height": 800})
@@ -215,7 +207,7 @@ async def test_page_is_readable_in_dark_mode(screen: Screen) -> None:
 
 
 async def test_language_is_switched_by_a_link(screen: Screen) -> None:
-    page = await screen.open()
+    page = await screen.open("/wall")
     await page.get_by_role("link", name="English").click()
     await expect(page.locator(".overview-header .pill")).to_have_text("Running, action needed")
     calls_before = screen.backend.calls

@@ -32,13 +32,15 @@ async def test_unknown_code_is_proposed_and_approved_by_two_users(
         server.backend.emias.put("policy", policy(3) | {"birthDate": "31.02.1980"})
         await server.backend.synchronize()
         page = await open_as(server, browser, "senior")
-        await page.goto(f"{server.url}/waiting?state=invalid")
-        code, date = page.locator("[data-cause='1']"), page.locator("[data-cause='2']")
+        await page.goto(f"{server.url}/tasks")
+        await page.get_by_role("link", name="Дата рождения").click()
+        await expect(page.locator("[data-pair]")).to_contain_text("31.02.1980")
+        await page.get_by_role("button", name="Составить письмо").click()
+        assert "Дата рождения: неверный формат" in await page.locator("#letter").input_value()
+        await page.get_by_role("link", name="Следующая задача").click()
+        code = page.locator("[data-cause]")
         await expect(code.locator("h2")).to_contain_text("PAUSED")
         await expect(code.locator("h2")).to_contain_text("3")
-        await expect(date).to_contain_text("31.02.1980")
-        await date.get_by_text("Сообщение для клиники").click()
-        assert "«Дата рождения» заполнено неверно" in await date.locator("textarea").input_value()
         assert await axe_violations(page) == []
         await page.set_viewport_size({"width": 390, "height": 800})
         assert await has_no_overflow(page)
@@ -58,7 +60,7 @@ async def test_unknown_code_is_proposed_and_approved_by_two_users(
         await expect(admin_page.get_by_role("status")).to_be_visible()
         await server.backend.synchronize()
         await page.reload()
-        await expect(page.locator("[data-cause]")).to_have_count(1)
+        await expect(page.locator("h1")).to_have_text("Задача закрыта")
         gosuslugi = server.backend.gosuslugi
         assert [gosuslugi.doc("policy", ref)["Статус"] for ref in gosuslugi.refs("policy")] == [
             "Приостановлен"

@@ -35,15 +35,20 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning"),  # Apprise imports it
     *MARKS,
 ]
-UNLINKED_ROUTES = {"/sign-in/again", "/sign-out", "/own/reading"}
-"""Routes that the console requests itself, or that only the account menu links to."""
+REDIRECTS = {"/conflicts", "/waiting", "/dead", "/reports"}
+"""Each of these opens a filter of the task list, with the actions for its records."""
+UNLINKED_ROUTES = {"/sign-in/again", "/sign-out", "/own/reading", *REDIRECTS}
+"""Routes that the console requests itself, that only the account menu links to, or that only redirect."""
 CONDITIONAL_ACTIONS = {
     "/own/passkey",
     "/own/passkey/remove",
     "/conflicts/{id_:int}/restore",
     "/conflicts/{id_:int}/undo",
     "/bulk/{id_:int}/undo",
+    "/pairs/{pair:int}/take",
     "/pairs/{pair:int}/leave",
+    "/pairs/accept",
+    "/pairs/{pair:int}/reopen",
     "/pairs/{pair:int}/withdrawn",
     "/pairs/{pair:int}/identity",
     "/links/{id_:int}/confirm",
@@ -52,8 +57,7 @@ CONDITIONAL_ACTIONS = {
 }
 """Forms that appear only in some cases, such as a passkey or a resolved conflict. Other tests cover them."""
 VIEWS = {
-    "/waiting": ("/waiting?state=invalid", "/waiting?state=refused"),
-    "/conflicts": ("/conflicts?state=resolved",),
+    "/tasks": tuple(f"/tasks?cause={cause}" for cause in ("conflict", "held", "dead", "report", "resolved")),
     "/help": ("/help?q=MM-CONFLICT",),
 }
 """Pages whose content differs substantially depending on the query string."""
@@ -201,7 +205,12 @@ async def test_every_page_is_accessible(matrix: Matrix, role: Role) -> None:
     page, problems = await matrix.sign_in_as(role, "ru"), list[object]()
     await matrix.browser.add_script(page, TRACKING_SCRIPT)
     await page.goto(f"{matrix.env.url}/own")
-    for url in [url for route in routes for url in (matrix.address(route), *VIEWS.get(route, ()))]:
+    for url in [
+        url
+        for route in routes
+        if route not in REDIRECTS
+        for url in (matrix.address(route), *VIEWS.get(route, ()))
+    ]:
         assert await open_in_place(page, matrix.env.url + url, "ru") == "ru", url
         assert page.url == matrix.env.url + url
         problems += [(url, *problem) for problem in await accessibility_problems(page)]

@@ -51,13 +51,13 @@ async def console(
         yield Console(server, browser)
 
 
-async def test_list_shows_decisions_of_other_users(console: Console) -> None:
+async def test_task_shows_decisions_of_other_users(console: Console) -> None:
     first, second, third = await console.conflict_ids()
-    page = await console.open("/conflicts")
+    page = await console.open(f"/tasks/{(await console.env.operate('tasks.list'))[1][0]['id']}")
     await page.locator(f"#conflict-{second} [name=id]").check()
     await console.env.operate("conflicts.resolve", id=first, take="emias", actor="boris")
     await expect(page.locator(f"#conflict-{first}")).to_contain_text("выбрано значение ЕМИАС")
-    await expect(page.locator("h1")).to_contain_text("2")
+    await expect(page.locator("[data-total]")).to_have_text("2")
     await expect(page.locator(f"#conflict-{second} [name=id]")).to_be_checked()
     await console.env.create_conflicts(4)  # adds one conflict
     new_id = next(id_ for id_ in await console.conflict_ids() if id_ not in (first, second, third))
@@ -82,7 +82,7 @@ async def test_open_record_updates_live(console: Console) -> None:
 
 
 async def test_background_tab_holds_no_connection(console: Console) -> None:
-    page = await console.open("/conflicts")
+    page = await console.open("/tasks?cause=conflict")
     event_requests: list[str] = []
     page.on(
         "request", lambda request: event_requests.append(request.url) if "/events/" in request.url else None

@@ -61,8 +61,8 @@ async def test_operator_completes_a_shift_with_few_actions(
     assert await finish_task(counter, "what happened at night") == 1
 
     await page.keyboard.press("g")
-    await page.keyboard.press("c")
-    await expect(page.locator("h1")).to_contain_text("4")
+    await page.keyboard.press("n")
+    await expect(page.locator("[data-total]")).to_have_text("4")
     await expect(page.locator("tbody th").first).to_contain_text(" А.")
     for number in range(3):
         await page.keyboard.press("2")
@@ -104,7 +104,7 @@ async def test_operator_completes_a_shift_with_few_actions(
     await expect(page.locator("main")).to_contain_text("Восстановлено прежнее значение")
     assert await finish_task(counter, "hand over on paper") == 2
     await page.set_viewport_size({"width": 680, "height": 960})  # the printable area of an A4 page
-    for path in ("/", "/mappings", "/conflicts"):
+    for path in ("/systems", "/mappings", "/tasks?cause=resolved"):
         await page.goto(env.url + path)
         tables = await page.locator("main table").all()
         edges = [box["x"] + box["width"] for table in tables if (box := await table.bounding_box())]

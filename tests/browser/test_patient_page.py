@@ -79,6 +79,11 @@ async def test_first_page_after_a_search_names_the_cause(tmp_path: Path, browser
         await check_accessibility(page, "patient")
         await page.goto(env.url)
         await expect(page.locator("[data-figure=visible]")).to_contain_text("1 of 4")
+        await expect(page.locator("[data-invisible] .item-count")).to_have_text(["2", "1"])
+        await expect(page.locator("[data-invisible=refused] a")).to_have_attribute(
+            "href", "/tasks?cause=refused"
+        )
+        await save_translated_screenshots(page, "console")
         await clinic.edit(card, policy_number=THIRD)
         await clinic.edit(card, first_name="Евстигнея")
         await search(
@@ -90,6 +95,8 @@ async def test_first_page_after_a_search_names_the_cause(tmp_path: Path, browser
             THIRD,
             "Ферритин",
         )
+
+        await expect(page.locator("[data-visible]").last).to_have_attribute("data-visible", "yes")
 
         officer = await sign_in(env, browser, "link-officer")
         await search(officer, THIRD, "link is suspended")
@@ -112,26 +119,22 @@ async def test_task_leads_to_the_identity_comparison_and_counts_agree(
         await clinic.link(SECOND)
         await clinic.edit(card, **ANNA)
         page = await sign_in(env, browser, "operator")
-        assert (await env.operate("status"))[1]["tasks"]["open"] == 2
-        await expect(page.locator("[data-open-tasks], [data-count='/tasks']")).to_have_text(["2", "2"])
+        assert (await env.operate("status"))[1]["tasks"]["open"] == 1
+        await expect(page.locator("[data-open-tasks], [data-count='/tasks']")).to_have_text(["1", "1"])
         await page.locator("[data-task=quarantined] a").click()
         await page.get_by_label("New note").fill("Called the registry")
-        await page.get_by_label("Waiting for the clinic until").fill(
-            f"{datetime.now(UTC) + timedelta(days=3):%Y-%m-%d}"
-        )
         await page.get_by_role("button", name="Assign to me").click()
         await expect(page.locator(".timeline")).to_contain_text("operator: Called the registry")
-        await page.get_by_role("link", name="Message for the clinic").click()
-        assert card in await page.get_by_label("Message for the clinic").input_value()
+        await page.get_by_label("Reply by").fill(f"{datetime.now(UTC) + timedelta(days=3):%Y-%m-%d}")
+        await page.get_by_role("button", name="Write the letter").click()
+        assert card in await page.locator("#letter").input_value()
         await check_accessibility(page, "task")
-        await page.locator("[data-pair] a").click()
         await page.get_by_role("link", name="Compare the patient's details").click()
         await expect(page.locator("main .warning")).to_contain_text("Birth date")
         await check_accessibility(page, "identity")
         await page.goto(env.url)
-        await expect(page.locator("[data-figure=review] .figure, [data-count='/tasks']")).to_have_text(
-            ["1", "1"]
-        )
+        await expect(page.locator("[data-figure=review] .figure")).to_have_text("0")
+        await expect(page.locator("[data-waiting-tasks]")).to_contain_text("reply: 1. Citizens affected: 1")
 
 
 async def test_causes_of_the_federal_channels_are_named(tmp_path: Path, browser: MonitoredBrowser) -> None:

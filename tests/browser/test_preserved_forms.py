@@ -92,7 +92,7 @@ async def test_list_action_is_submitted_after_the_session_expires(console: Conso
     page = await console.open_as("operator", "/own")
     # Disable live updates, which would open the sign-in dialog before the click.
     await console.browser.add_script(page, "window.EventSource = class extends EventTarget { close() {} }")
-    await page.goto(f"{console.env.url}/conflicts")
+    await page.goto(f"{console.env.url}/tasks?cause=conflict")
     await console.expire_sessions()
     row = page.locator("[data-conflict='2']")
     await row.get_by_role("button", name="Выбрать: ЕМИАС").click()
@@ -102,7 +102,7 @@ async def test_list_action_is_submitted_after_the_session_expires(console: Conso
 
 
 async def test_live_list_prompts_for_sign_in_automatically(console: Console) -> None:
-    page = await console.open_as("operator", "/conflicts")
+    page = await console.open_as("operator", "/tasks?cause=conflict")
     await page.get_by_placeholder("Основание").fill("сверено")
     await console.expire_sessions()
     await sign_in_with_dialog(page)
@@ -155,13 +155,12 @@ async def test_overview_continues_without_a_session(console: Console) -> None:
     await console.expire_sessions()
     await expect(page.locator(".overview-header").get_by_role("link", name="Войти")).to_be_visible()
     await expect(page.locator("#stale")).to_be_hidden()
-    async with page.expect_response("**/api/v1/traffic*") as response:
-        assert (await response.value).status == 200
+    assert (await page.request.get(f"{console.env.url}/api/v1/traffic")).status == 200
 
 
 async def test_invalid_value_stays_in_its_field(console: Console) -> None:
-    page = await console.open_as("operator", "/conflicts")
-    await page.locator("tr", has_text="Дата рождения").get_by_role("link").first.click()
+    page = await console.open_as("operator", "/tasks?cause=conflict")
+    await page.locator("[data-conflict]", has_text="Дата рождения").get_by_role("link").first.click()
     await page.locator("[name=value]").fill("31.02.1979")
     await page.get_by_label("Основание").fill("по паспорту")
     await page.get_by_role("button", name="Применить", exact=True).click()
@@ -175,8 +174,8 @@ async def test_invalid_value_stays_in_its_field(console: Console) -> None:
 
 
 async def test_missing_custom_value_preserves_other_input(console: Console) -> None:
-    page = await console.open_as("operator", "/conflicts")
-    await page.locator("tr", has_text="Дата рождения").get_by_role("link").first.click()
+    page = await console.open_as("operator", "/tasks?cause=conflict")
+    await page.locator("[data-conflict]", has_text="Дата рождения").get_by_role("link").first.click()
     await page.get_by_label("Ввести другое значение").check()
     await page.get_by_label("Основание").fill("по паспорту")
     await page.get_by_role("button", name="Применить", exact=True).click()
@@ -185,7 +184,7 @@ async def test_missing_custom_value_preserves_other_input(console: Console) -> N
 
 
 async def test_shortcuts_work_in_any_keyboard_layout(console: Console) -> None:
-    page = await console.open_as("operator", "/conflicts")
+    page = await console.open_as("operator", "/tasks?cause=conflict")
     first = page.locator("main tbody th a").first
 
     async def press(key: str, code: str) -> None:
@@ -205,8 +204,8 @@ async def test_shortcuts_work_in_any_keyboard_layout(console: Console) -> None:
 
 
 async def test_dictionary_field_is_a_dropdown(console: Console) -> None:
-    page = await console.open_as("operator", "/conflicts")
-    await page.locator("tr", has_text="Вид полиса").get_by_role("link").first.click()
+    page = await console.open_as("operator", "/tasks?cause=conflict")
+    await page.locator("[data-conflict]", has_text="Вид полиса").get_by_role("link").first.click()
     await page.locator("select[name=value]").select_option("Полис ОМС единого образца")
     await page.get_by_role("button", name="Применить", exact=True).click()
     await expect(page.get_by_role("status")).to_have_text("Конфликт разрешён.")

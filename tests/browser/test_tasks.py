@@ -12,7 +12,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, MonitoredBrowser, save_translated_screenshots
+from browser.chromium import MARKS, MonitoredBrowser
 from browser.effort import Effort, counted
 from medmost.store.history import events
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
@@ -52,8 +52,9 @@ async def open_from_menu(page: Page, name: str) -> None:
     await page.locator("#menu").get_by_role("link", name=name).click()
 
 
-async def open_from_overview(page: Page, cause: str) -> None:
-    await page.locator(f"[data-attention={cause}] .item-title a").click()
+async def open_task(page: Page, title: str) -> None:
+    await open_from_menu(page, "Задачи")
+    await page.locator("[data-task]").get_by_role("link", name=title).first.click()
 
 
 async def expect_status(page: Page, text: str) -> None:
@@ -114,13 +115,12 @@ async def console(
 
 
 async def view_current_problems(page: Page) -> None:
-    await expect(page.locator(".attention-list [data-attention=conflict]")).to_be_visible()
+    await expect(page.locator("[data-figure=review] .bad")).to_be_visible()
 
 
 async def view_urgent_task(page: Page) -> None:
     await open_from_menu(page, "Задачи")
     await expect(page.locator("[data-task] .pill").first).to_have_text("срочно")
-    await save_translated_screenshots(page, "console-tasks")
 
 
 async def view_overnight_incidents(page: Page) -> None:
@@ -136,12 +136,12 @@ async def find_patient(page: Page) -> None:
 
 
 async def view_invalid_record(page: Page) -> None:
-    await open_from_overview(page, "invalid")
-    await expect(page.locator("[data-cause]", has_text="Дата рождения")).to_contain_text("31.02.1980")
+    await open_task(page, "Поддержка ЕМИАС")
+    await expect(page.locator("[data-pair]", has_text="Дата рождения").first).to_contain_text("31.02.1980")
 
 
 async def retry_delivery(page: Page) -> None:
-    await open_from_overview(page, "dead")
+    await open_task(page, "Не доставлено")
     await page.locator("[data-dead-letter] input").first.check()
     await page.get_by_role("button", name="Повторить выбранные").click()
     await expect_status(page, "Повторная отправка запущена")
@@ -150,7 +150,7 @@ async def retry_delivery(page: Page) -> None:
 async def resolve_ten_conflicts(page: Page) -> None:
     await page.keyboard.press("g")
     await page.keyboard.press("c")
-    await expect(page.locator("h1")).to_contain_text("Конфликты")
+    await expect(page.locator("[data-conflict]").first).to_be_visible()
     await page.wait_for_load_state()  # shortcuts work only after the page has loaded
     for number in range(10):
         await page.keyboard.press("2")
@@ -158,8 +158,8 @@ async def resolve_ten_conflicts(page: Page) -> None:
 
 
 async def undo(page: Page) -> None:
-    await open_from_overview(page, "conflict")
-    await page.get_by_role("link", name="решено оператором").click()
+    await open_from_menu(page, "Задачи")
+    await page.get_by_label("Причина").select_option("resolved")
     await page.locator("[data-conflict] a").first.click()
     await page.locator("#restore button").first.click()
     await expect(page.get_by_role("status").first).to_be_visible()
@@ -172,7 +172,7 @@ async def accept_rename(page: Page) -> None:
 
 
 async def map_unknown_code(page: Page) -> None:
-    await open_from_overview(page, "invalid")
+    await open_task(page, "Неизвестный код")
     cause = page.locator("[data-cause]", has_text="PAUSED")
     await cause.get_by_label("Соответствует коду в системе").select_option(index=1)
     await cause.get_by_role("button", name="Предложить").click()
@@ -214,7 +214,7 @@ async def verify_journal(page: Page) -> None:
         ("what happened at night", [("operator", view_overnight_incidents)], 1),
         ("find one patient", [("operator", find_patient)], 2),
         ("read a bad record", [("operator", view_invalid_record)], 2),
-        ("send again", [("operator", retry_delivery)], 3),
+        ("send again", [("operator", retry_delivery)], 4),
         ("decide ten conflicts", [("operator", resolve_ten_conflicts)], 12),
         ("undo", [("operator", undo)], 4),
         ("a field renamed at the source", [("senior", accept_rename), ("admin", approve_mapping)], 4),

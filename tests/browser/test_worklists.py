@@ -1,4 +1,4 @@
-"""Shared work lists: users see each other's assignments, and a URL preserves the filters."""
+"""Shared tasks: users see each other's ownership, and a URL preserves the filters."""
 
 from __future__ import annotations
 
@@ -54,28 +54,23 @@ async def console(
         yield Console(server, browser)
 
 
-async def test_assigned_record_is_locked_for_other_users(console: Console) -> None:
-    operator_page, senior_page = (
-        await console.open_as("operator", "/conflicts"),
-        await console.open_as("senior", "/conflicts"),
-    )
-    operator_row, senior_row = operator_page.locator("tbody tr").first, senior_page.locator("tbody tr").first
-    await operator_row.get_by_role("button", name="Взять в работу").click()
-    await expect(operator_row.get_by_role("button", name="Снять с себя")).to_be_visible()
-    await expect(senior_row).to_contain_text("В работе: operator, с")
-    await expect(senior_row.get_by_role("button", name="Выбрать")).to_have_count(0)
-    await operator_page.get_by_label("В работе").select_option("mine")
-    await expect(operator_page).to_have_url(f"{console.env.url}/conflicts?state=open&whose=mine")
-    await expect(operator_page.locator("tbody tr")).to_have_count(1)
-    await senior_row.get_by_role("button", name="Назначить себе").click()
-    await expect(senior_row.get_by_role("button", name="Выбрать").first).to_be_visible()
-    await senior_page.goto(operator_page.url)
-    await expect(senior_page.locator("tbody tr")).to_have_count(1)
+async def test_owner_of_a_task_has_its_records(console: Console) -> None:
+    page = await console.open_as("operator", "/tasks")
+    await page.locator("[data-task=conflict] a").click()
+    await expect(page.get_by_role("button", name="Взять в работу")).to_have_count(1)
+    await page.get_by_role("button", name="Взять в работу").click()
+    await expect(page.locator("[data-part=facts]")).to_contain_text("operator")
+    await page.goto(f"{console.env.url}/tasks?cause=conflict")
+    await page.get_by_label("В работе").select_option("mine")
+    await expect(page).to_have_url(f"{console.env.url}/tasks?cause=conflict&whose=mine")
+    await expect(page.locator("[data-conflict]")).to_have_count(3)
+    colleague = await console.open_as("senior", "/tasks?cause=conflict&whose=mine")
+    await expect(colleague.locator("[data-conflict], [data-task]")).to_have_count(0)
     assert console.browser.errors == []
 
 
 async def test_filtered_list_prints_in_portrait_and_landscape(console: Console) -> None:
-    page = await console.open_as("senior", "/conflicts?field=last_name")
+    page = await console.open_as("senior", "/tasks?cause=conflict&field=last_name")
     await page.get_by_role("link", name="Напечатать весь список").click()
     await expect(page.locator("tbody tr")).to_have_count(3)
     await expect(page.locator("main")).to_contain_text("Фамилия")
@@ -94,9 +89,9 @@ async def test_filtered_list_prints_in_portrait_and_landscape(console: Console) 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 async def test_long_lists_fit_a_phone_and_are_accessible(console: Console, scheme: str) -> None:
     page = await console.open_as(
-        "senior", "/conflicts", viewport={"width": 390, "height": 800}, color_scheme=scheme
+        "senior", "/tasks", viewport={"width": 390, "height": 800}, color_scheme=scheme
     )
-    for path in ("/conflicts?field=last_name&whose=free&lang=en", "/waiting?lang=ru", "/dead"):
+    for path in ("/tasks?cause=conflict&field=last_name&lang=en", "/tasks?cause=held&lang=ru"):
         await page.goto(console.env.url + path)
         assert await has_no_overflow(page), path
         assert await axe_violations(page) == [], path

@@ -26,7 +26,6 @@ from medmost.features.links import schemas as links
 from medmost.features.mappings import schemas as mappings
 from medmost.features.notifications import schemas as notifications
 from medmost.features.pairs import schemas as pairs
-from medmost.features.pairs.views import WAITING
 from medmost.features.patients import schemas as patients
 from medmost.features.schedule import schemas as schedule
 from medmost.features.stages import schemas as stages
@@ -69,7 +68,9 @@ ConflictState = Annotated[str, QueryParameter(name="state", pattern="^(open|reso
 ReportState = Annotated[str, QueryParameter(name="state", pattern=f"^({'|'.join(citizen.STATES)})$")]
 
 
-WaitingState = Annotated[str | None, QueryParameter(name="state", pattern=f"^({'|'.join(WAITING)})$")]
+WaitingState = Annotated[
+    str | None, QueryParameter(name="state", pattern=f"^({'|'.join(pairs.LIST_STATES)})$")
+]
 
 
 DoctorKey = Annotated[
@@ -154,7 +155,14 @@ ROUTES: Final = (
     route("GET /api/v1/tasks/{task:str}", tasks.ShowTask, "work",
           query={"clinic": ShortText, "after": After}, by_user=VALUES),
     route("GET /api/v1/tasks/{task:str}/refs", tasks.ListTaskRefs, "work", query={"clinic": ShortText}),
-    route("POST /api/v1/tasks/{task:str}", tasks.UpdateTask, "work", body=("owner", "waiting_until", "note")),
+    route("POST /api/v1/tasks/{task:str}", tasks.UpdateTask, "work",
+          body=("owner", "waiting_until", "note", "clinic")),
+    route("POST /api/v1/tasks/{task:str}/letter", tasks.WriteLetter, "work",
+          body=("recipient", "waiting_until")),
+    route("GET /api/v1/tasks/{task:str}/letters/{recipient:str}", tasks.ShowLetter, "work"),
+    route("GET /api/v1/accepted", tasks.ListAccepted, "work", query={"after": After}),
+    route("POST /api/v1/accepted", tasks.AcceptRecords, "work", body=("pairs", "reason")),
+    route("POST /api/v1/pairs/{pair:int}/reopen", tasks.ReopenRecord, "work"),
     route("POST /api/v1/patients/search", patients.FindPatients, "work", body=("text",)),
     route("GET /api/v1/patients/{pair:int}", patients.ShowPatient, "work",
           query={"after": After}, by_user=VALUES),

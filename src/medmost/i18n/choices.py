@@ -161,7 +161,6 @@ EVENT_LABELS: Final = Choices(
 
 ADVICE_LABELS: Final = Choices(
     {
-        "ambiguous": Label("An operator decides on the record's page."),
         "approval": Label("Review the proposal and approve it."),
         "certificate": Label("Order and register a new one in time."),
         "consent": Label(
@@ -172,21 +171,9 @@ ADVICE_LABELS: Final = Choices(
             "These records are sent without a missing or unusable value. The clinic can correct it."
         ),
         "withheld": Label("These records are restricted, or a doctor must communicate them in person."),
-        "insurance": Label(
-            "Ask the policyholder which policy is in force and correct the record in EMIAS. "
-            "Synchronization continues."
-        ),
-        "invalid": Label("Fix the record in its system. The new version is read automatically."),
-        "other": Label("Look up the error code to find the cause."),
         "outage": Label("Changes are queued and will be sent when the system responds."),
         "paused": Label("An operator paused sending. Changes are queued."),
         "proposed": Label("Another user must approve it."),
-        "quarantined": Label(
-            "The system returned another patient's data. Nothing is sent until you review it."
-        ),
-        "refused": Label(
-            "The system rejected the record. See its response for the reason and fix the record."
-        ),
         "stale": Label("This data has not been updated recently. Check the polling schedule and limits."),
     }
 )

@@ -109,15 +109,13 @@ def decode(request: type[R], args: dict[str, Any]) -> R:
 
 
 class Attention(TypedDict, total=False):
-    """An item that needs an operator's attention. It contains no patient data: the key is masked."""
+    """A warning about the service. It contains no patient data."""
 
-    what: str  # conflict, invalid, ambiguous, quarantined, refused, dead, brake, stopped, …
+    what: str  # approval, certificate, consent, outage, paused, proposed or stale
     kind: str  # policy, visit, …
     system: str  # gosuslugi | emias
-    key: str  # masked natural key, or the pair ID
-    code: str  # an MM-… code or the remote system's code
+    code: str  # an MM-… code
     count: int  # number of similar items
-    exposed: int  # how many of them are wrong or outdated copies on display
     since: str  # ISO 8601, in UTC
     until: str  # for a pause: when it ends automatically
     by: str  # the user who paused or proposed it

@@ -65,9 +65,20 @@ class UnknownCode(Struct, kw_only=True):
     last_at: float
 
 
+class InvisibleRecords(Struct, frozen=True):
+    """The records that citizens cannot see for one cause. `page` is where staff can act, if at all."""
+
+    code: str
+    count: int
+    text: dict[str, str]
+    advice: dict[str, str]
+    page: str
+
+
 class Coverage(Struct, frozen=True):
     """The number of linked citizens' records, and the number that they can see on Gosuslugi."""
 
     visible: int = 0
     total: int = 0
     is_sample: bool = False
+    causes: tuple[InvisibleRecords, ...] = ()

@@ -14,7 +14,7 @@ from medmost.app import App
 from medmost.config import Config
 from medmost.domain.record import Side
 from medmost.features.notifications.self_checks import certificate_events, disk_event, send_heartbeat_request
-from medmost.features.patients.service import measure_coverage
+from medmost.features.patients.coverage import measure_coverage
 from medmost.features.status.collect import status
 from medmost.features.status.conditions import end_outage_from_last_run, save_activity
 from medmost.store.controls import stages

@@ -16,12 +16,14 @@ class RecordFilter(msgspec.Struct, frozen=True, kw_only=True):
             and None disables this filter.
         older: Select only records that have been waiting since this Unix time or earlier.
         now: The current Unix time, used to ignore expired assignments.
+        owned: A query for the pairs in the assignee's tasks, or in anyone's, and its parameters.
     """
 
     clinic: str = ""
     assigned_to: str | None = None
     older: float | None = None
     now: float = 0.0
+    owned: tuple[str, tuple[Any, ...]] = ("", ())
 
     @property
     def matches_all(self) -> bool:
@@ -38,11 +40,13 @@ class RecordFilter(msgspec.Struct, frozen=True, kw_only=True):
         if self.clinic:
             clinic = f"{pair} IN (SELECT pair FROM record_clinic WHERE organization = ?)"
             conditions.append((clinic, [self.clinic]))
+        owned, owned_values = f" UNION ALL {self.owned[0]}" if self.owned[0] else "", self.owned[1]
         if self.assigned_to:
-            assigned = f"{pair} IN (SELECT pair FROM assignment WHERE person = ? AND until > ?)"
-            conditions.append((assigned, [self.assigned_to, self.now]))
+            assigned = f"{pair} IN (SELECT pair FROM assignment WHERE person = ? AND until > ?{owned})"
+            conditions.append((assigned, [self.assigned_to, self.now, *owned_values]))
         elif self.assigned_to is not None:
-            conditions.append((f"{pair} NOT IN (SELECT pair FROM assignment WHERE until > ?)", [self.now]))
+            unassigned = f"{pair} NOT IN (SELECT pair FROM assignment WHERE until > ?{owned})"
+            conditions.append((unassigned, [self.now, *owned_values]))
         if self.older is not None and since:
             conditions.append((f"{since} <= ?", [self.older]))
         text = "".join(f"AND {condition} " for condition, _ in conditions)

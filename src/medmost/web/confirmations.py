@@ -8,6 +8,7 @@ from medmost.i18n.labels import Choices, Label
 
 CONFIRMATION_LABELS: Final = Choices(
     {
+        "accepted": Label("Accepted. The records stay as they are."),
         "acknowledged": Label("Acknowledged. No one else will be notified."),
         "alike": Label("Applied to all similar conflicts."),
         "another": Label("Saved: this is another person, so the link does not apply."),
@@ -26,6 +27,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "followed": Label("The link now also applies to this policy."),
         "held_again": Label("The cause is still there: the record is held again."),
         "hurried": Label("Polling started."),
+        "letter_written": Label("Send this letter. Its records now wait for a reply."),
         "limits": Label("The new limits are in effect."),
         "link_confirmed": Label("The check was recorded."),
         "linked": Label("The policy is linked, and its records are being sent."),
@@ -41,6 +43,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "read_new": Label("New or changed records were read from EMIAS."),
         "read_nothing": Label("No new records were read for this patient."),
         "released": Label("Checked. The record is released."),
+        "reopened": Label("The record is back in its task."),
         "report_decided": Label("The decision was saved. The citizen will see it on their page."),
         "resolved": Label("Conflict resolved."),
         "restored": Label("The previous value is being restored in both systems."),

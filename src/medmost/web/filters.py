@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any, Final
-from urllib.parse import urlencode
+from urllib.parse import quote, urlencode
 
 from medmost.domain.values.moscow_time import Span, span_of_days
 from medmost.web.guards import WebRequest, optional_user
@@ -21,6 +21,8 @@ _CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "whose": ASSIGNEE_CHOICES,
     "order": ORDERS,
 }
+TASK_FILTERS: Final = ("task", "cause", "field", "clinic", "older", "whose", "order")
+"""The filters with which a form or a detail page returns to a task, or to the task list."""
 _MAX_FILTER_LENGTH: Final = 100
 MAX_DIGITS: Final = 18
 """A number in a URL must have fewer digits than this, so that any database can store it as an integer."""
@@ -82,9 +84,20 @@ def list_address(selected: Mapping[str, Any], **changes: Any) -> str:
 
 
 def filter_query(selected: Mapping[str, Any]) -> str:
-    """Return the query string for a detail page, so that navigation continues in the same filtered list.
+    """Return the query string for a detail page or a form, so that navigation continues in the same list."""
+    return list_address(selected).removesuffix("?")
 
-    The result is empty for the default list of open items without filters.
-    """
-    filters = {name: value for name, value in selected.items() if (name, value) != ("state", "open")}
-    return list_address(filters).removesuffix("?")
+
+def task_address(selected: Mapping[str, Any], **changes: Any) -> str:
+    """Return the URL of the task in these filters, or of the filtered task list if they name none."""
+    if task := selected.get("task"):
+        return f"/tasks/{quote(task, safe='')}" + filter_query({"clinic": selected.get("clinic")} | changes)
+    return "/tasks" + filter_query({**selected, "state": None, **changes})
+
+
+def return_address(request: WebRequest, default: str, **changes: Any) -> str:
+    """Return the task or the filter from which a form was submitted, or else the `default` URL."""
+    selected = parse_filters(request, *TASK_FILTERS)
+    if "task" in selected or "cause" in selected:
+        return task_address(selected, **changes)
+    return default + filter_query(changes).replace("?", "&" if "?" in default else "?", 1)

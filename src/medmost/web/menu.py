@@ -9,18 +9,12 @@ from medmost.auth.roles import Right, Role, SignedInUser
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
 
-WORK_LISTS: Final = ("/tasks", "/conflicts", "/waiting", "/dead", "/reports")
-"""The task list and its views by type of work. They are tabs under one menu entry."""
 GROUPS: Final[tuple[tuple[Label | None, tuple[tuple[str, Label, Right], ...]], ...]] = (
     (None, (("/", Label("Overview"), Right.STATE), ("/shift", Label("Shift report"), Right.STATE))),
     (
         Label("Work"),
         (
             ("/tasks", Label("Tasks"), Right.RECORDS),
-            ("/conflicts", Label("Conflicts"), Right.RECORDS),
-            ("/waiting", Label("Needs review"), Right.RECORDS),
-            ("/dead", Label("Failed deliveries"), Right.RECORDS),
-            ("/reports", Label("Citizen reports"), Right.VALUES),
             ("/documents", Label("To sign"), Right.RECORDS),
             ("/signing", Label("My documents"), Right.OWN_DOCUMENTS),
             ("/entries", Label("Double entry"), Right.RECORDS),
@@ -72,9 +66,8 @@ def menu(
     user: SignedInUser, current_path: str, lang: Lang, unused_pages: Collection[str] = ()
 ) -> list[Group]:
     """Return the menu groups with the pages that the user may open, except for those of unused features."""
-    if current_path.startswith(WORK_LISTS):
-        current_path = WORK_LISTS[0]
-    unused_pages = {*unused_pages, *WORK_LISTS[1:]}
+    if current_path.startswith("/conflicts/"):
+        current_path = "/tasks"
     groups = [
         (
             title.text(lang) if title else "",
@@ -111,16 +104,6 @@ def may_open(user: SignedInUser | None, page: str) -> bool:
     return user is not None and any(
         path == menu_path and user.may(right) for _, pages in GROUPS for menu_path, _, right in pages
     )
-
-
-def work_tabs(user: SignedInUser | None, current_path: str, lang: Lang) -> list[Entry]:
-    """Return the tabs of the task list, or an empty list if the current page is not one of them."""
-    return [
-        (path, label.text(lang), path == current_path)
-        for _, pages in GROUPS
-        for path, label, _ in pages
-        if current_path in WORK_LISTS and path in WORK_LISTS and may_open(user, path)
-    ]
 
 
 def _is_current(path: str, current_path: str) -> bool:

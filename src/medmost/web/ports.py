@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from medmost.auth.oidc import Provider
     from medmost.auth.sessions import Auth
     from medmost.features.citizen.service import CitizenService
+    from medmost.features.status.schemas import Status
 
 
 T = TypeVar("T")
@@ -46,9 +47,9 @@ class ConsolePorts:
         hook: Handles a webhook and returns the HTTP status. Header names must be lowercase.
         metrics: Returns the Prometheus metrics.
         ready: Returns the reasons why medmost is not ready, or an empty list. May be sync or async.
-        attention: Returns the items that need an operator's attention. May be sync or async.
+        attention: Returns the pauses, pending approvals and incomplete consents. May be sync or async.
         conditions: Returns the data for the banners and the menu. It is called for every page.
-        coverage: Returns the number of records that linked citizens can see.
+        coverage: Returns the number of records that linked citizens can see, and why they cannot see others.
         gate: The authentication service.
         run: Executes an operation and returns its result. Pages use the same operations as commands.
         support: Support information displayed to users.
@@ -60,7 +61,7 @@ class ConsolePorts:
         kinds: Kind definitions, which provide the titles of fields.
     """
 
-    status: Callable[[], Awaitable[dict[str, Any]]]
+    status: Callable[[], Awaitable[Status]]
     receive_webhook: Callable[[Side, Mapping[str, str], bytes], Awaitable[int]]
     metrics: Callable[[], bytes]
     ready: Callable[[], list[str] | Awaitable[list[str]]]

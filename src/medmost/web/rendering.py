@@ -38,9 +38,9 @@ from medmost.operations.conditions import Conditions
 from medmost.translation import Domain, Message
 from medmost.web.banners import banners
 from medmost.web.confirmations import CONFIRMATION_LABELS
-from medmost.web.filters import filter_query, list_address
+from medmost.web.filters import filter_query, list_address, task_address
 from medmost.web.guards import WebRequest, optional_user, page_language
-from medmost.web.menu import may_open, menu, split_menu, work_tabs
+from medmost.web.menu import may_open, menu, split_menu
 from medmost.web.responses import status_of
 
 STATIC: Final = Path(__file__).parent / "static"
@@ -116,6 +116,7 @@ def _environment(titles: tuple[tuple[str, Message], ...] = ()) -> jinja2.Environ
         advice_for_console,
         list_address,
         filter_query,
+        task_address,
         invalid_reason,
         invalid_value,
         describe_valid_values,
@@ -207,7 +208,6 @@ def render_screen(
         "confirmation": "" if error else request.query_params.get("said", ""),
         "openid": request.app.state.get("openid", False),
         "has_passkeys": request.app.state.get("has_passkeys", False),
-        "work_tabs": work_tabs(user, request.url.path, lang),
         "field_name": partial(field_name, kinds, lang),
     }
     return page(

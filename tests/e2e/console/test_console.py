@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import aiohttp
+import msgspec
 import pytest
 from structlog.testing import capture_logs
 from yarl import URL
@@ -22,12 +23,13 @@ from medmost.console.manual import REDIRECTS
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Side
-from medmost.features.status.schemas import ShowStatus
+from medmost.features.status.schemas import ShowStatus, Status
 from medmost.metrics import Metrics
 from medmost.operations.base import Attention
 from medmost.server.http import serve
 from medmost.web.ports import ConsolePorts
 from support.console.users import auth_with_accounts, sign_in
+from support.status import status_with
 
 ZERO_COUNTS: dict[str, Any] = dict.fromkeys(
     ("behind", "conflict", "invalid", "ambiguous", "quarantined", "refused", "no_consent", "foreign"), 0
@@ -74,10 +76,10 @@ class FakeBackend:
         self.metrics = Metrics(BUILTIN_KINDS)
         self.gate: Auth | None = None
 
-    async def status(self) -> dict[str, Any]:
+    async def status(self) -> Status:
         if self.status_error:
             raise self.status_error
-        return self.current_status
+        return status_with(**self.current_status)
 
     async def hook(self, side: Side, headers: Mapping[str, str], body: bytes) -> int:
         self.hooks.append((side, headers, body))
@@ -125,7 +127,7 @@ async def context(tmp_path: Path) -> AsyncIterator[FakeBackend]:
 
 
 async def read_live_overview(client: aiohttp.ClientSession) -> str:
-    """Return both parts of the overview update that the server pushes to the browser every two seconds."""
+    """Return all parts of the overview update that the server pushes to the browser every two seconds."""
     async with client.get("/events") as response:
         assert response.content_type == "text/event-stream"
         lines: list[str] = []
@@ -133,7 +135,7 @@ async def read_live_overview(client: aiohttp.ClientSession) -> str:
         async for line in response.content:
             if line.startswith(b"event:"):
                 parts.append(line.decode().removeprefix("event:").strip())
-            if not line.strip() and parts == ["now", "kinds"] and lines:
+            if not line.strip() and parts[-2:] == ["now", "kinds"] and lines:
                 return "\n".join(lines)
             if line.startswith(b"data:"):
                 lines.append(line.decode().removeprefix("data:").strip())
@@ -177,7 +179,7 @@ async def test_readiness_check_can_be_async(context: FakeBackend) -> None:
 
 async def test_status_is_returned_unchanged(client: aiohttp.ClientSession, context: FakeBackend) -> None:
     code, text, _ = await fetch(client, "/api/v1/status")
-    assert (code, json.loads(text)) == (200, context.current_status)
+    assert (code, json.loads(text)) == (200, msgspec.to_builtins(await context.status()))
 
 
 async def test_metrics_use_prometheus_format(client: aiohttp.ClientSession, context: FakeBackend) -> None:
@@ -282,8 +284,8 @@ async def test_unexpected_error_does_not_leak_data(
     assert [line["event"] for line in logs] == ["request failed", "request failed"]
 
 
-async def test_overview_displays_full_status(client: aiohttp.ClientSession) -> None:
-    code, html, headers = await fetch(client, "/", **{"Accept-Language": "en-US,en"})
+async def test_wall_displays_full_status(client: aiohttp.ClientSession) -> None:
+    code, html, headers = await fetch(client, "/wall", **{"Accept-Language": "en-US,en"})
     text = re.sub(r"\s+", " ", re.sub(r"<[^>]+>", " ", html)).replace("\u00a0", " ")
     assert code == 200
     assert headers["content-type"] == "text/html; charset=utf-8"
@@ -298,15 +300,15 @@ async def test_overview_displays_full_status(client: aiohttp.ClientSession) -> N
         "Записи на приём для 25 % пациентов – 0 0 –",
         "не доставлены 5",
         "Конфликтов разрешено автоматически 31",
-        "Поддержка: 8-800-000-00-00",
     ):
         assert expected in text, expected
+    assert "Поддержка: 8-800-000-00-00" in (await fetch(client, "/"))[1]
     assert "built-in method" not in text, "a template label has the same name as a dict method"
     assert html.index('data-system="gosuslugi"') < html.index('data-system="emias"')
 
 
 async def test_page_is_in_english_on_request(client: aiohttp.ClientSession) -> None:
-    _, html, _ = await fetch(client, "/?lang=en")
+    _, html, _ = await fetch(client, "/wall?lang=en")
     assert '<html lang="en">' in html
     assert "Policies" in html
     assert "99.9" in html
@@ -328,8 +330,8 @@ async def test_outage_and_non_gost_signature_are_highlighted(
     context.reasons = ["ЕМИАС: нет связи"]
     html = await read_live_overview(client)
     assert 'data-health="unhealthy"' in html
-    assert re.search(r'class="card system down" data-system="emias"', html)
-    assert re.search(r'class="warning" role="alert">Используется подпись ECDSA', html)
+    assert re.search(r'ЕМИАС <span class="pill bad">', html)
+    assert re.search(r'class="warning">Используется подпись ECDSA', html)
     assert '<dd class="bad">остановлены</dd>' in html
     assert "<li>ЕМИАС: нет связи</li>" in html
 
@@ -360,33 +362,17 @@ async def test_live_update_is_html_fragment(client: aiohttp.ClientSession) -> No
     assert 'data-kind="policy"' in html
 
 
-async def test_attention_list_is_masked_and_escaped(
+async def test_service_warnings_are_grouped_and_escaped(
     client: aiohttp.ClientSession, context: FakeBackend
 ) -> None:
     context.attention = [
-        {"what": "conflict", "kind": "policy", "key": "7700008123456789", "since": "2026-11-23T07:00:00Z"},
-        {"what": "refused", "kind": "visit", "system": "emias", "code": "SIM_<b>X</b>", "count": 7},
-        {"what": "unheard-of", "key": "№ 15"},
+        {"what": "paused", "kind": f"kind{number}", "by": "anna", "reason": "<b>X</b>"}
+        for number in range(70)
     ]
     _, html, _ = await fetch(client, "/")
-    assert 'data-health="questions"' in html
-    assert "7700008123456789" not in html
-    assert "SIM_&lt;b&gt;X" in html
-    assert re.search(r'data-attention="refused">\s*<span class="item-count">7<', html)
-    assert "с 23.11.2026 10:00" in html
-    assert 'href="/conflicts?kind=policy"' in html
-    assert 'data-attention="other"' in html
-
-
-async def test_similar_items_are_grouped_in_one_row(
-    client: aiohttp.ClientSession, context: FakeBackend
-) -> None:
-    context.attention = [{"what": "invalid", "kind": "slot", "key": f"№ {n}"} for n in range(70)]
-    _, html, _ = await fetch(client, "/")
-    assert html.count('data-attention="invalid"') == 1
-    assert "№ 11" in html
-    assert "№ 12" not in html
-    assert "и ещё 58" in html
+    assert len(re.findall(r'data-attention="paused">\s*<span class="item-count">70<', html)) == 1
+    assert "&lt;b&gt;X" in html
+    assert ("kind11" in html, "kind12" in html, "и ещё 58" in html) == (True, False, True)
 
 
 async def test_link_page_is_disabled_without_esia(client: aiohttp.ClientSession) -> None:

@@ -64,13 +64,14 @@ async def test_audit_results_are_a_table(env: ConsoleEnv) -> None:
     assert "duplicate" not in rows
 
 
-async def test_all_causes_are_listed(env: ConsoleEnv) -> None:
+async def test_every_unknown_code_can_be_mapped_on_the_task_page(env: ConsoleEnv) -> None:
     for number in range(11):
         env.backend.emias.put("policy", policy(number) | {"status": f"CLOSED{number}"})
     await env.backend.engine.poll_once(["policy"])
-    unfiltered, invalid = await pages(env, "senior", "/waiting", "/waiting?state=invalid")
-    assert len(re.findall(r"state=invalid#cause-\d+", unfiltered)) == invalid.count("data-cause=") == 11
-    assert "ACTIVE, CLOSED" in unfiltered
+    tasks = (await env.operate("tasks.list", cause="invalid"))[1]
+    (page,) = await pages(env, "senior", *(f"/tasks/{task['id']}" for task in tasks))
+    assert page.count("data-cause=") == 11
+    assert "ACTIVE, CLOSED" in page
 
 
 async def test_release_is_offered_only_for_a_held_field(env: ConsoleEnv) -> None:
@@ -83,17 +84,54 @@ async def test_release_is_offered_only_for_a_held_field(env: ConsoleEnv) -> None
 
 
 async def test_empty_lists_name_the_next_step(env: ConsoleEnv) -> None:
-    paths = ("/conflicts", "/waiting", "/dead", "/bulk", "/entries/corrections", "/conflicts?kind=visit")
+    paths = ("/bulk", "/entries/corrections", "/tasks?cause=conflict&kind=visit")
     steps = [
         re.findall(r'class="card empty-state">.*?href="([^"]+)">([^<]+)</a>\s*</div>', html, re.DOTALL)
         for html in await pages(env, "operator", *paths)
     ]
-    assert [step[0][0] for step in steps] == [
-        "/waiting",
-        "/dead",
-        "/",
-        "/conflicts",
-        "/entries",
-        "?state=open",
-    ]
+    assert [step[0][0] for step in steps] == ["/tasks", "/entries", "?"]
     assert steps[-1][0][1] == "Сбросить фильтры"
+
+
+async def test_urls_of_the_removed_lists_redirect_to_filters(env: ConsoleEnv) -> None:
+    expected = {
+        "/conflicts?kind=policy&field=last_name": "/tasks?kind=policy&field=last_name&cause=conflict",
+        "/conflicts?state=decided": "/tasks?cause=decided",
+        "/waiting": "/tasks?cause=held",
+        "/waiting?state=gap&lang=en": "/tasks?lang=en&cause=gap",
+        "/waiting?state=unknown": "/tasks?cause=held",
+        "/dead?older=24": "/tasks?older=24&cause=dead",
+        "/reports?state=confirmed": "/tasks?cause=confirmed",
+        "/reports": "/tasks?cause=report",
+    }
+    async with env.browser("operator") as client:
+        for old, new in expected.items():
+            async with client.session.get(old) as response:
+                assert (response.status, response.url.path_qs) == (200, new)
+
+
+async def test_conflict_task_has_its_values_and_actions_return_to_it(env: ConsoleEnv) -> None:
+    await env.create_conflicts(2)
+    path = f"/tasks/{(await env.operate('tasks.list'))[1][0]['id']}"
+    (page,) = await pages(env, "operator", path)
+    assert ("Ежова" in re.sub("<[^>]+>", "", page), "Чижова" in page) == (True, True)
+    assert "Ежова" not in re.sub("<[^>]+>", "", (await pages(env, "viewer", path))[0])
+    async with env.browser("operator") as client:
+        _, letter = await client.request("POST", f"{path}/letter", data={"recipient": "emias"})
+        assert "Фамилия. Госуслуги: Чижова; ЕМИАС: Ежова" in letter.decode()
+        for action in dict.fromkeys(re.findall(r'action="(/conflicts/\d+\?[^"]*)"', page)):
+            form = {"answer": "emias", "_csrf": client.csrf_token}
+            async with client.session.post(action.replace("&amp;", "&"), data=form) as response:
+                assert (response.status, response.url.path) == (200, path)
+                last = await response.text()
+    assert "Задача закрыта" in last
+
+
+async def test_export_and_printout_of_a_task_have_only_its_records(env: ConsoleEnv) -> None:
+    env.backend.emias.put("policy", policy(1) | {"status": "PAUSED"})
+    env.backend.emias.put("policy", policy(2) | {"birthDate": "31.02.1980"})
+    await env.backend.synchronize()
+    task = next(task["id"] for task in (await env.operate("tasks.list"))[1] if task["parties"] == ["clinic"])
+    (row,) = (await env.operate("export", what="waiting", task=task))[1]["rows"]
+    assert "Дата рождения" in row
+    assert (await pages(env, "operator", f"/print/waiting?task={task}"))[0].count("<tr><td>") == 1

@@ -12,12 +12,16 @@ import pytest
 
 from medmost.bootstrap import poll_metrics_callback
 from medmost.domain.record import Side
+from medmost.features.patients.coverage import explain_coverage
 from medmost.features.status.conditions import current_conditions, end_outage_from_last_run, save_activity
 from medmost.features.status.live_counts import show_traffic
 from medmost.features.status.schemas import ShowTraffic
 from medmost.store.controls import brakes, stages
 from medmost.store.history import activity, incidents
 from support.console.server import CONFIG, Client, ConsoleEnv, app_of, console_env, policy
+from support.memory.app import ManualClock
+from support.memory.clinic import ANNA, FIRST, Clinic
+from support.memory.patients import result
 
 
 @pytest.fixture
@@ -49,8 +53,8 @@ async def start_outage(env: ConsoleEnv, changes: int) -> None:
     for ref in refs[:changes]:
         backend.emias.edit("policy", ref, phone="+79161112233")
     count_poll = poll_metrics_callback(env.app.metrics, env.app.throughput)
-    for (side, kind), result in (await backend.engine.poll_once(["policy"])).items():
-        count_poll(side, kind, result, 0.1)
+    for (side, kind), polled in (await backend.engine.poll_once(["policy"])).items():
+        count_poll(side, kind, polled, 0.1)
 
 
 async def test_outage_is_described_on_every_page_until_it_ends(env: ConsoleEnv) -> None:
@@ -78,19 +82,48 @@ async def test_safety_stop_and_pause_have_different_banners(env: ConsoleEnv) -> 
         assert banners(await fetch_page(client, "/wall"))[1] == "Sending is paused all data types"
 
 
-async def test_overview_starts_with_figures_and_problems(env: ConsoleEnv) -> None:
+async def test_overview_has_three_figures_and_systems_has_the_queue(env: ConsoleEnv) -> None:
     await start_outage(env, 3)
     async with env.browser("viewer") as client:
-        html = await fetch_page(client, "/?lang=en")
-    _, outdated, in_sync, waiting, oldest, review = texts(html, r'data-figure="\w+">(.*?)</div>')
+        overview, systems = await fetch_page(client, "/?lang=en"), await fetch_page(client, "/systems")
+    _, outdated, review = texts(overview, r'data-figure="\w+">(.*?)</div>')
+    in_sync, waiting, oldest = texts(systems, r'data-figure="\w+">(.*?)</div>')
     assert (in_sync, waiting) == ("In sync 25.0 % 1 of 4 records", "Waiting 3 of which failed: 0")
     assert re.match(r"Oldest waiting \d+ (s|min)", oldest)
     assert review == "Open tasks 0 of which urgent: 0"
     assert outdated.startswith("Outdated copies on display 0")
-    order = [
-        html.index(part) for part in ("data-figure", 'data-attention="outage"', "data-chart", "data-system")
-    ]
-    assert order == sorted(order)
+    assert 'data-attention="outage"' in overview
+    assert ("data-chart" in overview, "data-chart" in systems) == (False, True)
+    assert "All records are in sync" not in overview
+
+
+async def test_overview_explains_invisible_records_and_never_calls_them_in_sync(env: ConsoleEnv) -> None:
+    clinic = Clinic(env.backend, ManualClock())
+    await clinic.register(FIRST, ANNA)
+    await clinic.link(FIRST)
+    assert await clinic.sends(FIRST, "Калий")
+    await env.backend.synchronize()
+    await env.backend.engine.poll_once(list(env.backend.context.mappings))
+    async with env.browser("operator") as client:
+        assert "All records are in sync" in await fetch_page(client, "/?lang=en")
+        env.backend.emias.put("result", result(FIRST, "bad") | {"issuedAt": "вчера"})
+        await clinic.sync()
+        (task,) = (await env.operate("tasks.list"))[1]
+        recipient = (await env.operate("tasks.show", task=task["id"]))[1]["recipients"][0]["id"]
+        await env.operate("tasks.write_letter", task=task["id"], recipient=recipient)
+        for path in ("/", "/shift"):
+            html = await fetch_page(client, path)
+            assert "All records are in sync" not in html
+            assert "Tasks waiting for a reply: 1. Citizens affected: 1." in html
+    await env.operate("pause", paused=True, kind="result")
+    env.backend.emias.put("result", result(FIRST, "later"))
+    await clinic.sync()
+    coverage = await explain_coverage(env.app)
+    assert (coverage.visible, coverage.total) == (1, 3)
+    assert {(cause.code, cause.count, cause.page) for cause in coverage.causes} == {
+        ("invalid", 1, "/tasks?cause=invalid"),
+        ("paused", 1, "/stages"),
+    }
 
 
 async def test_charts_have_backlog_errors_and_outages(env: ConsoleEnv) -> None:

@@ -18,10 +18,8 @@ from support.console.server import ConsoleEnv, console_env
 
 PAGES = (
     "/",
-    "/conflicts",
-    "/conflicts?state=resolved",
-    "/waiting",
-    "/dead",
+    "/tasks",
+    *(f"/tasks?cause={cause}" for cause in ("conflict", "resolved", "held", "dead", "report")),
     "/entries",
     "/entries/corrections",
     "/entries?state=any",
@@ -48,7 +46,7 @@ ROLES = {"/links": "link-officer", "/links/erase": "link-officer", "/journal": "
 ALLOWED_LATIN_WORDS = frozenset(
     "medmost English CSV HTML XLSX JSON OID ECDSA Apprise Telegram HTTP FHIR Excel Enter Ctrl anna "
     "json viewer operator "
-    "clerk senior link-officer admin security auditor doctor test PAUSED".split()
+    "clerk senior link-officer admin security auditor doctor test PAUSED link".split()
 )
 """Terms that Russian also writes in Latin letters, and names and codes from the test data."""
 INTERNAL_NAME = re.compile(r"\b[a-z]+(?:_[a-z]+)+\b|\b[a-z]+\[\d+\]|\{'|\b[a-z]+\.[a-z]+\b|\bNone\b|\bTrue\b")

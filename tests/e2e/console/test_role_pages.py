@@ -63,7 +63,7 @@ async def test_review_export_names_the_record_field_reason_and_clinic(tmp_path: 
             form = {"_csrf": client.csrf_token, "format": "xlsx"}
             async with client.session.post("/exports/waiting", data=form) as response:
                 book = zipfile.ZipFile(io.BytesIO(await response.read()))
-            assert b"state=insurance" not in (await client.request("GET", "/waiting"))[1]
+            assert b'value="insurance"' not in (await client.request("GET", "/waiting"))[1]
         (row,) = csv.DictReader(io.StringIO(text))
         assert list(row)[:6] == ["pair", "kind", "key", "state", "hold", "refused"]
         assert (row["emias_id"], row["field"]) == (ref, "Дата рождения")
@@ -139,12 +139,11 @@ async def test_letter_has_every_error_of_one_clinic_and_no_personal_values(tmp_p
         (pair,) = (await env.operate("patients.find", text=FIRST))[1]
         task = await follow_link(client, await read_page(client, f"/patients/{pair}"), "/tasks/")
         assert f'<option value="{oid}"' in task
-        task = await follow_link(
-            client, await read_page(client, f"/tasks?cause=invalid&clinic={oid}"), "/tasks/"
-        )
-        (letter,) = re.findall(r"(?s)readonly rows.*?</textarea>", await follow_link(client, task, "/tasks/"))
-    assert re.search(r'"ODD"; allowed: FINAL.*\n.*: one-error\n', letter)
-    assert re.search(r'"EVEN".*\nIssued.*\n.*: two-errors\n', letter)
+        (action,) = re.findall(r'action="(/tasks/\w+/letter)"', task)
+        _, page = await client.request("POST", action, data={"recipient": oid})
+        (letter,) = re.findall(r"(?s)readonly rows.*?</textarea>", html.unescape(page.decode()))
+    assert re.search(r': one-error\n.*"ODD"; allowed: FINAL', letter)
+    assert re.search(r': two-errors\n.*"EVEN".*\nIssued', letter)
     assert not [text for text in ("elsewhere", "вчера", FIRST) if text in letter]
 
 

@@ -96,7 +96,7 @@ async def test_report_is_available_as_page_and_api(env: ConsoleEnv) -> None:
     async with env.browser("viewer") as client, client.session.get("/shift?hours=24&lang=ru") as response:
         page = await response.text()
     assert response.status == 200
-    for text in ("система не отвечает", "2 ч 30 мин", "boris", "Приостановлено", "Что требует внимания"):
+    for text in ("система не отвечает", "2 ч 30 мин", "boris", "Приостановлено", "Открытые задачи"):
         assert text in page
     async with env.browser("viewer") as client:
         status, report = await client.request("GET", "/api/v1/shift?hours=24")

@@ -165,11 +165,11 @@ async def test_next_conflict_respects_filters_and_assignments(env: ConsoleEnv) -
                 return response.url.path_qs
 
         async with anna.session.get("/conflicts?field=last_name") as page:
-            assert f'href="/conflicts/{first}?field=last_name"' in await page.text()
+            assert f'href="/conflicts/{first}?cause=conflict&amp;field=last_name"' in await page.text()
         assert await resolve(first) == f"/conflicts/{third}?field=last_name&said=resolved&undo={first}"
-        assert await resolve(last) == f"/conflicts?field=last_name&said=resolved&undo={last}"
+        assert await resolve(last) == f"/tasks?cause=conflict&field=last_name&said=resolved&undo={last}"
         assert await resolve(third, "?field=last_name&order=newest") == (
-            f"/conflicts?field=last_name&order=newest&said=resolved&undo={third}"
+            f"/tasks?cause=conflict&field=last_name&order=newest&said=resolved&undo={third}"
         )
 
 

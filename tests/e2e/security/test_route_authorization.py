@@ -41,6 +41,7 @@ ROUTE_VARIANTS = {
 }
 """Routes that require a different right for each value of `what`."""
 SAMPLE_PARAMETERS = {
+    "recipient": "emias",
     "kind": "policy",
     "side": "emias",
     "place": "poll",

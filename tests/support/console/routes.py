@@ -57,7 +57,7 @@ def address_of(route: str, paths: Mapping[str, str]) -> str:
     `paths` maps routes to the paths of existing objects, as returned by `populate_all_pages`. Other routes
     get sample parameter values.
     """
-    base_route = re.sub(r"/(release|approve|withdraw|sign|report|revoke|pause)$", "", route)
+    base_route = re.sub(r"/(release|approve|withdraw|sign|report|revoke|pause|letter)$", "", route)
     if known := {base_route, route} & set(paths):
         (known_route,) = known
         return paths[known_route] + route.removeprefix(known_route)

@@ -9,6 +9,7 @@ from medmost.features.notifications.texts import render_notification
 from medmost.features.status.presenters import build_overview
 from medmost.i18n.names import kind_name
 from medmost.translation import Message
+from support.status import status_with
 
 TITLES = {"prescription": Message("Рецепт", "Prescription"), "policy": Message("Полис", "Policy")}
 
@@ -29,9 +30,8 @@ def test_notification_uses_the_title_of_a_custom_kind() -> None:
 
 def test_console_uses_the_title_of_a_custom_kind() -> None:
     at = datetime(2026, 11, 1, 9, tzinfo=UTC)
-    waiting = {"what": "conflict", "kind": "prescription", "system": "emias"}
-    view = build_overview(
-        {"kinds": {"prescription": {}, "policy": {}}}, [waiting], [], at, "en", titles=TITLES
-    )  # type: ignore[list-item]  # a plain dict is enough here
+    paused = {"what": "paused", "kind": "prescription", "system": "emias"}
+    status = status_with(kinds={"prescription": {"stage": "full"}, "policy": {"stage": "full"}})
+    view = build_overview(status, [paused], [], at, "en", titles=TITLES)
     assert [kind.title for kind in view.kinds] == ["Prescription", "Policies"]
     assert view.concerns[0].parts[0].name == "EMIAS · Prescription"

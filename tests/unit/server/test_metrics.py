@@ -8,6 +8,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.metrics import Metrics
+from support.status import status_with
 
 STATUS: dict[str, Any] = {
     "healthy": True,
@@ -47,7 +48,7 @@ def test_events_are_counted() -> None:
 
 def test_status_becomes_gauges() -> None:
     metrics = Metrics(BUILTIN_KINDS)
-    metrics.set_status(STATUS)
+    metrics.set_status(status_with(**STATUS))
     assert value(metrics, "pairs", kind="policy", state="level") == 996
     assert value(metrics, "freshness_seconds", kind="policy") == 4
     assert value(metrics, "deliveries", state="dead") == 1
@@ -61,8 +62,8 @@ def test_status_becomes_gauges() -> None:
 
 def test_gauge_without_a_value_is_removed() -> None:
     metrics = Metrics(BUILTIN_KINDS)
-    metrics.set_status(STATUS)
-    metrics.set_status({"systems": {"emias": {"reachable": False, "breaker": "open", "token_seconds": None}}})
+    metrics.set_status(status_with(**STATUS))
+    metrics.set_status(status_with(systems={"emias": {"breaker": "open", "token_seconds": None}}))
     assert value(metrics, "token_seconds", system="emias") is None
 
 
@@ -70,7 +71,7 @@ def test_unlisted_label_counts_as_other() -> None:
     metrics = Metrics(BUILTIN_KINDS)
     metrics.observed("emias", "Иванова Анна", "7700008123456789")
     metrics.webhook("11223344595", "accepted")
-    metrics.set_status({"systems": {"x": {"breaker": "ajar"}}, "kinds": {"y": {"level": 1, "Иванова": 2}}})
+    metrics.set_status(status_with(systems={"x": {"breaker": "ajar"}}, kinds={"Иванова": {"level": 1}}))
     text = metrics.render().decode()
     assert value(metrics, "observations_total", system="emias", kind="other", outcome="other") == 1
     for personal in ("Иванова", "7700008123456789", "11223344595"):

@@ -21,7 +21,7 @@ from medmost.domain.states import PairState
 from medmost.features.checks import views as systems_page
 from medmost.features.conflicts import views as conflict_pages
 from medmost.features.mappings.choices import RISK_LABELS
-from medmost.features.pairs import views as records
+from medmost.features.pairs.schemas import LIST_STATES
 from medmost.i18n import choices
 from medmost.i18n.formatting import MAX_DIFF_CHARS, as_text, compared, subtle_differences
 from medmost.i18n.journal_labels import ACTION_LABELS
@@ -91,7 +91,7 @@ def test_every_code_has_a_label() -> None:
     for labels, codes in (
         (choices.ROLE_LABELS, list(Role)),
         (choices.CONFLICT_STATE_LABELS, conflict_pages.STATES),
-        (choices.PAIR_STATE_LABELS, [*PairState, *records.WAITING]),
+        (choices.PAIR_STATE_LABELS, [*PairState, *LIST_STATES]),
         (choices.RESOLUTION_LABELS, ["gosuslugi", "emias", "value", "leave"]),
         (choices.PRESENCE_LABELS, ["here", "never", "gone"]),
         (systems_page.SEVERITY_LABELS, ["ok", "warning", "problem"]),
@@ -141,6 +141,7 @@ def test_api_supports_every_operation_of_the_pages() -> None:
         for path in SOURCES.glob(pattern)
     }
     api_modules = {
+        SOURCES / "console/endpoints.py",
         SOURCES / "features/exports/views.py",
         *(path for path in modules if path.stem.endswith("api")),
     }

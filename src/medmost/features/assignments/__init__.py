@@ -1,6 +1,8 @@
-"""Temporary assignment of records to users, so that two users do not work on the same record.
+"""One-hour reservations of single records, for API clients.
 
-- Commands: none.
-- Pages: none of its own. Other pages post to `/pairs/{pair}/take` and `/pairs/{pair}/leave`.
+The console has one kind of ownership, the owner of a task. It displays a reservation as the owner of the
+record's task, and a new owner takes the reservation over.
+
+- Pages: none. The form targets `/pairs/{pair}/take` and `/pairs/{pair}/leave` remain for compatibility.
 - Tables: `assignment`.
 """

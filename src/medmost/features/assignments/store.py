@@ -30,14 +30,6 @@ def get_for_pair(tx: Transaction, pair: int, now: float) -> AssignmentRow | None
     return AssignmentRow(*row) if row else None
 
 
-def mark(tx: Transaction, now: float) -> tuple[int, float]:
-    """Return a change marker that differs whenever a record is assigned or unassigned."""
-    count, latest = tx.execute(
-        "SELECT COUNT(*), MAX(since) FROM assignment WHERE until > ?", (now,)
-    ).fetchone()
-    return int(count), float(latest or 0)
-
-
 def save(tx: Transaction, assignment: AssignmentRow) -> None:
     """Store an assignment, replacing any previous one for the record, and delete expired assignments."""
     tx.execute("DELETE FROM assignment WHERE until <= ? OR pair = ?", (assignment.since, assignment.pair))

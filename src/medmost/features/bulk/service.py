@@ -304,7 +304,7 @@ def _eligible_items(tx: Transaction, app: App, request: ProposeBulk, kinds: list
 
     The result maps each ID to its kind, or to its kind and field for a conflict.
     """
-    record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
+    record_filter = build_record_filter(tx, app, request.clinic, request.assigned_to, request.older)
     if request.act == "conflicts.resolve":
         conflict_filter = conflicts.ConflictFilter(
             state="open", kinds=kinds, field=request.field, record_filter=record_filter

@@ -107,7 +107,7 @@ RECORD_KIND_LABELS: Final = Choices(
 
 RECORD_STATE_LABELS: Final = Choices(
     {
-        "both": CitizenLabel("In sync"),
+        "both": CitizenLabel("Visible on Gosuslugi"),
         "checked": CitizenLabel("Under review"),
         "clinic_only": CitizenLabel("At the clinic only"),
         "coming": CitizenLabel("Queued for sending"),
@@ -119,7 +119,7 @@ RECORD_STATE_LABELS: Final = Choices(
         "not_final": CitizenLabel("Not sent: the result is not final"),
         "paused": CitizenLabel("Sending is paused"),
         "portal_only": CitizenLabel("On Gosuslugi only"),
-        "refused": CitizenLabel("Rejected by the recipient"),
+        "refused": CitizenLabel("Rejected by the recipient: staff will have it corrected and sent again"),
         "registered": CitizenLabel("Registered in REMD"),
         "registry": CitizenLabel("Awaiting registration in REMD"),
         "signature": CitizenLabel("Awaiting the doctor's signature"),

@@ -15,6 +15,7 @@ from medmost.features.citizen.history import SentRecord
 from medmost.features.citizen.policies import PolicyChoice
 from medmost.features.citizen.receipts import Receipt
 from medmost.features.citizen.reports import OwnReport
+from medmost.features.status.schemas import Status
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -38,7 +39,7 @@ def collect(
     tx: Transaction,
     context: Context,
     choices: Iterable[PolicyChoice],
-    sync_status: dict[str, Any] | None = None,
+    sync_status: Status | None = None,
 ) -> list[PolicyCopy]:
     """Return the data that the citizen may see, for each policy that has any."""
     copies = []

@@ -32,6 +32,7 @@ from medmost.features.citizen.sessions import CitizenSession, CitizenSessions
 from medmost.features.links.consent_terms import Terms, consequences_of, store_receipt, unnamed_recipients
 from medmost.features.links.create import LinkRequest, open_link, rejection
 from medmost.features.links.matching import matches, person_of_holder, policy_at
+from medmost.features.status.schemas import Status
 from medmost.i18n.names import Lang
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.history import journal
@@ -55,14 +56,14 @@ class CitizenService:
     """The service behind the citizen's pages.
 
     `console` is the console's public URL, and `portal` is the only origin to which a citizen may be
-    redirected back. `sync_status` returns the synchronization status (`sync.engine.status.status`).
+    redirected back. `sync_status` returns the synchronization status.
     """
 
     def __init__(
         self,
         engine: Engine,
         login: EsiaLogin,
-        sync_status: Callable[[], Awaitable[dict[str, Any]]],
+        sync_status: Callable[[], Awaitable[Status]],
         *,
         console: str,
         portal: str,

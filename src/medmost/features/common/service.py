@@ -9,6 +9,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.values import parse
+from medmost.features.tasks.grouping import with_owned_tasks
 from medmost.i18n.names import kind_name
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import FieldRule
@@ -50,12 +51,14 @@ def _kind_by_title(app: App, title: str) -> str | None:
 
 
 def build_record_filter(
-    app: App, clinic: str | None, assigned_to: str | None, older: float | None = None
+    tx: Transaction, app: App, clinic: str | None, assigned_to: str | None, older: float | None = None
 ) -> RecordFilter:
     """Build a filter for a list. `older` is the minimum time that a row has been waiting, in hours."""
     now = app.context.clock.now()
     cutoff = None if older is None else now - older * 3600
-    return RecordFilter(clinic=clinic or "", assigned_to=assigned_to, older=cutoff, now=now)
+    return with_owned_tasks(
+        tx, RecordFilter(clinic=clinic or "", assigned_to=assigned_to, older=cutoff, now=now)
+    )
 
 
 async def deliver(app: App) -> None:

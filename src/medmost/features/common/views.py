@@ -1,7 +1,7 @@
-"""Helpers for console views: record labels, assignments, change detection and the pause form.
+"""Helpers for console views: record labels, change detection and the pause form.
 
 A list identifies a record by patient and subject if the user may see field values, and by its masked key
-otherwise. The record's assignee is displayed next to it.
+otherwise.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from medmost.auth.roles import Right
-from medmost.features.assignments.schemas import Assignment, ListAssignments
 from medmost.features.pairs.schemas import NamePairs
 from medmost.features.stages.schemas import SetPause, ShowStages
 from medmost.features.status.schemas import ShowMark
@@ -35,11 +34,6 @@ async def record_names(request: WebRequest, ports: ConsolePorts, pairs: Iterable
         )
         for name in await ports.run(NamePairs(ids))
     }
-
-
-async def assignments_of(ports: ConsolePorts) -> dict[int, Assignment]:
-    """Return the current assignments, keyed by pair ID."""
-    return {assignment.pair: assignment for assignment in await ports.run(ListAssignments())}
 
 
 async def fingerprint_of(ports: ConsolePorts, of: str, pair: int | str = "") -> str:

@@ -4,6 +4,6 @@ A user can resolve one conflict or a group of similar conflicts, undo a decision
 restore a value that a decision replaced.
 
 - Commands: `medmost conflicts list`, `show`, `resolve` and `restore`.
-- Pages: `/conflicts` and `/conflicts/{id}`.
+- Pages: `/conflicts/{id}`.
 - Tables: `conflict`, through `medmost.store.records.conflicts`.
 """

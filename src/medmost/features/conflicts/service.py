@@ -61,14 +61,13 @@ MAX_REASON_LENGTH, MAX_PAGE_SIZE = 500, 1000
 async def list_conflicts(app: App, request: ListConflicts) -> list[ConflictRow]:
     """Return the conflicts in a given state, up to the limit, for `medmost conflicts list`."""
 
-    conflict_filter = conflicts.ConflictFilter(
-        state=request.state,
-        kinds=resolve_kinds(app, request.kind) if request.kind else (),
-        field=request.field or "",
-        record_filter=build_record_filter(app, request.clinic, None, request.older),
-    )
-
     def read(tx: Transaction) -> tuple[list[StoredConflict], dict[int, PairRow]]:
+        conflict_filter = conflicts.ConflictFilter(
+            state=request.state,
+            kinds=resolve_kinds(app, request.kind) if request.kind else (),
+            field=request.field or "",
+            record_filter=build_record_filter(tx, app, request.clinic, None, request.older),
+        )
         stored = conflicts.page(tx, app.context.cipher, conflict_filter, None, request.limit)
         return stored, pairs.by_ids(tx, app.context.cipher, {conflict.pair for conflict in stored})
 
@@ -99,15 +98,15 @@ async def list_conflict_page(app: App, request: ListConflictPage) -> ConflictPag
         Fatal: MM-CLI-KIND if the kind is unknown.
     """
     kinds, size = resolve_kinds(app, request.kind or None), min(request.limit, MAX_PAGE_SIZE)
-    conflict_filter = conflicts.ConflictFilter(
-        state=request.state,
-        kinds=kinds,
-        field=request.field or "",
-        order=request.order,
-        record_filter=build_record_filter(app, request.clinic, request.assigned_to, request.older),
-    )
 
     def read(tx: Transaction) -> ConflictPage:
+        conflict_filter = conflicts.ConflictFilter(
+            state=request.state,
+            kinds=kinds,
+            field=request.field or "",
+            order=request.order,
+            record_filter=build_record_filter(tx, app, request.clinic, request.assigned_to, request.older),
+        )
         page = conflicts.page(tx, app.context.cipher, conflict_filter, request.after, size + 1)
         rows = pairs.by_ids(tx, app.context.cipher, [conflict.pair for conflict in page])
         lines = [

@@ -1,4 +1,4 @@
-"""Pages for listing and resolving conflicts."""
+"""The page of a conflict, its row in a task and their forms."""
 
 from __future__ import annotations
 
@@ -13,23 +13,31 @@ from msgspec import to_builtins
 from medmost.auth.roles import RECORDS, WORK, Right
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import Side
+from medmost.features.assignments.schemas import ListAssignments
 from medmost.features.bulk.schemas import Bulk, ShowBulk
-from medmost.features.common.views import assignments_of, fingerprint_of, kinds_of, record_names
+from medmost.features.common.views import record_names
 from medmost.features.conflicts.schemas import (
     Conflict,
     ListConflictPage,
-    ListDisputedFields,
     ResolveAlike,
     ResolveConflict,
     RestoreValue,
     ShowConflict,
     UndoDecision,
 )
-from medmost.features.pairs.schemas import Card, ListClinics, ShowCard
+from medmost.features.pairs.schemas import Card, ShowCard
 from medmost.i18n.formatting import compared, format_value
 from medmost.i18n.names import Lang
 from medmost.translation import gettext as _
-from medmost.web.filters import MAX_DIGITS, filter_query, list_address, parse_filters, to_operation_fields
+from medmost.web.filters import (
+    MAX_DIGITS,
+    TASK_FILTERS,
+    filter_query,
+    list_address,
+    parse_filters,
+    task_address,
+    to_operation_fields,
+)
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user, is_htmx_request
 from medmost.web.ports import ConsolePorts
@@ -49,9 +57,6 @@ ROW_POLL_SECONDS: Final = 30.0
 SIDES: Final = (("gosuslugi", "emias"), ("emias", "gosuslugi"))
 
 
-FILTERS: Final = ("field", "clinic", "older", "whose", "order")
-
-
 def conflict_context(row: dict[str, Any], lang: Lang) -> dict[str, Any]:
     """Return the template context for a conflict.
 
@@ -64,40 +69,11 @@ def conflict_context(row: dict[str, Any], lang: Lang) -> dict[str, Any]:
     return row | {"just_closed": False}
 
 
-@get("/conflicts", include_in_schema=False, opt=RECORDS)
-async def conflicts(request: WebRequest, ports: Ports) -> Response[str]:
-    query = parse_filters(request, *FILTERS)
-    show_values, fingerprint = (
-        current_user(request).may(Right.VALUES),
-        await fingerprint_of(ports, "conflicts"),
-    )
-    if query.get("state") not in STATES:
-        query["state"] = "open"
-    page = await ports.run(ListConflictPage(**to_operation_fields(request, query), values=show_values))
-    rows = [conflict_context(row, page_language(request)) for row in to_builtins(page.rows)]
-    return render_screen(
-        request,
-        "conflicts.html",
-        listing=page,
-        conflicts=rows,
-        filters=query,
-        kinds=await kinds_of(ports),
-        states=STATES,
-        record_names=await record_names(request, ports, [row["pair"] for row in rows]),
-        show_values=show_values,
-        fingerprint=fingerprint,
-        undo_offer=await last_decision(request, ports),
-        assignments=await assignments_of(ports),
-        clinics=await ports.run(ListClinics()),
-        fields=await ports.run(ListDisputedFields(query["state"], query.get("kind"))),
-    )
-
-
 async def _render_conflict(
     request: WebRequest, ports: ConsolePorts, id_: int, error: MedmostError | None = None, **entered: str
 ) -> Response[str]:
     """Render a conflict and its form. If a decision was rejected, `entered` contains the submitted values."""
-    show_values, query = current_user(request).may(Right.VALUES), parse_filters(request, *FILTERS)
+    show_values, query = current_user(request).may(Right.VALUES), parse_filters(request, *TASK_FILTERS)
     details = await ports.run(ShowConflict(id=id_, values=show_values))
     lang = page_language(request)
     if is_htmx_request(request):
@@ -112,7 +88,6 @@ async def _render_conflict(
             error=error,
             filters=query,
             record_names=await record_names(request, ports, [details.pair]),
-            assignments=await assignments_of(ports),
         )
     card = await ports.run(ShowCard(details.pair, show_values))
     other_fields = (
@@ -131,7 +106,6 @@ async def _render_conflict(
         filters=query,
         choices=code_choices(card.codes.get(details.field, {}), lang),
         record_names=await record_names(request, ports, [details.pair]),
-        assignments=await assignments_of(ports),
         undo_offer=await last_decision(request, ports) or undo_offer(details, filter_query(query)),
     )
 
@@ -177,7 +151,7 @@ async def last_decision(request: WebRequest, ports: ConsolePorts) -> dict[str, A
             preview = await ports.run(ShowBulk(bulk))
             return bulk_undo_offer(preview)
         if (conflict := query_id("undo")) is not None:
-            query_string = filter_query(parse_filters(request, *FILTERS))
+            query_string = filter_query(parse_filters(request, *TASK_FILTERS))
             return undo_offer(await ports.run(ShowConflict(id=conflict)), query_string)
     except MedmostError:  # the ID does not exist, for example in a manually edited URL
         return None
@@ -242,22 +216,26 @@ async def resolve(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
         return await _render_conflict(request, ports, id_, error, answer=choice, value=value, reason=reason)
     if is_htmx_request(request):
         return await _render_conflict(request, ports, id_)
-    query = parse_filters(request, *FILTERS)
+    query = parse_filters(request, *TASK_FILTERS)
     next_id = await _next_conflict(request, ports, id_, query) if form.get("then") == "next" else None
-    page = "/conflicts" if next_id is None else f"/conflicts/{next_id}"
-    return Redirect(page + list_address(query, said="resolved", undo=id_), status_code=303)
+    if next_id is not None:
+        return Redirect(
+            f"/conflicts/{next_id}{list_address(query, said='resolved', undo=id_)}", status_code=303
+        )
+    return Redirect(task_address({"cause": "conflict"} | query, said="resolved", undo=id_), status_code=303)
 
 
 async def _next_conflict(
     request: WebRequest, ports: ConsolePorts, id_: int, query: dict[str, Any]
 ) -> int | None:
-    """Return the ID of the next open conflict in the list that is not assigned to another user."""
-    username, assignments = current_user(request).name, await assignments_of(ports)
-    assigned_to_others = {pair for pair, assignment in assignments.items() if assignment.person != username}
-    filters, after = to_operation_fields(request, query | {"state": "open"}), id_
+    """Return the next open conflict in the same task or filter that no other user has reserved."""
+    username = current_user(request).name
+    reserved = {item.pair for item in await ports.run(ListAssignments()) if item.person != username}
+    chosen = {name: query[name] for name in query.keys() - {"task", "cause"}}
+    filters, after = to_operation_fields(request, chosen | {"state": "open"}), id_
     while True:
         page = await ports.run(ListConflictPage(**filters | {"after": after}))
-        next_id = next((row.id for row in page.rows if row.pair not in assigned_to_others), None)
+        next_id = next((row.id for row in page.rows if row.pair not in reserved), None)
         if next_id is not None or page.more is None:
             return next_id
         after = page.more
@@ -275,8 +253,8 @@ async def resolve_alike(request: WebRequest, ports: Ports, id_: Id) -> Response[
         return await _render_conflict(request, ports, id_, error)
     if bulk.state == "proposed":
         return Redirect(f"/bulk/{bulk.id}?said=proposed", status_code=303)
-    query = parse_filters(request, *FILTERS)
-    return Redirect("/conflicts" + list_address(query, said="alike", bulk=bulk.id), status_code=303)
+    query = parse_filters(request, *TASK_FILTERS)
+    return Redirect(task_address({"cause": "conflict"} | query, said="alike", bulk=bulk.id), status_code=303)
 
 
 @post("/conflicts/{id_:int}/undo", include_in_schema=False, opt=WORK, status_code=200)
@@ -288,7 +266,7 @@ async def undo(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Re
         return await _render_conflict(request, ports, id_, error)
     if is_htmx_request(request):
         return await _render_conflict(request, ports, id_)
-    query = parse_filters(request, *FILTERS)
+    query = parse_filters(request, *TASK_FILTERS)
     return Redirect(f"/conflicts/{id_}{list_address(query, said='undone')}", status_code=303)
 
 
@@ -303,5 +281,5 @@ async def restore(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
         return await _render_conflict(request, ports, id_, error, reason=reason)
     if is_htmx_request(request):
         return await _render_conflict(request, ports, id_)
-    query = parse_filters(request, *FILTERS)
+    query = parse_filters(request, *TASK_FILTERS)
     return Redirect(f"/conflicts/{id_}{list_address(query, said='restored')}", status_code=303)

@@ -29,9 +29,9 @@ async def list_dead(app: App, request: ListDead) -> list[DeadLetter]:
     """
 
     kinds = resolve_kinds(app, request.kind) if request.kind else []
-    record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
 
     def read(tx: Transaction) -> list[DeadLetter]:
+        record_filter = build_record_filter(tx, app, request.clinic, request.assigned_to, request.older)
         # Fetch one extra row, because a pair can have a dead letter for each side.
         fetch_limit = request.limit + 1 if request.limit else None
         rows = deliveries.list_dead(tx, request.after or 0, fetch_limit, kinds, record_filter)
@@ -59,8 +59,12 @@ async def list_dead(app: App, request: ListDead) -> list[DeadLetter]:
 async def count_dead(app: App, request: CountDead) -> int:
     """Return the number of dead letters that match the filters."""
     kinds = resolve_kinds(app, request.kind or None)
-    record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
-    return await app.database.read(lambda tx: deliveries.count_dead(tx, kinds, record_filter))
+
+    def read(tx: Transaction) -> int:
+        record_filter = build_record_filter(tx, app, request.clinic, request.assigned_to, request.older)
+        return deliveries.count_dead(tx, kinds, record_filter)
+
+    return await app.database.read(read)
 
 
 async def retry_dead(app: App, request: RetryDead) -> dict[str, list[str]]:

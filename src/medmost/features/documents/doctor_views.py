@@ -23,6 +23,7 @@ from medmost.features.documents.schemas import ListDocuments, ShowDocument, Sign
 from medmost.features.documents.views import read_signature
 from medmost.features.pairs.schemas import NamePairs
 from medmost.i18n.formatting import format_value
+from medmost.store.channels.documents import OVERDUE_AFTER_SECONDS
 from medmost.translation import gettext as _
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports, current_user
@@ -30,7 +31,6 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
 MAX_BATCH: Final = 100
-OVERDUE_AFTER_SECONDS: Final = 86_400
 _OWN_DOCUMENTS: Final = {"right": Right.OWN_DOCUMENTS}
 _DOCUMENT_ID: Final = re.compile(r"[0-9]{1,15}(?![0-9])")
 

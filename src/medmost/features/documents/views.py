@@ -12,7 +12,7 @@ from medmost.auth.roles import Right
 from medmost.domain.errors import Fatal, MedmostError, Refused
 from medmost.domain.limits import MAX_SIGNATURE_BYTES
 from medmost.domain.states import DocumentState
-from medmost.features.common.views import assignments_of, kinds_of, record_names
+from medmost.features.common.views import kinds_of, record_names
 from medmost.features.documents.drafts import EDITIONS
 from medmost.features.documents.schemas import ListDocuments, ShowDocument, SignDocument
 from medmost.features.documents.signatures import invalid_signature
@@ -75,7 +75,6 @@ async def _render_list(
         documents=rows,
         next_cursor=rows[-1].id if len(listing.rows) > LIST_PAGE_SIZE else None,
         record_names=await record_names(request, ports, [row.pair for row in rows]),
-        assignments=await assignments_of(ports),
         counts=listing.counts,
         filters=filters,
         states=list(DocumentState),

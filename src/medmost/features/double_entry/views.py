@@ -11,7 +11,7 @@ from msgspec import UNSET, to_builtins
 from medmost.auth.roles import JUDGE, RECORDS, Right
 from medmost.domain.errors import MedmostError
 from medmost.domain.rollout.double_entry import RECORD
-from medmost.features.common.views import assignments_of, kinds_of, record_names
+from medmost.features.common.views import kinds_of, record_names
 from medmost.features.double_entry.schemas import Entry, JudgeEntries, ListCorrections, ListEntries, ShowEntry
 from medmost.features.pairs.schemas import Clinic, ListClinics
 from medmost.i18n.formatting import compared, format_value
@@ -57,7 +57,6 @@ async def entries(request: WebRequest, ports: Ports) -> Response[str]:
         filters=query,
         kinds=await kinds_of(ports),
         record_names=await record_names(request, ports, [row.pair for row in page.rows]),
-        assignments=await assignments_of(ports),
         clinics=await _clinics(request, ports),
     )
 
@@ -116,7 +115,6 @@ async def judge(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | R
         "entry.html",
         entry=row,
         error=failure,
-        assignments=await assignments_of(ports),
         record_names=await record_names(request, ports, [row["pair"]]),
     )
 

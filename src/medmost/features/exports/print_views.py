@@ -19,6 +19,7 @@ from medmost.features.dead_letters.schemas import ListDead
 from medmost.features.double_entry.schemas import ListCorrections
 from medmost.features.exports.schemas import NotePrint
 from medmost.features.pairs.schemas import ListClinics, ListPairs, PairSummary
+from medmost.features.tasks.schemas import ShowTask
 from medmost.i18n.choices import CONFLICT_STATE_LABELS, HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.i18n.field_errors import invalid_reason
 from medmost.i18n.formatting import at, format_value
@@ -77,7 +78,10 @@ def _conflict_cells(row: ConflictLine, lang: Lang) -> list[str]:
 
 
 async def _waiting(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:
-    rows = await ports.run(ListPairs(**filters, limit=MAX_ROWS + 1))
+    if task := filters.get("task"):
+        rows = (await ports.run(ShowTask(task, filters.get("clinic"), limit=MAX_ROWS + 1))).records
+    else:
+        rows = await ports.run(ListPairs(**filters, limit=MAX_ROWS + 1))
     return [PrintRow(row.pair, row.kind, row.key, _pair_cells(row, page_language(request))) for row in rows]
 
 
@@ -140,7 +144,7 @@ SHEETS: Final[dict[str, tuple[Label, tuple[Label, ...], Reader]]] = {
 
 _FILTERS: Final = {
     "conflicts": ("kind", "state", "field", "clinic", "older", "whose", "order"),
-    "waiting": ("kind", "state", "clinic", "whose"),
+    "waiting": ("task", "kind", "state", "clinic", "whose"),
     "dead": ("kind", "clinic", "older", "whose"),
     "corrections": ("kind", "organization"),
 }
@@ -154,7 +158,7 @@ async def print_sheet(request: WebRequest, ports: Ports, sheet: FromPath[str]) -
         raise NotFoundException
     title, columns, read = SHEETS[sheet]
     lang = page_language(request)
-    query = parse_filters(request, "field", "clinic", "older", "whose", "order", "organization")
+    query = parse_filters(request, "task", "field", "clinic", "older", "whose", "order", "organization")
     query.pop("after", None)
     supported = {name for name in query if name in _FILTERS[sheet]}
     matches = await read(

@@ -50,6 +50,7 @@ class Export(Request[ExportResult]):
     older: float | None = None
     assigned_to: str | None = None
     patient: int | None = None
+    task: str | None = None
     by: str = "operator"
     lang: Literal["ru", "en"] = "ru"
     labels: bool = False

@@ -29,6 +29,8 @@ from medmost.features.links.schemas import ListLinks
 from medmost.features.links.service import list_links
 from medmost.features.pairs.schemas import ListPairs
 from medmost.features.pairs.service import list_pairs
+from medmost.features.tasks.schemas import ShowTask
+from medmost.features.tasks.service import show_task
 from medmost.features.users.schemas import ListUsers
 from medmost.features.users.service import list_users
 from medmost.operations.base import Request
@@ -69,6 +71,7 @@ FILTERS: Final = (
     "before",
     "by_people",
     "patient",
+    "task",
 )
 _TIMES: Final = ("since", "at", "created_at")
 _CURSOR: Final = {
@@ -122,6 +125,8 @@ async def _all_pages(app: App, what: str, filters: dict[str, Any]) -> list[dict[
     A list without a cursor is fetched in a single request.
     """
     request, function, __ = LISTS[what]
+    if what == "waiting" and "task" in filters:
+        request, function = ShowTask, _task_records
     query = {
         name: value
         for name, value in (filters | {"limit": BATCH_SIZE}).items()
@@ -142,6 +147,11 @@ async def _all_pages(app: App, what: str, filters: dict[str, Any]) -> list[dict[
             break
         query[cursor[0]] = position
     return rows
+
+
+async def _task_records(app: App, request: ShowTask) -> dict[str, Any]:
+    details = await show_task(app, request)
+    return {"rows": details.records, "more": details.more}
 
 
 def _journal_filters(query: dict[str, Any]) -> dict[str, Any]:

@@ -22,7 +22,7 @@ from medmost.features.links.schemas import (
 from medmost.features.pairs.choices import ATTRIBUTE_LABELS
 from medmost.features.pairs.schemas import ListClinics
 from medmost.translation import Message
-from medmost.web.filters import date_range_filter, integer_filter, list_address, parse_filters
+from medmost.web.filters import date_range_filter, integer_filter, list_address, parse_filters, return_address
 from medmost.web.guards import WebRequest
 from medmost.web.params import LIST_PAGE_SIZE, Id, Ports
 from medmost.web.ports import ConsolePorts
@@ -124,11 +124,11 @@ async def confirm(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
         await ports.run(ConfirmLink(id_))
     except Fatal as error:
         return await _page(request, ports, error)
-    return Redirect("/links?said=link_confirmed", status_code=303)
+    return Redirect(return_address(request, "/links", said="link_confirmed"), status_code=303)
 
 
 @post("/links/{id_:int}/revoke", include_in_schema=False, opt=LINKS, status_code=303)
 async def revoke(request: WebRequest, ports: Ports, id_: Id) -> Redirect:
     """Revoke a link, which stops synchronization and erases the stored records."""
     await ports.run(RevokeLink(id_, str((await request.form()).get("reason", ""))))
-    return Redirect("/links?said=revoked", status_code=303)
+    return Redirect(return_address(request, "/links", said="revoked"), status_code=303)

@@ -27,6 +27,7 @@ from medmost.features.mappings.schemas import (
 from medmost.i18n.formatting import as_text
 from medmost.operations.results import Tried
 from medmost.translation import gettext as _
+from medmost.web.filters import return_address
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, paginate
 from medmost.web.rendering import render_screen
@@ -91,15 +92,15 @@ async def mapping_amend(request: WebRequest, ports: Ports, kind: FromPath[str]) 
     means = str(form.get("other", "")).strip() or str(form.get("means", ""))
     is_code = "means" in form
     if is_code and not means:
-        return Redirect("/waiting?state=invalid&said=code_none", status_code=303)
+        return Redirect(return_address(request, "/tasks?cause=invalid", said="code_none"), status_code=303)
     if side not in tuple(Side):
         raise Fatal("MM-CLI-SIDE", _("a side is gosuslugi or emias"))
     operation = AmendMapping(
         kind=kind, field=field, side=side, value=value, means=means, after=after, format="format" in form
     )
     await ports.run(operation)
-    url = "/waiting?state=invalid" if is_code else "/mappings?"
-    return Redirect(f"{url}&said=proposed".replace("?&", "?"), status_code=303)
+    default = "/tasks?cause=invalid" if is_code else "/mappings"
+    return Redirect(return_address(request, default, said="proposed"), status_code=303)
 
 
 @post("/mappings/{kind:str}/reject", include_in_schema=False, opt=SETTINGS, status_code=303)

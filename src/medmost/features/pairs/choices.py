@@ -25,16 +25,6 @@ SENT_BY_LABELS: Final = Choices(
 )
 """The channel through which the status of a request was sent."""
 
-CLINIC_REASON_LABELS: Final = Choices(
-    {
-        "format": Label("the value has an invalid format"),
-        "missing": Label("a required value is missing"),
-        "range": Label("the value is out of range"),
-        "unknown_code": Label('the dictionary has no such code: "{code}"'),
-    }
-)
-"""The reasons for an invalid value, as they appear in a message to the clinic."""
-
 ATTRIBUTE_LABELS: Final = Choices(
     {
         "last_name": Label("Last name"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from medmost.app import App
@@ -22,13 +23,19 @@ async def list_clinics(app: App, _: ListClinics) -> list[Clinic]:
 
     def read(tx: Transaction) -> list[Clinic]:
         oids = clinics.organizations(tx, MAX_CLINICS)
-        indexes = {app.context.cipher.blind(f"key {KIND}", oid): oid for oid in oids}
-        ids = pairs.ids_by_keys(tx, KIND, indexes)
-        rows = pairs.by_ids(tx, app.context.cipher, [id_ for key_ids in ids.values() for id_ in key_ids])
-        names = {}
-        for row in rows.values():
-            fields = identifying_fields(row.pair) or {}
-            names[str(fields.get("oid"))] = str(fields.get("short_name") or fields.get("full_name") or "")
-        return sorted((Clinic(oid, names.get(oid) or oid) for oid in oids), key=lambda clinic: clinic.name)
+        names = clinic_names(tx, app, oids)
+        return sorted((Clinic(oid, names.get(oid, oid)) for oid in oids), key=lambda clinic: clinic.name)
 
     return await app.database.read(read)
+
+
+def clinic_names(tx: Transaction, app: App, oids: Iterable[str]) -> dict[str, str]:
+    """Return the known names of these organizations."""
+    ids = pairs.ids_by_keys(tx, KIND, {app.context.cipher.blind(f"key {KIND}", oid) for oid in oids})
+    rows = pairs.by_ids(tx, app.context.cipher, [id_ for key_ids in ids.values() for id_ in key_ids])
+    return {
+        str(fields.get("oid")): str(name)
+        for row in rows.values()
+        if (fields := identifying_fields(row.pair))
+        and (name := fields.get("short_name") or fields.get("full_name"))
+    }

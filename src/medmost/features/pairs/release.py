@@ -88,7 +88,8 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
         for row in held:
             replan(work, row)
         assignments.end(tx, [row.pair.id for row in held])
-        finish(work, actor=request.actor)
+        is_decision = not (request.check_only or request.withdrawn)
+        finish(work, actor=request.actor, **({"accepted": True} if is_decision else {}))
         updated = pairs.by_ids(tx, app.context.cipher, [row.pair.id for row in held])
         return [ReleasedPair(row.pair.id, row.state) for row in updated.values()]
 

@@ -18,6 +18,8 @@ GAP = "gap"
 """A pseudo-state for list filters. It selects the records that are synchronized without some value."""
 INSURANCE = "insurance"
 """A pseudo-state for list filters. It selects the policies on which ФЕРЗЛ and EMIAS disagree."""
+LIST_STATES = ("quarantined", "ambiguous", "refused", "invalid", INSURANCE, "foreign", GAP, "withheld")
+"""The states by which the API filters the list of pairs."""
 
 
 @schema_name("End")

@@ -67,9 +67,9 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
     """Return the pairs in the requested state. By default, return the pairs that need review."""
     kinds = resolve_kinds(app, request.kind or None)
     states = [request.state] if request.state else list(MANUAL_REVIEW_STATES)
-    record_filter = build_record_filter(app, request.clinic, request.assigned_to)
 
     def read(tx: Transaction) -> list[PairSummary]:
+        record_filter = build_record_filter(tx, app, request.clinic, request.assigned_to)
         limit, after = request.limit or DEFAULT_PAGE_SIZE, request.after or 0
         if request.state == INSURANCE:
             ids = policy_checks.differing(tx, after, limit, record_filter) if POLICY in kinds else []

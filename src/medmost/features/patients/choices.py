@@ -8,7 +8,9 @@ from medmost.features.patients.schemas import Explanation
 from medmost.features.tasks.causes import CAUSES, GROUP_VISIT_ADVICE
 from medmost.i18n.labels import Choices, Label
 
-_CONSENT: Final = Label("The citizen can consent on Gosuslugi, or on paper through a consent officer.")
+_CONSENT: Final = Label(
+    "The citizen can consent at your /link address, or on paper through a consent officer."
+)
 _AUTOMATIC: Final = Label("No action is needed. Sending continues automatically.")
 _CORRECTION: Final = Label("An operator asks the clinic to correct the record, which is then sent again.")
 _COPY: Final = Label("The citizen can request the record at the clinic.")
@@ -66,3 +68,15 @@ VISIBLE_LABELS: Final = Choices(
 def explanation(code: str, since: float | None = None) -> Explanation:
     text, advice = ({"ru": label.text("ru"), "en": label.text("en")} for label in _EXPLANATIONS[code])
     return Explanation(code, text, advice, since)
+
+
+def page_of(code: str) -> str:
+    """Return the page on which staff can end a cause, or an empty string if no action is needed."""
+    pages = {
+        "suspended": "/tasks?cause=link",
+        "unsigned": "/documents",
+        "paused": "/stages",
+        "waiting": "/stages",
+    }
+    pages |= {"parent": "/tasks?kind=policy", "delayed": "/systems"}
+    return pages.get(code, f"/tasks?cause={code}" if code in CAUSES else "")

@@ -31,7 +31,6 @@ from medmost.features.patients.schemas import (
     ShowPatient,
 )
 from medmost.features.status.collect import status
-from medmost.operations.results import Coverage
 from medmost.store.records import cursors, links, number_assignments, pairs, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
@@ -44,6 +43,7 @@ from medmost.translation import gettext as _
 
 PAGE_SIZE: Final = 50
 READ_TIMEOUT_SECONDS: Final = 45
+_BY_URGENCY: Final = ("wrong", "no", "notice", "previous", "yes")
 _BY_LINK_STATE: Final = {"revoked": "withdrawn", "waiting": "link_waiting", "refused": "link_refused"}
 
 
@@ -62,7 +62,7 @@ async def find_patients(app: App, request: FindPatients) -> list[int]:
 
 
 async def show_patient(app: App, request: ShowPatient) -> Patient:
-    """Return the patient of a pair. A page lists that record first, then wrong copies, then the newest."""
+    """Return the patient of a pair. A page lists that record first, then wrong and invisible ones."""
     context, sync_status = app.context, await status(app.engine)
     kinds = personal_kinds(context)
     display: Callable[[str], str] = str if request.values else masked
@@ -80,9 +80,8 @@ async def show_patient(app: App, request: ShowPatient) -> Patient:
         obstacle, polled = _obstacle(work, number, history), cursors.cycle_finish_times(tx)
         listed = [rows[id_] for id_ in page if id_ in rows]
         records = explain_records(app, work, listed, sync_status, obstacle=obstacle, values=request.values)
-        records.sort(
-            key=lambda item: (item.record.pair in first, item.visible == "wrong", item.date), reverse=True
-        )
+        records.sort(key=lambda item: item.date, reverse=True)
+        records.sort(key=lambda item: (item.record.pair not in first, _BY_URGENCY.index(item.visible)))
         people = [person_of(available_fields(app, row)) for row in policies if request.values]
         return Patient(
             pair=request.pair,
@@ -127,12 +126,6 @@ async def read_patient(app: App, request: ReadPatient) -> list[int]:
             raise result.error
     after = await app.database.read(versions)
     return sorted((id_ for id_ in after if before.get(id_) != after[id_]), reverse=True)
-
-
-async def measure_coverage(app: App) -> Coverage:
-    """Return how many of the linked citizens' records they can see."""
-    kinds = personal_kinds(app.context)
-    return await app.database.read(lambda tx: store.coverage(tx, kinds, app.drafts.catalog(tx).is_shown))
 
 
 def _number_of(tx: Transaction, pair: int) -> bytes:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
-from typing import Final
+from typing import Final, NamedTuple
 
 from medmost.operations.results import Coverage
 from medmost.store.transaction import Transaction, query_in
 
 SAMPLE_SIZE: Final = 500
-"""The number of citizens for `coverage`. Blind indexes are random, so the first ones are a fair sample."""
+"""The number of citizens for `sample`. Blind indexes are random, so the first ones are a fair sample."""
 
 
 def numbers_of(tx: Transaction, ids: Iterable[int]) -> dict[int, bytes | None]:
@@ -26,7 +26,14 @@ def versions(tx: Transaction, numbers: Iterable[bytes]) -> dict[int, tuple[str, 
     }
 
 
-def coverage(tx: Transaction, kinds: Collection[str], is_shown: Callable[[str], bool | None]) -> Coverage:
+class Sample(NamedTuple):
+    """`invisible` contains pair IDs with their cause if they are held. Similar records are adjacent."""
+
+    coverage: Coverage
+    invisible: list[tuple[int, str | None]]
+
+
+def sample(tx: Transaction, kinds: Collection[str], is_shown: Callable[[str], bool | None]) -> Sample:
     """Count the EMIAS records of linked citizens, and those of them that Gosuslugi displays.
 
     Records that the clinic has restricted are not counted. A copy that awaits an update is not visible.
@@ -39,19 +46,23 @@ def coverage(tx: Transaction, kinds: Collection[str], is_shown: Callable[[str], 
     query = "SELECT patient_index FROM former_patient WHERE pair IN (?…)"
     previous = query_in(tx, query, (), sorted({pair for _, pair in linked if pair}))
     query = (
-        "SELECT kind, state, e_presence, g_presence, behind, "
-        "(SELECT 1 FROM pair_cause WHERE pair_cause.pair = pair.id "
-        "AND (exposed = 1 OR cause = 'correction_held')), "
-        "(SELECT edition FROM document WHERE document.pair = pair.id AND document.state || '' = 'registered' "
-        "ORDER BY version DESC LIMIT 1) FROM pair WHERE patient_index IN (?…)"
+        "SELECT kind, state, behind, g_presence, id, e_presence, cause, exposed, "
+        "(SELECT edition FROM document WHERE document.pair = sampled.id "
+        "AND document.state || '' = 'registered' ORDER BY version DESC LIMIT 1) "
+        "FROM (SELECT kind, state, behind, g_presence, id, e_presence, "
+        "(SELECT cause FROM pair_cause WHERE pair_cause.pair = pair.id) AS cause, "
+        "(SELECT exposed FROM pair_cause WHERE pair_cause.pair = pair.id) AS exposed "
+        "FROM pair WHERE patient_index IN (?…)) AS sampled"
     )
     rows = query_in(tx, query, (), sorted({row[0] for row in (*linked, *previous)}))
-    visible = [
-        copy == "here"
-        and "G" not in behind
-        and not is_outdated
-        and (not edition or is_shown(edition) is not False)
-        for kind, state, source, copy, behind, is_outdated, edition in rows
-        if kind in kinds and source == "here" and state not in ("closed", "withheld")
-    ]
-    return Coverage(sum(visible), len(visible), len(linked) == SAMPLE_SIZE)
+    total, invisible = 0, []
+    for kind, state, behind, copy, id_, source, cause, exposed, edition in sorted(
+        rows, key=lambda row: row[:5]
+    ):
+        if kind not in kinds or source != "here" or state in ("closed", "withheld"):
+            continue
+        total += 1
+        is_current = copy == "here" and "G" not in behind and not exposed and cause != "correction_held"
+        if not is_current or (edition and is_shown(edition) is False):
+            invisible.append((id_, cause))
+    return Sample(Coverage(total - len(invisible), total, len(linked) == SAMPLE_SIZE), invisible)

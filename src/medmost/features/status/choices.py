@@ -23,7 +23,6 @@ PROBLEM_LABELS: Final = Choices(
         "certificate": Label("certificate expires"),
         "consent": Label("consents do not name every recipient"),
         **{name: cause.label for name, cause in CAUSES.items()},
-        "other": Label("needs review"),
         "outage": Label("unreachable"),
         "paused": Label("paused"),
         "proposed": Label("awaiting approval"),

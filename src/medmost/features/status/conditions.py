@@ -13,7 +13,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.features.double_entry import review
 from medmost.features.stages import pause_store
 from medmost.operations.conditions import Conditions, Disruption
-from medmost.store.channels import documents, policy_checks
+from medmost.store.channels import documents
 from medmost.store.controls import brakes, comparisons, stages
 from medmost.store.history import activity, incidents
 from medmost.store.transaction import Transaction
@@ -60,8 +60,6 @@ async def current_conditions(app: App) -> Conditions:
             for pause in pause_store.active(tx).values()
         ]
         unused = set[str]()
-        if not (app.config.systems.ferzl.url or policy_checks.differing(tx, 0, 1)):
-            unused.add("/waiting?state=insurance")
         if not (has_registry or documents.count_unsigned(tx)):
             unused |= {"/documents", "/signing"}
         in_trial = any(stage not in _STAGES_WITHOUT_DOUBLE_ENTRY for stage, *_ in stages.stages(tx).values())

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from itertools import groupby
 from typing import Final
 
 from medmost.app import App
+from medmost.auth.roles import Role
 from medmost.domain.record import Side
-from medmost.features.assignments import store as assignments
 from medmost.features.double_entry import review
 from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES
 from medmost.features.status.schemas import (
@@ -19,7 +20,8 @@ from medmost.features.status.schemas import (
     SystemTraffic,
     Traffic,
 )
-from medmost.features.tasks import store as tasks
+from medmost.features.tasks import grouping
+from medmost.features.tasks.causes import is_for
 from medmost.store.channels import documents
 from medmost.store.controls import brakes, bulk_proposals, comparisons, mapping_versions, trials
 from medmost.store.history import activity, incidents, journal, throughput
@@ -48,11 +50,18 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
     kinds, open_incidents = list(app.context.mappings), await app.notifier.open_incidents()
 
     def query(tx: Transaction) -> dict[str, int]:
-        task_counts = tasks.counts(tx, kinds, app.context.clock.now())
+        tasks = grouping.current(tx, kinds, app.context.clock.now())
+        open_items = Counter[str]()
+        for group in (group for task in tasks for group in task.groups):
+            open_items[group.problem.cause] += group.size - group.waiting
+        role = Role(request.role or Role.VIEWER)
         return {
-            "tasks": task_counts.open,
-            "drift": sum(row.count for row in task_counts.causes if row.cause == "drift"),
-            "links": sum(row.count for row in task_counts.causes if row.cause == "link"),
+            "tasks": sum(
+                task.waiting_until is None and is_for(role, task.parties)
+                for task in map(grouping.summarize, tasks)
+            ),
+            "drift": open_items["drift"],
+            "links": open_items["link"],
             "notices": sum(not incident["acknowledged"] for incident in open_incidents),
             "conflicts": conflicts.count(tx, "open", kinds),
             "waiting": state_counts.count(tx, "pair", MANUAL_REVIEW_STATES, kinds),
@@ -87,7 +96,7 @@ async def show_mark(app: App, request: ShowMark) -> str:
             table, states = LISTS.get(request.of, LISTS["conflicts"])
             counts = state_counts.by_kind(tx, table).values()
             totals = [sum(by_state.get(state, 0) for by_state in counts) for state in states]
-        return ".".join(map(str, [*totals, *assignments.mark(tx, app.context.clock.now())]))
+        return ".".join(map(str, totals))
 
     return await app.database.read(query)
 

@@ -1,32 +1,34 @@
-"""View models for the overview page.
+"""View models for the overview and the Systems page.
 
 All text and numbers are formatted here, so that the templates contain no logic.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime
 from types import MappingProxyType
-from typing import Any, Final
+from typing import Final
 
 import msgspec
+from msgspec import structs
 
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.status.attention import Concern, concerns
 from medmost.features.status.choices import (
     BREAKER_LABELS,
     DELIVERY_COUNT_LABELS,
     HEALTH_LABELS,
     PROBLEM_LABELS,
 )
+from medmost.features.status.schemas import KindStatus, Status, SystemStatus
+from medmost.features.status.warnings import Concern, concerns
 from medmost.i18n.choices import stage_name
 from medmost.i18n.formatting import format_number, short_duration
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, parse, system_name
 from medmost.logging import mask
 from medmost.operations.base import Attention
-from medmost.operations.results import Coverage
+from medmost.operations.results import Coverage, InvisibleRecords
 
 REVIEW_STATES: Final = ("conflict", "invalid", "ambiguous", "quarantined", "refused")
 """The pair states that need an operator's decision."""
@@ -46,6 +48,7 @@ TOKEN_WARNING_SECONDS, CERTIFICATE_WARNING_DAYS = (
 
 SLOW_DELIVERY_SECONDS: Final = 900
 """The age at which the oldest pending delivery is highlighted."""
+_NOT_MEASURED: Final = Coverage()
 
 
 class Figure(msgspec.Struct, frozen=True):
@@ -56,6 +59,7 @@ class Figure(msgspec.Struct, frozen=True):
     value: str
     note: str
     tone: str = ""
+    page: str = ""
 
 
 class SystemView(msgspec.Struct, frozen=True, kw_only=True):
@@ -89,13 +93,16 @@ class KindView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):
-    """The contents of the overview page."""
+    """The contents of the overview and the Systems page."""
 
     # One of all_paused, unhealthy, partly_paused, questions (running, but an operator is needed) and healthy.
     health: str
     health_label: str
     figures: list[Figure]
-    mission: list[Figure] = []
+    mission: list[Figure]
+    invisible: tuple[InvisibleRecords, ...]
+    waiting: str  # the tasks and citizens that wait for a reply
+    is_in_sync: bool
     updated: str
     systems: list[SystemView]
     kinds: list[KindView]
@@ -106,67 +113,82 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build_overview(
-    status: Mapping[str, Any],
+    status: Status,
     attention: Sequence[Attention],
     reasons: Sequence[str],
     now: datetime,
     lang: Lang,
     *,
     titles: Titles = MappingProxyType({}),
+    coverage: Coverage = _NOT_MEASURED,
 ) -> View:
     """Build the overview from a status, the items that need attention and the readiness failures."""
-    systems = status.get("systems", {})
-    order = [side for side in ("gosuslugi", "emias") if side in systems]
-    deliveries = status.get("deliveries", {})
-    running = bool(status.get("healthy")) and not reasons
+    running, tasks = status.healthy and not reasons, status.tasks
     current_concerns = concerns(status, attention, lang, titles)
-    health = _overall_health(status, running, bool(current_concerns))
+    health = _overall_health(status, running, bool(current_concerns or tasks.open))
+    waiting = Label("Tasks waiting for a reply: {tasks}. Citizens affected: {citizens}.")
     return View(
         health=health,
         health_label=HEALTH_LABELS[lang][health],
-        figures=_figures(status, lang),
+        figures=_queue_figures(status, lang),
+        mission=_mission_figures(status, coverage, lang),
+        invisible=coverage.causes,
+        waiting=_text(waiting, lang, tasks=tasks.waiting, citizens=tasks.waiting_citizens)
+        if tasks.waiting
+        else "",
+        is_in_sync=running and coverage.visible == coverage.total and _is_everything_in_sync(status),
         updated=f"{now.astimezone(MOSCOW):%H:%M:%S}",
-        systems=[_system_view(side, systems[side], now, lang) for side in order],
-        kinds=[
-            _kind_view(name, kind_status, lang, titles)
-            for name, kind_status in status.get("kinds", {}).items()
+        systems=[
+            _system_view(side, status.systems[side], now, lang)
+            for side in ("gosuslugi", "emias")
+            if side in status.systems
         ],
+        kinds=[_kind_view(name, kind, lang, titles) for name, kind in status.kinds.items()],
         deliveries=[
-            (name, DELIVERY_COUNT_LABELS[lang][name], int(deliveries.get(name, 0))) for name in DELIVERIES
+            (name, DELIVERY_COUNT_LABELS[lang][name], getattr(status.deliveries, name)) for name in DELIVERIES
         ],
-        decided=format_number(status.get("decided_conflicts", 0), lang),
+        decided=format_number(status.decided_conflicts, lang),
         concerns=current_concerns,
         # An outage is already listed in `concerns`.
         reasons=[mask(reason) for reason in reasons if not reason.startswith("MM-SYS-DOWN ")],
     )
 
 
-def _figures(status: Mapping[str, Any], lang: Lang) -> list[Figure]:
-    """Return the headline figures: records in sync, the backlog, its age and the records that need review."""
-    deliveries = status.get("deliveries", {})
+def _is_everything_in_sync(status: Status) -> bool:
+    """Return whether every kind has been polled recently, and nothing is held, queued or left to do."""
+    has_work = status.tasks.open or status.tasks.waiting or any(structs.astuple(status.deliveries))
+    return not has_work and all(
+        kind.level == _exchanged(kind) and kind.freshness_seconds is not None and not kind.stale
+        for kind in status.kinds.values()
+    )
 
-    def total(*names: str) -> int:
-        return sum(int(kind.get(name, 0)) for kind in status.get("kinds", {}).values() for name in names)
 
-    def note(label: Label, **counts: int) -> str:
-        return label.text(lang).format(**{name: format_number(count, lang) for name, count in counts.items()})
+def _exchanged(kind: KindStatus) -> int:
+    return kind.pairs - sum(int(getattr(kind, state)) for state in EXCLUDED_STATES)
 
-    in_sync, exchanged = total("level"), total("pairs") - total(*EXCLUDED_STATES)
-    waiting, dead = sum(deliveries.values()), deliveries.get("dead", 0)
-    oldest = status.get("oldest_delivery_seconds") if waiting else None
-    tasks = status.get("tasks", {})
+
+def _text(label: Label, lang: Lang, **counts: int) -> str:
+    return label.text(lang).format(**{name: format_number(count, lang) for name, count in counts.items()})
+
+
+def _queue_figures(status: Status, lang: Lang) -> list[Figure]:
+    """Return the share of records in sync, the backlog and its age."""
+    in_sync = sum(kind.level for kind in status.kinds.values())
+    exchanged = sum(map(_exchanged, status.kinds.values()))
+    waiting, dead = sum(structs.astuple(status.deliveries)), status.deliveries.dead
+    oldest = status.oldest_delivery_seconds if waiting else None
     return [
         Figure(
             "in_sync",
             Label("In sync", context="overview").text(lang),
             _percent(in_sync, exchanged, lang),
-            note(Label("{count} of {total} records"), count=in_sync, total=exchanged),
+            _text(Label("{count} of {total} records"), lang, count=in_sync, total=exchanged),
         ),
         Figure(
             "waiting",
             Label("Waiting", context="overview").text(lang),
             format_number(waiting, lang),
-            note(Label("of which failed: {count}"), count=dead),
+            _text(Label("of which failed: {count}"), lang, count=dead),
             "bad" if dead else "",
         ),
         Figure(
@@ -176,19 +198,12 @@ def _figures(status: Mapping[str, Any], lang: Lang) -> list[Figure]:
             (Label("since the change was detected") if waiting else Label("the queue is empty")).text(lang),
             "busy" if (oldest or 0) > SLOW_DELIVERY_SECONDS else "",
         ),
-        Figure(
-            "review",
-            Label("Open tasks").text(lang),
-            format_number(tasks.get("open", 0), lang),
-            note(Label("of which urgent: {count}"), count=tasks.get("urgent", 0)),
-            "bad" if tasks.get("urgent") else "busy" if tasks.get("open") else "",
-        ),
     ]
 
 
-def mission_figures(status: Mapping[str, Any], coverage: Coverage, lang: Lang) -> list[Figure]:
-    """Return the share of records that citizens can see, and the number of outdated copies on display."""
-    outdated = status.get("tasks", {}).get("outdated_copies", 0)
+def _mission_figures(status: Status, coverage: Coverage, lang: Lang) -> list[Figure]:
+    """Return the share of records that citizens can see, the outdated copies and the open tasks."""
+    tasks = status.tasks
     note = (
         Label("{count} of {total} records in a sample")
         if coverage.is_sample
@@ -199,16 +214,23 @@ def mission_figures(status: Mapping[str, Any], coverage: Coverage, lang: Lang) -
             "visible",
             Label("Visible to linked citizens").text(lang),
             _percent(coverage.visible, coverage.total, lang),
-            note.text(lang).format(
-                count=format_number(coverage.visible, lang), total=format_number(coverage.total, lang)
-            ),
+            _text(note, lang, count=coverage.visible, total=coverage.total),
         ),
         Figure(
             "outdated",
             Label("Outdated copies on display").text(lang),
-            format_number(outdated, lang),
+            format_number(tasks.outdated_copies, lang),
             Label("wrong or superseded, and not yet withdrawn").text(lang),
-            "bad" if outdated else "",
+            "bad" if tasks.outdated_copies else "",
+            "/tasks" if tasks.outdated_copies else "",
+        ),
+        Figure(
+            "review",
+            Label("Open tasks").text(lang),
+            format_number(tasks.open, lang),
+            _text(Label("of which urgent: {count}"), lang, count=tasks.urgent),
+            "bad" if tasks.urgent else "busy" if tasks.open else "",
+            "/tasks",
         ),
     ]
 
@@ -222,12 +244,10 @@ def _percent(part: int, total: int, lang: Lang) -> str:
     return f"{text}\u00a0%"
 
 
-def _overall_health(status: Mapping[str, Any], running: bool, has_concerns: bool) -> str:
+def _overall_health(status: Status, running: bool, has_concerns: bool) -> str:
     """Return the most severe health state that currently applies."""
-    kinds, systems = (
-        [bool(details.get("paused")) for details in status.get(section, {}).values()]
-        for section in ("kinds", "systems")
-    )
+    kinds = [kind.paused for kind in status.kinds.values()]
+    systems = [system.paused for system in status.systems.values()]
     if (kinds and all(kinds)) or (systems and all(systems)):
         return "all_paused"
     if not running:
@@ -235,16 +255,16 @@ def _overall_health(status: Mapping[str, Any], running: bool, has_concerns: bool
     return "partly_paused" if any(kinds + systems) else "questions" if has_concerns else "healthy"
 
 
-def _system_view(side: str, status: Mapping[str, Any], now: datetime, lang: Lang) -> SystemView:
-    breaker = status.get("breaker", "closed")
-    token = status.get("token_seconds")
-    days = status.get("certificate_days")
-    last_ok = parse(status.get("last_ok"))
+def _system_view(side: str, status: SystemStatus, now: datetime, lang: Lang) -> SystemView:
+    breaker = status.breaker
+    token = status.token_seconds
+    days = status.certificate_days
+    last_ok = parse(status.last_ok)
     ago = Label("none yet").text(lang)
     if last_ok:
         ago = f"{duration((now - last_ok).total_seconds(), lang)} {Label('ago').text(lang)}"
     facts = [
-        (Label("Last response").text(lang), ago, not status.get("reachable")),
+        (Label("Last response").text(lang), ago, not status.reachable),
         (Label("Requests").text(lang), BREAKER_LABELS[lang].get(breaker, breaker), breaker != "closed"),
         (
             Label("Token").text(lang),
@@ -253,7 +273,7 @@ def _system_view(side: str, status: Mapping[str, Any], now: datetime, lang: Lang
         ),
         (
             Label("Requests per minute").text(lang),
-            format_number(status.get("calls_per_minute") or 0, lang),
+            format_number(status.calls_per_minute, lang),
             False,
         ),
     ]
@@ -261,8 +281,8 @@ def _system_view(side: str, status: Mapping[str, Any], now: datetime, lang: Lang
     if days is not None:
         remaining = duration(days * 86400, lang)
         facts.append((Label("Certificate").text(lang), remaining, days < CERTIFICATE_WARNING_DAYS))
-    warning = status.get("warning_en" if lang == "en" else "warning")
-    if not warning and status.get("signer") == "ecdsa":
+    warning = status.warning_en if lang == "en" else status.warning
+    if not warning and status.signer == "ecdsa":
         warning = Label(
             "ECDSA signature instead of GOST: for the simulator only, the real Gosuslugi will not accept it."
         ).text(lang)
@@ -270,50 +290,49 @@ def _system_view(side: str, status: Mapping[str, Any], now: datetime, lang: Lang
     return SystemView(
         side=side,
         name=name,
-        reachable=bool(status.get("reachable")),
-        paused=bool(status.get("paused")),
+        reachable=status.reachable,
+        paused=status.paused,
         warning=warning,
         facts=facts,
     )
 
 
-def _maintenance_and_retry_facts(status: Mapping[str, Any], lang: Lang) -> list[tuple[str, str, bool]]:
+def _maintenance_and_retry_facts(status: SystemStatus, lang: Lang) -> list[tuple[str, str, bool]]:
     """Return the rows for a maintenance window and for retries, if there are any."""
     facts = []
-    if status.get("maintenance"):
+    if status.maintenance:
         note = Label("in progress, sending is deferred").text(lang)
         facts.append((Label("Maintenance").text(lang), note, False))
     for key, label in (
         ("retries_per_minute", Label("Retries per minute")),
         ("retries_held_back", Label("Retries deferred")),
     ):
-        if count := status.get(key):
+        if count := getattr(status, key):
             facts.append((label.text(lang), format_number(count, lang), key == "retries_held_back"))
     return facts
 
 
-def _kind_view(name: str, status: Mapping[str, Any], lang: Lang, titles: Titles) -> KindView:
-    pairs, in_sync = int(status.get("pairs", 0)), int(status.get("level", 0))
-    excluded = sum(int(status.get(state, 0)) for state in EXCLUDED_STATES)
-    exchanged = pairs - excluded  # foreign records and records without consent are not synchronized
+def _kind_view(name: str, status: KindStatus, lang: Lang, titles: Titles) -> KindView:
+    pairs, in_sync = status.pairs, status.level
+    exchanged = _exchanged(status)
     held = [
-        (state, PROBLEM_LABELS[lang][state], int(status.get(state, 0)))
+        (state, PROBLEM_LABELS[lang][state], getattr(status, state))
         for state in REVIEW_STATES
-        if status.get(state)
+        if getattr(status, state)
     ]
     return KindView(
         name=name,
         title=kind_name(name, lang, titles),
-        stage=stage_name(str(status.get("stage", "observe")), lang),
+        stage=stage_name(status.stage, lang),
         pairs=format_number(pairs, lang),
         share=in_sync * 1000 // exchanged / 10 if exchanged > 0 else 100,
         percent=_percent(in_sync, exchanged, lang),
-        behind=int(status.get("behind", 0)),
+        behind=status.behind,
         held=held,
         held_sum=sum(count for _, _, count in held),
-        aside=excluded,
-        freshness=short_duration(status.get("freshness_seconds"), lang),
-        next_poll=short_duration(status.get("next_poll_seconds"), lang),
-        stale=bool(status.get("stale")),
-        paused=bool(status.get("paused")),
+        aside=pairs - exchanged,
+        freshness=short_duration(status.freshness_seconds, lang),
+        next_poll=short_duration(status.next_poll_seconds, lang),
+        stale=bool(status.stale),
+        paused=status.paused,
     )

@@ -12,14 +12,13 @@ from litestar import Response, get
 from litestar.params import FromPath, QueryParameter
 from litestar.response import ServerSentEvent
 from litestar.response.sse import ServerSentEventMessage
-from msgspec import structs
 
 from medmost.auth.roles import AUTO_REFRESH, STATE, Right, SignedInUser
 from medmost.features.common.views import fingerprint_of
-from medmost.features.status.attention import filter_for_user
 from medmost.features.status.choices import HEALTH_LABELS
-from medmost.features.status.presenters import View, build_overview, mission_figures
+from medmost.features.status.presenters import View, build_overview
 from medmost.features.status.schemas import ShowCounts, ShowShift
+from medmost.features.status.warnings import filter_for_user
 from medmost.i18n.names import Lang
 from medmost.web.banners import Banner, banners
 from medmost.web.guards import WebRequest, optional_user, page_language
@@ -65,10 +64,9 @@ async def overview(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> 
     """Return the overview, restricted to the information that the user may see."""
     status = await ports.status()
     attention, reasons = await maybe_await(ports.attention()), await maybe_await(ports.ready())
-    view = build_overview(
-        status, filter_for_user(attention, me), reasons, datetime.now(UTC), lang, titles=ports.titles
-    )
-    return structs.replace(view, mission=mission_figures(status, await maybe_await(ports.coverage()), lang))
+    coverage = await maybe_await(ports.coverage())
+    items, now = filter_for_user(attention, me), datetime.now(UTC)
+    return build_overview(status, items, reasons, now, lang, titles=ports.titles, coverage=coverage)
 
 
 async def _banners(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> list[Banner]:
@@ -123,6 +121,10 @@ async def events(request: WebRequest, ports: Ports) -> ServerSentEvent:
             me = await ports.gate.authenticate(token, person=False) if token else None
             view = await overview(ports, lang, me)
             inline_banners = [] if me else await _banners(ports, lang, None)  # a wall display has no header
+            for system in view.systems:
+                yield ServerSentEventMessage(
+                    event=system.side, data=render_template("system.html", lang, system=system)
+                )
             for event, template in (("now", "summary.html"), ("kinds", "kinds.html")):
                 yield ServerSentEventMessage(
                     event=event,
@@ -150,9 +152,12 @@ async def changes(request: WebRequest, ports: Ports, of: FromPath[str]) -> Serve
 async def counts(request: WebRequest, ports: Ports) -> dict[str, Any]:
     """Return the count for each menu entry, the overall health and the banners, which every tab displays."""
     me = optional_user(request)
-    by_list = await ports.run(ShowCounts(me.organization, me.snils) if me is not None else ShowCounts())
-    health = (await overview(ports, page_language(request), me)).health
+    by_list = await ports.run(
+        ShowCounts(me.organization, me.snils, me.role) if me is not None else ShowCounts()
+    )
     attention = filter_for_user(await maybe_await(ports.attention()), me)
+    reasons = await maybe_await(ports.ready())
+    health = build_overview(await ports.status(), attention, reasons, datetime.now(UTC), "en").health
     approvals = Counter(item["page"] for item in attention if item.get("what") == "approval")
     tone = TONES.get(health, "")
     lang = page_language(request)

@@ -1,4 +1,10 @@
-"""The task list: everything that needs an operator, grouped by cause.
+"""The task list: all work, grouped by the party that must act.
 
 Tasks are derived from the current state, so a task closes when its cause ends and reopens when it returns.
+
+- `causes`: the table of causes. `store`: the items that have each cause, and their waits.
+- `grouping`: items become tasks. `titles` and `letters` describe them to users and to clinics.
+- Commands: `medmost tasks`.
+- Pages: `/tasks` and `/tasks/{task}`. Both display the evidence and actions that `evidence` loads.
+- Tables: `task`, `task_wait`, `task_note`.
 """

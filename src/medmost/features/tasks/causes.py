@@ -1,162 +1,277 @@
-"""The causes of tasks, with the label, severity and next step of each."""
+"""The causes of tasks: who must act on each, what to do, and what to request from a clinic."""
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from collections.abc import Iterable
+from enum import StrEnum, auto
+from typing import Any, Final, NamedTuple
 
+from medmost.auth.roles import RIGHTS, Role
 from medmost.domain.reasons import RULES, Reason
 from medmost.i18n.choices import REASON_LABELS
 from medmost.i18n.labels import Choices, Label
+from medmost.operations.rights import Right
 
 CRITICAL, SERIOUS, MINOR = SEVERITIES = ("critical", "serious", "minor")
 
 
+class Party(StrEnum):
+    OPERATOR = auto()
+    SHIFT_LEAD = auto()
+    CONSENT_OFFICER = auto()
+    REGISTRAR = auto()
+    CLINIC = auto()
+    PORTAL = auto()
+
+
+PARTY_RIGHTS: Final[dict[str, Right]] = {
+    Party.OPERATOR: Right.WORK,
+    Party.SHIFT_LEAD: Right.SETTINGS,
+    Party.CONSENT_OFFICER: Right.LINKS,
+    Party.REGISTRAR: Right.JUDGE,
+    Party.CLINIC: Right.WORK,  # an operator writes the letter
+    Party.PORTAL: Right.WORK,
+}
+
+
 class Cause(NamedTuple):
-    """`page` is the list in which the items are handled. `advice` says who can do what."""
+    """A cause of tasks.
+
+    Attributes:
+        advice: Who can do what.
+        severity: The minimum. A task is serious if a citizen is missing a record, and critical if Gosuslugi
+            displays a wrong copy.
+        hides: Whether the cause keeps a record from its citizen.
+        request: What a letter asks its recipient to do, or None if only staff can act.
+        command: The command that does the same as the task's page.
+        page: The page of a cause that has no records.
+    """
 
     label: Label
-    severity: str
     code: str
-    page: str
     advice: Label
+    party: Party = Party.OPERATOR
+    severity: str = MINOR
+    hides: bool = True
+    request: Label | None = None
+    command: str = ""
+    page: str = ""
 
 
-def _review(name: str, code: str, advice: Label, page: str = "") -> dict[str, Cause]:
+def _review(name: str, code: str, advice: Label, **options: Any) -> dict[str, Cause]:
     """Return the cause for a reason, with the label and urgency from the table of reasons."""
-    severity = CRITICAL if RULES[Reason(name)].urgent else SERIOUS
-    return {name: Cause(REASON_LABELS[name], severity, code, page or f"/tasks?cause={name}", advice)}
+    if RULES[Reason(name)].urgent:
+        options["severity"] = CRITICAL
+    return {name: Cause(REASON_LABELS[name], code, advice, **options)}
 
 
-_COMPARE: Final = Label("An operator compares the patient's details, and the clinic corrects the card.")
-_REMOVE: Final = Label("Two records have the same key. Remove one.")
+_COMPARE: Final = Label(
+    "Compare the patient's details. Have the clinic correct the card, or confirm that it is the same person."
+)
+_REMOVE: Final = Label("Have the duplicate deleted in its system, then check again.")
 _AUTOMATIC: Final = Label(
     "The copy is withdrawn automatically. Check for a pause, a safety stop or an outage."
 )
 _REPLY: Final = Label("Check the record with the clinic and reply to the citizen.")
 _CLINIC: Final = Label("Ask the clinic to correct the record. The task then closes automatically.")
+_CONFIRM_PATIENT: Final = Label(
+    "Check the patient's details against their documents. Correct the card, or confirm that it is correct."
+)
+_DELETE_DUPLICATE: Final = Label("These records have a duplicate. Delete the redundant record.")
 
 CAUSES: Final = {
     **_review(
         "not_withdrawn",
         "MM-NOT-WITHDRAWN",
-        Label("Ask the system's support to withdraw the copy, then confirm it on the record's page."),
+        Label("Ask the system's support to withdraw the copy, then confirm the withdrawal."),
+        party=Party.PORTAL,
+        request=Label("These copies are wrong or outdated. Remove them from the citizens' accounts."),
+        command="records release --withdrawn",
     ),
-    **_review("misplaced", "MM-LINK-NUMBER-REUSED", _COMPARE),
+    **_review("misplaced", "MM-LINK-NUMBER-REUSED", _COMPARE, request=_CONFIRM_PATIENT),
     "withdrawing": Cause(
-        Label("a wrong or outdated copy awaits withdrawal"),
-        CRITICAL,
-        "",
-        "/tasks?cause=withdrawing",
-        _AUTOMATIC,
+        Label("a wrong or outdated copy awaits withdrawal"), "", _AUTOMATIC, severity=CRITICAL
     ),
     **_review(
         "correction_held",
         "MM-CORRECTION-HELD",
         Label("The citizen may have read the old values. Fix the cause so that the correction is sent."),
+        party=Party.CLINIC,
+        request=Label(
+            "The corrected version could not be sent, and the patient may have read the previous one. "
+            "Contact the patient, and fix the record."
+        ),
     ),
     **_review(
         "quarantined",
         "MM-OTHER-PERSON",
-        Label("The system returned another patient's data. Nothing is sent until you review it."),
-        "/waiting?state=quarantined",
+        Label(
+            "The system returned another patient's data. Inform the security officer. Accept the new details "
+            "only after the clinic has confirmed them."
+        ),
+        request=_CONFIRM_PATIENT,
+        command="records release",
     ),
     "brake": Cause(
         Label("safety stop"),
-        CRITICAL,
         "",
-        "/brakes",
         Label("The affected changes are not sent until an operator reviews the stop."),
+        severity=CRITICAL,
+        command="safety-stops release",
+        page="/brakes",
     ),
     "dead": Cause(
         Label("failed delivery"),
-        CRITICAL,
         "MM-DELIVERY-DEAD",
-        "/dead",
         Label("Not delivered within 72 hours. Retry or discard the delivery."),
+        severity=CRITICAL,
+        command="failed retry",
     ),
     "drift": Cause(
         Label("field held"),
-        CRITICAL,
         "",
-        "/drift",
         Label("The format of a field has changed. Check the mapping."),
+        Party.SHIFT_LEAD,
+        CRITICAL,
+        command="mapping drift",
+        page="/drift",
     ),
-    **_review("disowned", "", _CLINIC),
-    **_review("reassigned", "", _AUTOMATIC),
-    **_review("identity", "MM-LINK-NUMBER-REUSED", _COMPARE),
-    **_review("disputed", "", _REPLY, "/reports"),
-    **_review("new_policy", "", Label("An operator decides on the record's page.")),
-    **_review("orphaned", "", Label("An operator decides on the record's page.")),
-    **_review("surplus", "MM-DUPLICATE", _REMOVE),
-    **_review("duplicate", "MM-DUPLICATE", _REMOVE),
-    "ambiguous": Cause(
-        Label("held for review"),
-        SERIOUS,
+    **_review(
+        "disowned",
         "",
-        "/waiting?state=ambiguous",
-        Label("An operator decides on the record's page."),
+        _CLINIC,
+        party=Party.CLINIC,
+        severity=SERIOUS,
+        hides=False,
+        request=Label("These records belong to another person. Move them to that patient, or delete them."),
     ),
+    **_review("reassigned", "", _AUTOMATIC),
+    **_review(
+        "identity", "MM-LINK-NUMBER-REUSED", _COMPARE, request=_CONFIRM_PATIENT, command="records release"
+    ),
+    **_review(
+        "disputed",
+        "",
+        _REPLY,
+        severity=SERIOUS,
+        hides=False,
+        request=Label("The patient reports that these records are not theirs. Tell us whose they are."),
+    ),
+    **_review(
+        "new_policy",
+        "MM-NEW-POLICY",
+        Label("Compare the patient's details, and decide whether the link applies to this policy."),
+        severity=SERIOUS,
+        request=_CONFIRM_PATIENT,
+        command="link follow",
+    ),
+    **_review("orphaned", "", _REMOVE),
+    **_review("surplus", "MM-DUPLICATE", _REMOVE, request=_DELETE_DUPLICATE),
+    **_review("duplicate", "MM-DUPLICATE", _REMOVE, request=_DELETE_DUPLICATE),
+    "ambiguous": Cause(Label("held for review"), "", Label("An operator decides on the record's page.")),
     "refused": Cause(
         Label("rejected by the system", context="problem"),
-        SERIOUS,
         "MM-REFUSED",
-        "/waiting?state=refused",
         Label("The system rejected the record. See its response for the reason and fix the record."),
+        Party.CLINIC,
+        request=Label("Gosuslugi rejected these records. Correct them, and they will be sent again."),
     ),
     "conflict": Cause(
-        Label("conflict"), SERIOUS, "MM-CONFLICT", "/conflicts", Label("Choose the correct value.")
+        Label("conflict"),
+        "MM-CONFLICT",
+        Label("Choose the correct value."),
+        request=Label("The two systems have different values. Tell us which one is correct."),
+        command="conflicts resolve",
     ),
     "link": Cause(
         Label("a link is suspended"),
-        SERIOUS,
         "MM-LINK-SUSPENDED",
-        "/links?state=suspended",
         Label(
             "A consent officer checks the reason, then resumes or revokes the link, or obtains a new consent."
         ),
+        Party.CONSENT_OFFICER,
+        SERIOUS,
+        request=_CONFIRM_PATIENT,
+        command="link confirm",
     ),
-    "report": Cause(Label("citizens' reports await a reply"), SERIOUS, "", "/reports", _REPLY),
+    "report": Cause(
+        Label("citizens' reports await a reply"),
+        "",
+        _REPLY,
+        severity=SERIOUS,
+        hides=False,
+        request=Label("The patient reports an error. Tell us whether the record is correct."),
+    ),
     "confirmed_error": Cause(
         Label("a reported error is confirmed but not corrected"),
-        SERIOUS,
         "",
-        "/reports?state=confirmed",
         _CLINIC,
+        Party.CLINIC,
+        SERIOUS,
+        hides=False,
+        request=Label("The patient reported an error, and it is confirmed. Correct the record."),
     ),
     "invalid": Cause(
         Label("invalid data"),
-        MINOR,
         "MM-INVALID",
-        "/waiting?state=invalid",
-        Label("Fix the record in its system. The new version is read automatically."),
+        Label("Have the record corrected in its system. If the value is valid, change the field mapping."),
+        Party.CLINIC,
+        request=Label("Correct these values, and the records will be sent automatically."),
     ),
     "insurance": Cause(
         Label("a policy differs from FERZL"),
-        MINOR,
         "MM-FERZL-DIFFERS",
-        "/waiting?state=insurance",
         Label(
             "Ask the policyholder which policy is in force and correct the record in EMIAS. "
             "Synchronization continues."
         ),
+        Party.CLINIC,
+        hides=False,
+        request=Label("Ask the patient which policy is in force, and correct the card."),
     ),
     "unsigned": Cause(
         Label("awaiting the doctor's signature"),
-        MINOR,
         "",
-        "/documents",
         Label("The doctor signs it under “My documents”."),
+        Party.CLINIC,
+        request=Label("Ask the doctor to sign these documents under “My documents”."),
     ),
-    "entry": Cause(Label("double entry differs"), MINOR, "", "/entries", Label("Choose the correct value.")),
+    "entry": Cause(
+        Label("double entry differs"),
+        "",
+        Label("Choose the correct value."),
+        Party.REGISTRAR,
+        command="entries judge",
+        page="/entries",
+    ),
     "foreign": Cause(
         Label("not in the source system"),
-        MINOR,
         "",
-        "/waiting?state=foreign",
-        Label("Have the record entered in the source system, or deleted."),
+        Label("Have the record entered in the source system or deleted, or accept it as it is."),
+        hides=False,
     ),
 }
 """By code, the most urgent first."""
+CAUSE_LABELS: Final = Choices({name: cause.label for name, cause in CAUSES.items()})
+CAUSE_ADVICE: Final = Choices({name: cause.advice for name, cause in CAUSES.items()})
+LETTER_REQUESTS: Final = Choices({name: cause.request for name, cause in CAUSES.items() if cause.request})
+SEVERITY_LABELS: Final = Choices(
+    {
+        "critical": Label("urgent"),
+        "minor": Label("can wait"),
+        "serious": Label("important"),
+    }
+)
+PARTY_LABELS: Final = Choices(
+    {
+        Party.OPERATOR: Label("operator"),
+        Party.SHIFT_LEAD: Label("shift lead"),
+        Party.CONSENT_OFFICER: Label("consent officer"),
+        Party.REGISTRAR: Label("clerk"),
+        Party.CLINIC: Label("clinic"),
+        Party.PORTAL: Label("Gosuslugi support"),
+    }
+)
 GROUP_VISIT_ADVICE: Final = Label(
     "The record is correct, but medmost cannot show a group appointment. The clinic informs the participants."
 )
@@ -167,12 +282,7 @@ def is_group_visit(detail: str) -> bool:
     return detail.endswith(" group")
 
 
-CAUSE_LABELS: Final = Choices({name: cause.label for name, cause in CAUSES.items()})
-CAUSE_ADVICE: Final = Choices({name: cause.advice for name, cause in CAUSES.items()})
-SEVERITY_LABELS: Final = Choices(
-    {
-        "critical": Label("urgent"),
-        "minor": Label("can wait"),
-        "serious": Label("important"),
-    }
-)
+def is_for(role: Role, parties: Iterable[str]) -> bool:
+    """Return whether a role can act for any of these parties. A role that can never act sees every task."""
+    rights = RIGHTS[role] & set(PARTY_RIGHTS.values())
+    return not rights or any(PARTY_RIGHTS[party] in rights for party in parties)

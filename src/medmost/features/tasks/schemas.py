@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Struct
 
@@ -11,12 +11,20 @@ from medmost.operations.base import LocalizedText, Request, Short, WriteOperatio
 from medmost.operations.rights import Right
 
 MAX_NOTE_LENGTH: Final = 2000
+LETTER_WAIT_DAYS: Final = 7
 
 
 class Task(Struct, kw_only=True):
-    """The items of one data type that have the same cause. Times are Unix timestamps.
+    """The items on which one party must act. Times are Unix timestamps.
 
-    `exposed` is the number of wrong or outdated copies that Gosuslugi still displays.
+    Attributes:
+        cause: The most urgent of `causes`.
+        kind: Empty if the task has several `kinds`.
+        exposed: The number of wrong or outdated copies that Gosuslugi still displays.
+        waiting: The number of items that wait for a reply. `waiting_until` is set if all of them do.
+        missing: The number of citizens who are missing a record.
+        more_citizens: The task is so large that `citizens` and `missing` are lower bounds.
+        parties: Who must act, in order.
     """
 
     id: str
@@ -29,8 +37,14 @@ class Task(Struct, kw_only=True):
     since: float | None
     owner: str = ""
     waiting_until: float | None = None
+    waiting: int = 0
     citizens: int = 0
-    more_citizens: bool = False  # the task is so large that `citizens` is a lower bound
+    missing: int = 0
+    more_citizens: bool = False
+    parties: list[str] = []
+    causes: list[str] = []
+    kinds: list[str] = []
+    title: LocalizedText = {}
     description: LocalizedText = {}
 
 
@@ -44,11 +58,15 @@ class CauseCount(Struct):
 
 
 class TaskCounts(Struct, kw_only=True):
-    """The number of tasks. `open` includes `urgent`, but not the tasks that are `waiting` for a clinic."""
+    """The number of tasks. `open` includes `urgent`, but not the tasks that are `waiting` for a clinic.
+
+    `waiting_citizens` counts the citizens of up to 1,000 waiting records.
+    """
 
     open: int = 0
     urgent: int = 0
     waiting: int = 0
+    waiting_citizens: int = 0
     outdated_copies: int = 0
     causes: list[CauseCount] = []
 
@@ -59,6 +77,34 @@ class TaskNote(Struct):
     text: str
 
 
+class TaskItem(Struct):
+    """A cause of one record in a task, and the end of its wait."""
+
+    pair: int
+    cause: str
+    waiting_until: float | None
+
+
+class SuspendedLink(Struct, kw_only=True):
+    """A link that awaits a consent officer, and the operator who has accepted the policy's new details."""
+
+    id: int
+    code: str
+    reason: LocalizedText
+    differing: list[str]
+    accepted_by: str = ""
+    accepted_at: float | None = None
+
+
+class Recipient(Struct):
+    """A clinic, or the support of `gosuslugi` or `emias`, with its numbers of open and waiting records."""
+
+    id: str
+    name: LocalizedText = {}
+    open: int = 0
+    waiting: int = 0
+
+
 class TaskDetails(Struct):
     """A task with one page of its records. `notes` is empty unless values were requested."""
 
@@ -67,18 +113,32 @@ class TaskDetails(Struct):
     more: int | None
     notes: list[TaskNote]
     clinics: list[str]  # the OIDs of all clinics in the task, regardless of the filter
+    items: list[TaskItem] = []
+    links: dict[int, SuspendedLink] = {}  # by the pair of the policy
+    recipients: list[Recipient] = []
 
 
 class RefGroup(Struct):
     """The IDs of records that need the same corrections in one system.
 
-    `problems` contains no values except unknown codes. `refused` is the response to the first record.
+    `problems` contains no values except unknown codes. `refused` is the response to the first record. Only a
+    letter has a `remark`, such as the values of a conflict or the doctor who must sign.
     """
 
     side: str
     refs: list[str]
     problems: list[InvalidField] = []
     refused: str = ""
+    cause: str = ""
+    kind: str = ""
+    remark: str = ""
+
+
+class AcceptedRecord(Struct):
+    record: PairSummary
+    at: float
+    author: str
+    reason: str
 
 
 @operation("tasks.list", Right.RECORDS)
@@ -102,6 +162,7 @@ class ShowTask(Request[TaskDetails]):
     clinic: Short | None = None
     after: int | None = None
     values: bool = False
+    limit: Annotated[int, Meta(ge=0, le=1000)] = 50
 
 
 @operation("tasks.refs", Right.RECORDS)
@@ -116,11 +177,57 @@ class ListTaskRefs(Request[list[RefGroup]]):
 class UpdateTask(WriteOperation[Task]):
     """Assign a task, add a note or wait for the clinic
 
-    `waiting_until` is the day (YYYY-MM-DD, Moscow time) on which the task reopens. An empty `owner` or
-    `waiting_until` clears the value, and None leaves it unchanged.
+    `waiting_until` is the day (YYYY-MM-DD, Moscow time) on which the records that the task has now reopen.
+    `clinic` limits the wait to one clinic's records. An empty `owner` or `waiting_until` clears the value,
+    and None leaves it unchanged.
     """
 
     task: Short
     owner: Short | None = None
     waiting_until: Short | None = None
     note: Annotated[str, Meta(max_length=MAX_NOTE_LENGTH)] = ""
+    clinic: Short | None = None
+
+
+@operation("tasks.write_letter", Right.WORK)
+class WriteLetter(WriteOperation[Task]):
+    """Hand a task's open records over to a recipient, and wait for a reply
+
+    The wait lasts a week, or until the day in `waiting_until`.
+    """
+
+    task: Short
+    recipient: Short
+    waiting_until: Short = ""
+
+
+@operation("tasks.letter", Right.VALUES)
+class ShowLetter(Request[list[RefGroup]]):
+    """Get the records of the latest letter to a recipient that still await a reply"""
+
+    task: Short
+    recipient: Short
+    lang: Literal["ru", "en"] = "ru"
+
+
+@operation("tasks.accept", Right.WORK)
+class AcceptRecords(WriteOperation[int]):
+    """Accept permanently that records are not in the source system, and count them"""
+
+    pairs: list[int]
+    reason: Short
+
+
+@operation("tasks.reopen", Right.WORK)
+class ReopenRecord(WriteOperation[None]):
+    """Return an accepted record to its task"""
+
+    pair: int
+
+
+@operation("tasks.accepted", Right.RECORDS)
+class ListAccepted(Request[list[AcceptedRecord]]):
+    """List the records that operators have accepted"""
+
+    after: int | None = None
+    limit: Annotated[int, Meta(ge=1, le=1000)] = 50

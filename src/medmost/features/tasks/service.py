@@ -2,110 +2,160 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
-from msgspec import UNSET, structs
+import orjson
 
 from medmost.app import App
 from medmost.auth import store as accounts
-from medmost.domain.consent import Suspension
 from medmost.domain.errors import Fatal
-from medmost.domain.record import Side
-from medmost.domain.states import PairState
 from medmost.domain.values.moscow_time import start_of_day
-from medmost.features.common.service import append_journal_entry, field_title, resolve_kinds
+from medmost.features.common.service import append_journal_entry, resolve_kinds
+from medmost.features.links.evidence import differing_attributes
+from medmost.features.pairs.clinics import clinic_names
 from medmost.features.pairs.service import pair_line
-from medmost.features.tasks import store
+from medmost.features.tasks import grouping, letters, store, titles
+from medmost.features.tasks.grouping import TaskGroups
 from medmost.features.tasks.schemas import (
+    LETTER_WAIT_DAYS,
     MAX_NOTE_LENGTH,
+    AcceptedRecord,
+    AcceptRecords,
+    ListAccepted,
     ListTaskRefs,
     ListTasks,
     RefGroup,
+    ReopenRecord,
+    ShowLetter,
     ShowTask,
+    SuspendedLink,
     Task,
     TaskDetails,
+    TaskItem,
     TaskNote,
     UpdateTask,
+    WriteLetter,
 )
-from medmost.i18n.field_errors import invalid_reason
-from medmost.i18n.names import Lang, system_name
+from medmost.features.tasks.store import Problem, Selection
+from medmost.i18n.names import Lang
 from medmost.logging import mask
 from medmost.store.controls import task_notes
-from medmost.store.filters import NO_FILTER, RecordFilter
-from medmost.store.records import causes, pairs
+from medmost.store.history import journal
+from medmost.store.records import causes, links, pairs
 from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.sync.rereads.patient_links import personal_kinds
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
-PAGE_SIZE: Final = 50
-MAX_WAIT_SECONDS: Final = 366 * 86_400
+MAX_NOTES: Final = 50
+DAY: Final = 86_400
+MAX_WAIT_SECONDS: Final = 366 * DAY
+_LANGUAGES: Final[tuple[Lang, ...]] = ("ru", "en")
 
 
 async def list_tasks(app: App, request: ListTasks) -> list[Task]:
-    """Return the open and the waiting tasks that match the filters."""
-    kinds, chosen = resolve_kinds(app, request.kind or None), RecordFilter(clinic=request.clinic or "")
-    now = app.context.clock.now()
-    tasks = await app.database.read(
-        lambda tx: [store.with_citizens(tx, task, chosen) for task in store.current(tx, kinds, now, chosen)]
-    )
-    return [
-        _with_description(app, task)
-        for task in tasks
-        if request.cause in (None, task.cause) and request.assigned_to in (None, task.owner)
-    ]
+    """Return the open and the waiting tasks, each limited to the items that match the filters."""
+    kind = resolve_kinds(app, request.kind)[0] if request.kind else None
+
+    def read(tx: Transaction) -> list[Task]:
+        parts = (
+            task.only(clinic=request.clinic or None, kind=kind, cause=request.cause)
+            for task in grouping.current(tx, app.context.mappings, app.context.clock.now())
+        )
+        return _describe(tx, app, [task for task in parts if task.groups])
+
+    tasks = await app.database.read(read)
+    return sorted((task for task in tasks if request.assigned_to in (None, task.owner)), key=grouping.rank)
 
 
 async def show_task(app: App, request: ShowTask) -> TaskDetails:
     """Return a task with one page of its records."""
-    cipher, chosen = app.context.cipher, RecordFilter(clinic=request.clinic or "")
+    cipher = app.context.cipher
 
     def read(tx: Transaction) -> TaskDetails:
-        task = _get_task(tx, app, request.task, chosen)
-        ids = store.pair_ids(tx, task, chosen, request.after or 0, PAGE_SIZE + 1)
-        notes = task_notes.latest(tx, cipher, task.id, PAGE_SIZE) if request.values else []
+        whole = _get_task(tx, app, request.task)
+        task = _at_clinic(whole, request.clinic)
+        # A record can have several items, and a page must end between records.
+        items = store.items(tx, task.selection, after=request.after or 0, limit=4 * (request.limit + 1))
+        ids = list(dict.fromkeys(item.pair for item in items))
+        page, recipients = ids[: request.limit], letters.recipients(tx, task)
+        names = clinic_names(tx, app, [recipient.id for recipient in recipients])
+        for recipient in recipients:
+            recipient.name = {lang: titles.recipient_name(recipient.id, names, lang) for lang in _LANGUAGES}
+        notes = task_notes.latest(tx, cipher, whole.ids, MAX_NOTES) if request.values else []
+        listed = [item for item in items if page and item.pair <= page[-1]]
         return TaskDetails(
-            task,
-            [
-                pair_line(app, row, request.values)
-                for row in pairs.by_ids(tx, cipher, ids[:PAGE_SIZE]).values()
-            ],
-            ids[PAGE_SIZE - 1] if len(ids) > PAGE_SIZE else None,
+            _describe(tx, app, [task])[0],
+            [pair_line(app, row, request.values) for row in pairs.by_ids(tx, cipher, page).values()],
+            page[-1] if page and (len(ids) > len(page) or len(items) == 4 * (request.limit + 1)) else None,
             [TaskNote(*note) for note in notes],
-            store.clinics(tx, task),
+            sorted({group.clinic for group in whole.groups} - {""}),
+            [TaskItem(item.pair, item.cause, item.waiting_until) for item in listed],
+            _suspended_links(tx, app, [item.pair for item in listed if item.cause == "link"]),
+            recipients,
         )
 
     return await app.database.read(read)
+
+
+def _suspended_links(tx: Transaction, app: App, policies: list[int]) -> dict[int, SuspendedLink]:
+    found, still_held = {}, causes.of_pairs(tx, policies)
+    for id_ in store.suspended_links(tx, policies):
+        link = links.by_id(tx, app.context.cipher, id_)
+        if link is None or link.suspension is None or link.policy_pair is None:
+            continue
+        found[link.policy_pair] = line = SuspendedLink(
+            id=link.id,
+            code=link.suspension.value,
+            reason=Message.of(link.suspension).as_dict(),
+            differing=differing_attributes(tx, app.context, link),
+        )
+        history = [] if link.policy_pair in still_held else journal.pair_history(tx, link.policy_pair)
+        for entry in map(orjson.loads, history):
+            if entry.get("accepted") and entry["at"] >= (link.suspended_at or 0) - 1:
+                line.accepted_by, line.accepted_at = entry["actor"], entry["at"]
+    return found
 
 
 async def list_task_refs(app: App, request: ListTaskRefs) -> list[RefGroup]:
     """Return each record's ID in the system in which it must be corrected. One record per group is read."""
-    chosen = RecordFilter(clinic=request.clinic or "")
 
     def read(tx: Transaction) -> list[RefGroup]:
-        task = _get_task(tx, app, request.task, chosen)
-        at_portal = task.cause == "not_withdrawn" or (
-            task.cause == "invalid" and task.detail.startswith(Side.GOSUSLUGI)
-        )
-        groups, examples = dict[tuple[Side, str], RefGroup](), dict[int, RefGroup]()
-        for pair, portal_ref, clinic_ref, variant in store.refs(tx, task, chosen):
-            side = Side.GOSUSLUGI if portal_ref and (at_portal or not clinic_ref) else Side.EMIAS
-            if ref := portal_ref if side is Side.GOSUSLUGI else clinic_ref:
-                group = groups.setdefault((side, variant), RefGroup(side.value, []))
-                if not group.refs and variant != causes.UNCLASSIFIED:
-                    examples[pair] = group
-                group.refs.append(ref)
-        for pair, row in pairs.by_ids(tx, app.context.cipher, examples).items():
-            line, group = pair_line(app, row, values=True), examples[pair]
-            if task.cause == "refused":
-                group.refused = mask((line.refused or "").partition(" ")[2])
-            group.problems = [
-                problem if problem.reason == "unknown_code" else structs.replace(problem, value=UNSET)
-                for problem in line.problems
-                if problem.side == group.side and line.state == PairState.INVALID
-            ]
-        return list(groups.values())
+        task = _at_clinic(_get_task(tx, app, request.task), request.clinic)
+        return letters.ref_groups(tx, app, store.refs(tx, task.selection), None)
 
     return await app.database.read(read)
+
+
+async def show_letter(app: App, request: ShowLetter) -> list[RefGroup]:
+    """Return the contents of the latest letter to a recipient, without the records that are fixed."""
+
+    def read(tx: Transaction) -> list[RefGroup]:
+        selection = letters.addressed_to(_get_task(tx, app, request.task), request.recipient)
+        return letters.ref_groups(tx, app, store.refs(tx, selection, latest_wait=True), request.lang)
+
+    return await app.database.read(read)
+
+
+async def write_letter(app: App, request: WriteLetter) -> Task:
+    """Start the wait for the open records of a recipient. `show_letter` then names exactly these records.
+
+    Raises:
+        Fatal: MM-TASK-INPUT if the date is invalid, or if the recipient has no open records.
+    """
+    until = _end_of_wait(app, request.waiting_until) or app.context.clock.now() + LETTER_WAIT_DAYS * DAY
+
+    def write(tx: Transaction) -> None:
+        task = _get_task(tx, app, request.task)
+        selection = letters.addressed_to(task, request.recipient)
+        if not (count := store.start_wait(tx, selection, until, author=request.actor, only_open=True)):
+            raise letters.nothing_to_write()
+        entry = {"act": "task.letter", "actor": request.actor, "id": task.id, "count": count}
+        append_journal_entry(tx, app, entry)
+
+    await app.database.write(write)
+    return (await show_task(app, ShowTask(request.task, limit=0))).task
 
 
 async def update_task(app: App, request: UpdateTask) -> Task:
@@ -114,63 +164,112 @@ async def update_task(app: App, request: UpdateTask) -> Task:
     Raises:
         Fatal: MM-TASK-INPUT if the owner, date or note is invalid.
     """
-    now, note = app.context.clock.now(), request.note.strip()
-    until = start_of_day(request.waiting_until or "")
-    if request.waiting_until and not (until and now < until <= now + MAX_WAIT_SECONDS):
-        raise Fatal("MM-TASK-INPUT", _("enter a future date within a year, as YYYY-MM-DD"))
+    until, note = _end_of_wait(app, request.waiting_until or ""), request.note.strip()
     if len(note) > MAX_NOTE_LENGTH:
         raise Fatal(
             "MM-TASK-INPUT", _("the note is longer than {limit} characters").format(limit=MAX_NOTE_LENGTH)
         )
-    task = await app.database.read(lambda tx: _get_task(tx, app, request.task))
 
     def write(tx: Transaction) -> None:
+        if note:
+            lock_exclusive(tx)  # a concurrent erasure would miss the note
+        task = _get_task(tx, app, request.task)
         if request.owner and request.owner != task.owner:
             account = accounts.by_name(tx, request.owner) if request.owner.isprintable() else None
             if account is None or account.disabled_at is not None:
                 raise Fatal("MM-TASK-INPUT", _("the owner must be an active console user"))
         if note:
-            lock_exclusive(tx)  # a concurrent erasure would miss the note
-            patients = store.patients(tx, task)
+            patients = store.patients(tx, task.selection)
             task_notes.add(
-                tx, app.context.cipher, task.id, note, patients=patients, author=request.actor, at=now
+                tx, app.context.cipher, task.id, note, patients=patients, author=request.actor, at=task.now
             )
         if request.owner is not None:
-            store.update(tx, task.id, owner=request.owner)
+            store.set_owner(tx, task.id, request.owner, task.selection)
         if request.waiting_until is not None:
-            store.update(tx, task.id, waiting_since=now, waiting_until=until)
+            store.start_wait(tx, _at_clinic(task, request.clinic).selection, until or 0, author=request.actor)
         append_journal_entry(tx, app, {"act": "task.update", "actor": request.actor, "id": task.id})
 
     await app.database.write(write)
-    task.owner = task.owner if request.owner is None else request.owner
-    task.waiting_until = task.waiting_until if request.waiting_until is None else until
-    return task
+    return (await show_task(app, ShowTask(request.task, request.clinic, limit=0))).task
 
 
-def _get_task(tx: Transaction, app: App, id_: str, chosen: RecordFilter = NO_FILTER) -> Task:
-    for task in store.current(tx, app.context.mappings, app.context.clock.now(), chosen):
-        if task.id == id_:
-            return _with_description(app, store.with_citizens(tx, task, chosen))
-    raise Fatal("MM-TASK-NONE", _("the task does not exist, or has closed because its cause is gone"))
+def _end_of_wait(app: App, day: str) -> float | None:
+    now, until = app.context.clock.now(), start_of_day(day)
+    if day and not (until and now < until <= now + MAX_WAIT_SECONDS):
+        raise Fatal("MM-TASK-INPUT", _("enter a future date within a year, as YYYY-MM-DD"))
+    return until
 
 
-def _with_description(app: App, task: Task) -> Task:
-    task.description = {"ru": _description(app, task, "ru"), "en": _description(app, task, "en")}
-    return task
+async def accept_records(app: App, request: AcceptRecords) -> int:
+    """Remove records that are not in the source system from their task. The records do not change.
+
+    Raises:
+        Fatal: MM-TASK-INPUT if there is no reason or no such record.
+    """
+    if not (reason := mask(request.reason.strip())):
+        raise Fatal("MM-TASK-INPUT", _("enter the reason why these records can stay as they are"))
+    problems = [Problem("foreign", kind, "") for kind in app.context.mappings]
+
+    def write(tx: Transaction) -> int:
+        selection, ids = Selection(problems, app.context.clock.now()), set(request.pairs)
+        count = store.start_wait(
+            tx, selection, store.ACCEPTED, author=request.actor, reason=reason, pairs=ids
+        )
+        if not count:
+            raise Fatal("MM-TASK-INPUT", _("select at least one record that is not in the source system"))
+        append_journal_entry(tx, app, {"act": "task.accept", "actor": request.actor, "count": count})
+        return count
+
+    return await app.database.write(write)
 
 
-def _description(app: App, task: Task, lang: Lang) -> str:
-    """Describe the detail that distinguishes tasks with the same cause."""
-    if not task.detail or task.cause == "brake":
-        return task.detail
-    if task.cause == "link":
-        return Message.of(Suspension(task.detail)).text(lang)
-    if task.cause in ("conflict", "drift"):
-        return field_title(app, task.kind, task.detail)[lang]
-    side, __, error = task.detail.partition(" ")
-    field, separator, reason = error.rpartition(" ")
-    if separator:
-        name, __, member = field.partition("[].")
-        title = field_title(app, task.kind, name or "*")[lang] + (f" ({member})" if member else "")
-        error = f"{title}: {invalid_reason(reason, '', lang)}"
-    return ", ".join(filter(None, (system_name(side, lang), error)))
+async def reopen_record(app: App, request: ReopenRecord) -> None:
+    """End the acceptance of a record, if it has one."""
+
+    def write(tx: Transaction) -> None:
+        store.end_acceptance(tx, request.pair)
+        append_journal_entry(tx, app, {"act": "task.reopen", "actor": request.actor, "id": request.pair})
+
+    await app.database.write(write)
+
+
+async def list_accepted(app: App, request: ListAccepted) -> list[AcceptedRecord]:
+    """Return one page of accepted records."""
+
+    def read(tx: Transaction) -> list[AcceptedRecord]:
+        accepted = store.accepted(tx, request.after or 0, request.limit)
+        rows = pairs.by_ids(tx, app.context.cipher, [row[0] for row in accepted])
+        return [AcceptedRecord(pair_line(app, rows[row[0]]), *row[1:]) for row in accepted]
+
+    return await app.database.read(read)
+
+
+def _get_task(tx: Transaction, app: App, id_: str) -> TaskGroups:
+    """Return a task by its ID, or by the ID that one of its problems had as a separate task."""
+    tasks = grouping.current(tx, app.context.mappings, app.context.clock.now())
+    for task in sorted(tasks, key=lambda task: task.id != id_):
+        if id_ in task.ids:
+            return task
+    raise _no_such_task()
+
+
+def _at_clinic(task: TaskGroups, clinic: str | None) -> TaskGroups:
+    part = task.only(clinic=clinic or None)
+    if not part.groups:
+        raise _no_such_task()
+    return part
+
+
+def _no_such_task() -> Fatal:
+    return Fatal("MM-TASK-NONE", _("the task does not exist, or has closed because its cause is gone"))
+
+
+def _describe(tx: Transaction, app: App, tasks: Iterable[TaskGroups]) -> list[Task]:
+    """Add the citizens and the titles, at one statement for each task."""
+    listed, personal = list(tasks), personal_kinds(app.context)
+    names = clinic_names(tx, app, {task.clinic for task in listed if task.clinic})
+    described = [grouping.with_citizens(tx, task, personal) for task in listed]
+    for task, summary in zip(listed, described, strict=True):
+        summary.title = {lang: titles.title(app, task, names, lang) for lang in _LANGUAGES}
+        summary.description = {lang: titles.description(app, task, lang) for lang in _LANGUAGES}
+    return described

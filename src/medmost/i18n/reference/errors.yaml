@@ -874,10 +874,10 @@ linking:
     MM-REPORT-NOT-MINE:
       en:
         - "A citizen reported that a record is not theirs. It is hidden and is not sent."
-        - "Check the record with the clinic, and decide the report at `/reports`."
+        - "Check the record with the clinic, and decide the report under Tasks."
       ru:
         - "Гражданин сообщил о чужой записи. Она скрыта и не передаётся."
-        - "Проверьте запись вместе с поликлиникой и примите решение на странице `/reports`."
+        - "Проверьте запись вместе с поликлиникой и примите решение в разделе «Задачи»."
     MM-REPORT-RECORD:
       en:
         - "The reported record is not in the citizen's list."
@@ -2022,10 +2022,10 @@ notifications:
     MM-NTF-DISPUTED:
       en:
         - "A citizen reported that a record is not theirs. It is hidden and is not sent."
-        - "Check the record with the clinic, and decide the report at `/reports`."
+        - "Check the record with the clinic, and decide the report under Tasks."
       ru:
         - "Гражданин сообщил о чужой записи. Она скрыта и не передаётся."
-        - "Проверьте запись вместе с поликлиникой и примите решение на странице `/reports`."
+        - "Проверьте запись вместе с поликлиникой и примите решение в разделе «Задачи»."
     MM-NTF-OUTDATED:
       en:
         - "The correction of a delivered record is held."

@@ -15,6 +15,8 @@ from medmost.store.filters import RecordFilter
 from medmost.store.rows import insert_returning_id
 from medmost.store.transaction import Transaction, query_in
 
+OVERDUE_AFTER_SECONDS = 86_400
+"""The time after which the doctor is reminded of an unsigned document, and it becomes a task."""
 TABLE = "document"
 
 

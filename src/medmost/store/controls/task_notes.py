@@ -36,11 +36,12 @@ def add(
     )
 
 
-def latest(tx: Transaction, cipher: Cipher, task: str, limit: int) -> list[tuple[float, str, str]]:
-    """Return the time, author and text of the readable notes, newest first."""
-    query = "SELECT at, author, body FROM task_note WHERE task = ? ORDER BY id DESC LIMIT ?"
+def latest(tx: Transaction, cipher: Cipher, tasks: Sequence[str], limit: int) -> list[tuple[float, str, str]]:
+    """Return the time, author and text of the readable notes of these tasks, newest first."""
+    columns = "id, task, at, author, body"
+    query = f"SELECT {columns} FROM task_note WHERE task IN (?…) ORDER BY id DESC LIMIT {limit:d}"
     notes = []
-    for at, author, body in tx.execute(query, (task, limit)):
+    for _, task, at, author, body in sorted(query_in(tx, query, (), tasks), reverse=True)[:limit]:
         shared = msgspec.json.decode(cipher.decrypt(TABLE, task, None, body), type=multi_patient.SharedText)
         if values := multi_patient.decrypt(cipher, shared):
             notes.append((at, author, values["text"]))

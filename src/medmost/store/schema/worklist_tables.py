@@ -56,8 +56,22 @@ task = Table(
     metadata,
     Column("id", String, primary_key=True),
     Column("owner", String, nullable=False),
-    Column("waiting_since", Float),
+    Column("waiting_since", Float),  # these two are only for a rollback: waits are in `task_wait`
     Column("waiting_until", Float),
+)
+
+task_wait = Table(
+    "task_wait",  # the items of tasks that await a reply, or that an operator has accepted
+    metadata,
+    Column("pair", INT64, primary_key=True, autoincrement=False),  # 0 for an item without a record
+    Column("cause", String, primary_key=True),
+    Column("kind", String, primary_key=True),
+    Column("detail", String, primary_key=True),
+    Column("started", Float, nullable=False),
+    Column("until", Float, nullable=False),
+    Column("author", String, nullable=False),
+    Column("reason", String, nullable=False),  # masked
+    Index("task_wait_until", "until", "pair"),
 )
 
 task_note = Table(

@@ -76,8 +76,10 @@
   });
 
   // Keyboard shortcuts: j and k move between rows, g followed by a letter opens a page, and a digit chooses an option.
-  const PAGE_SHORTCUTS = { o: "/", c: "/conflicts", w: "/waiting", d: "/dead", s: "/stages", j: "/journal" };
-  const TASK_TABS = ["/conflicts", "/waiting", "/dead"];
+  const PAGE_SHORTCUTS = {
+    o: "/", t: "/tasks", n: `/tasks?next=${location.pathname.split("/")[2] ?? ""}`, c: "/tasks?cause=conflict",
+    w: "/tasks?cause=held", d: "/tasks?cause=dead", s: "/stages", j: "/journal",
+  };
   const ROW_SELECTOR = "tbody tr, article.entry";
   let awaitingPageKey = false; // true after g is pressed
 
@@ -131,8 +133,7 @@
     if (awaitingPageKey) {
       awaitingPageKey = false;
       const path = PAGE_SHORTCUTS[key];
-      const menuPath = TASK_TABS.includes(path) ? "/tasks" : path;
-      if (path && document.querySelector(`.menu a[href="${menuPath}"]`)) location.assign(path);
+      if (path && document.querySelector(`.menu a[href="${path.split("?")[0]}"]`)) location.assign(path);
       return;
     }
     const radio = document.querySelectorAll("form.decision-form input[type=radio]")[Number(key) - 1];

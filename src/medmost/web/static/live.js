@@ -1,4 +1,4 @@
-// Live updates through server-sent events, for the overview, the work lists and the record page.
+// Live updates through server-sent events, for the overview, the tasks and the record page.
 //
 // The overview's stream contains HTML fragments. The other streams contain a fingerprint of the page's data, and the
 // page is fetched again when the fingerprint changes. Only a visible tab stays connected, because browsers allow six
@@ -69,7 +69,8 @@
       const newPage = new DOMParser().parseFromString(await response.text(), "text/html");
       for (const part of document.querySelectorAll("[data-part]")) {
         const newPart = newPage.querySelector(`[data-part="${part.dataset.part}"]`);
-        if (newPart && part.matches("tbody")) mergeRows(part, newPart);
+        // A task that has closed has no table.
+        if (part.matches("tbody") && response.ok) mergeRows(part, newPart ?? document.createElement("tbody"));
         else if (newPart) morph(part, newPart, "outerHTML");
       }
       // Each decision changes the number of similar conflicts, so update it even in the rows that mergeRows skips.

@@ -6,6 +6,7 @@ import sqlite3
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
+import msgspec
 import orjson
 import pytest
 from msgspec.structs import replace
@@ -75,7 +76,7 @@ async def test_mass_delete_triggers_a_stop(tmp_path: Path) -> None:
         assert write_count(env) == before
         await env.synchronize()
         assert (await events(env)).count(("brake", "emias", "policy", "MM-BRAKE-DELETES")) == 1
-        report = await status(env.engine)
+        report = msgspec.to_builtins(await status(env.engine))
         assert orjson.dumps(report)  # all keys are plain strings
         assert (report["healthy"], report["kinds"]["policy"]["brake"]) == (False, "deletes:21/20")
         assert [stop["code"] for stop in report["brakes"]] == ["MM-BRAKE-DELETES"]

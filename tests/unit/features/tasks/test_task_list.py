@@ -14,7 +14,6 @@ from medmost.domain.reasons import UNDER_REVIEW
 from medmost.features.citizen.schemas import DecideReport
 from medmost.features.pairs.schemas import ListCauses, ListPairs, ShowCard
 from medmost.features.stages.schemas import SetPause
-from medmost.features.status.attention import attention_of, concerns
 from medmost.features.status.collect import current_status, status
 from medmost.features.status.schemas import ShowCounts
 from medmost.features.tasks.causes import CAUSES
@@ -63,13 +62,13 @@ async def listed(clinic: Clinic) -> list[tuple[str, int]]:
     return [(task.cause, task.exposed) for task in await run(clinic.app, ListTasks())]
 
 
-async def confirm_report(clinic: Clinic, topic: str) -> None:
+async def confirm_report(clinic: Clinic, topic: str, text: str = "") -> None:
     cipher = clinic.env.context.cipher
 
     def add(tx: Any) -> int:
         (row,) = pairs.by_ids(tx, cipher, pairs.latest_ids(tx, "result", 1)).values()
         about: Any = {"pair": row.pair.id, "link": 1, "kind": "result", "patient": row.patient_index}
-        contents = citizen_reports.ReportContents("1", "")
+        contents = citizen_reports.ReportContents("1", text)
         return citizen_reports.add(
             tx, cipher, contents, topic=citizen_reports.Topic(topic), author="1", at=clinic.clock.at, **about
         )
@@ -86,11 +85,7 @@ async def test_one_cause_is_one_task_and_only_displayed_records_are_decrypted(
     held_field, task = await run(clinic.app, ListTasks())
     assert held_field.cause == "drift"
     assert (task.cause, task.count, task.citizens, task.since) == ("invalid", 220, 2, clinic.clock.at)
-    assert (
-        (await run(clinic.app, ShowCounts()))["tasks"]
-        == (await status(clinic.env.engine))["tasks"]["open"]
-        == 2
-    )
+    assert (await run(clinic.app, ShowCounts()))["tasks"] == (await status(clinic.env.engine)).tasks.open == 2
     assert not decrypted
     (cause,) = await run(clinic.app, ListCauses())
     assert (cause.count, cause.code, len(decrypted)) == (220, "ODD", 5)
@@ -144,13 +139,11 @@ async def test_held_correction_comes_first_and_is_counted_until_it_is_withdrawn(
     await add_invalid(clinic, 1)
     await run(clinic.app, SetPause(paused=True, kind="result"))
     await edit_result(clinic, ref, status="ODD", conclusion="Исправлено")
-    current = await status(clinic.env.engine)
-    first = concerns(current, attention_of(current), "en", {})[0]
-    assert (first.what, first.severity_label, current["tasks"]["outdated_copies"]) == (
-        "correction_held",
-        "urgent",
-        1,
+    first, outdated = (
+        (await run(clinic.app, ListTasks()))[0],
+        (await status(clinic.env.engine)).tasks.outdated_copies,
     )
+    assert (first.cause, first.severity, outdated) == ("correction_held", "critical", 1)
     await run(clinic.app, SetPause(paused=False, kind="result"))
     await clinic.sync()
     assert await listed(clinic) == [("correction_held", 0), ("invalid", 0)]
@@ -214,7 +207,7 @@ async def test_citizens_of_a_large_task_are_a_lower_bound(clinic: Clinic, monkey
     await add_invalid(clinic, 4)
     (task,) = await run(clinic.app, ListTasks())
     assert (task.count, task.citizens, task.more_citizens) == (4, 2, False)
-    monkeypatch.setattr("medmost.features.tasks.store.MAX_COUNTED_RECORDS", 1)
+    monkeypatch.setattr("medmost.features.tasks.grouping.MAX_COUNTED_RECORDS", 1)
     (task,) = await run(clinic.app, ListTasks())
     assert (task.count, task.citizens, task.more_citizens) == (4, 1, True)
 
@@ -226,6 +219,6 @@ async def test_pages_and_metrics_read_no_held_pairs(clinic: Clinic, count: int) 
     assert sorted(entry["emias"] for entry in named["invalid"]) == sorted(refs)
     statements = []
     await clinic.env.database.read(lambda tx: tx.set_trace_callback(statements.append))
-    assert (await status(clinic.env.engine))["kinds"]["result"]["invalid"] == count
+    assert (await status(clinic.env.engine)).kinds["result"].invalid == count
     assert statements
     assert not [statement for statement in statements if "g_ref" in statement]

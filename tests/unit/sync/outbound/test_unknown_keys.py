@@ -47,9 +47,9 @@ async def test_searches_end_with_the_last_unreadable_key(
         await clinic.sync()
         if upgraded:
             await env.database.write(migrate_marked_list)
-        assert (await status(env.engine))["kinds"]["result"]["unreadable_keys"] == {"gosuslugi": sorted(refs)}
+        assert (await status(env.engine)).kinds["result"].unreadable_keys == {"gosuslugi": sorted(refs)}
         env.gosuslugi.remove("result", refs[0])
         assert await count_searches("a") >= count
         env.gosuslugi.put("result", document("result", Side.GOSUSLUGI, policy_number=FIRST), refs[1])
         assert await count_searches("b") == 0
-        assert (await status(env.engine))["kinds"]["result"]["unreadable_keys"] == {}
+        assert (await status(env.engine)).kinds["result"].unreadable_keys == {}

@@ -1,23 +1,16 @@
-"""Problems that need an operator, grouped by cause, sorted by severity and linked to their pages."""
+"""Warnings about the service itself, such as an outage or a pending approval. Records are left to tasks."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Iterable, Sequence
+from typing import Final
 
 import msgspec
 
 from medmost.auth.roles import Right, SignedInUser
 from medmost.features.status.choices import APPROVAL_LABELS, PROBLEM_LABELS
-from medmost.features.tasks.causes import (
-    CAUSE_ADVICE,
-    CAUSES,
-    CRITICAL,
-    MINOR,
-    SERIOUS,
-    SEVERITIES,
-    SEVERITY_LABELS,
-)
+from medmost.features.status.schemas import Status
+from medmost.features.tasks.causes import CRITICAL, MINOR, SERIOUS, SEVERITIES, SEVERITY_LABELS
 from medmost.i18n.choices import ADVICE_LABELS
 from medmost.i18n.formatting import pause_note, short_time
 from medmost.i18n.names import Lang, Titles, kind_name, parse, system_name
@@ -28,17 +21,12 @@ SEVERITY: Final = {
     "approval": SERIOUS,
     "proposed": MINOR,
     "outage": CRITICAL,
-    **{name: cause.severity for name, cause in CAUSES.items()},
     "stale": SERIOUS,
     "certificate": SERIOUS,
     "paused": CRITICAL,
     "consent": SERIOUS,
 }
-"""The severity of each type of problem.
-
-A patient mix-up, stopped deliveries or a lost record is critical. Most problems with a single record are
-serious, and the rest are minor.
-"""
+"""The severity of each type of warning."""
 
 
 PAGES: Final = {
@@ -46,13 +34,9 @@ PAGES: Final = {
     "certificate": "/systems",
     "stale": "/schedule",
     "paused": "/stages",
-    **{name: cause.page for name, cause in CAUSES.items()},
     "consent": "/links",
 }
 """The console page on which an operator handles each type of problem."""
-
-
-FILTERED_BY_KIND: Final = ("/conflicts", "/dead", "/waiting", "/tasks")
 
 
 MAX_LISTED_PARTS: Final = 12
@@ -93,41 +77,15 @@ class Concern(msgspec.Struct, frozen=True, kw_only=True):
     more: int  # the number of parts that are not listed
     since: str
     note: str = ""  # the author, end time and reason of a pause
-    exposed: int = 0
     advice: str
     page: str
-
-
-def attention_of(status: dict[str, Any]) -> list[Attention]:
-    """Return the items that need an operator's attention, most severe first, without patient data."""
-    items: list[Attention] = [
-        {
-            "what": "brake",
-            "code": brake["code"],
-            "system": brake["system"],
-            "kind": brake["kind"],
-            "since": brake["since"],
-        }
-        for brake in status["brakes"]
-    ]
-    return items + [
-        {
-            "what": cause,
-            "code": CAUSES[cause].code,
-            "kind": row["kind"],
-            "count": row["count"],
-            "exposed": row["exposed"],
-        }
-        for row in status["tasks"]["causes"]
-        if (cause := row["cause"]) not in ("brake", "drift")  # the status lists these with their codes
-    ]
 
 
 def filter_for_user(attention: Iterable[Attention], me: SignedInUser | None) -> list[Attention]:
     """Adapt the items to the current user.
 
     An approval that this user cannot give is changed to `proposed`. If no user is signed in, as on a wall
-    display, record keys, user names and reasons are removed.
+    display, user names and reasons are removed.
     """
 
     def personalize(item: Attention) -> Attention:
@@ -136,16 +94,11 @@ def filter_for_user(attention: Iterable[Attention], me: SignedInUser | None) -> 
         can_approve = me is not None and me.may(_APPROVAL_RIGHTS[item["page"]]) and me.name != item.get("by")
         return item if can_approve else item | {"what": "proposed"}
 
-    return [
-        personalize(item if me is not None else item | {"key": "", "by": "", "reason": ""})
-        for item in attention
-    ]
+    return [personalize(item if me is not None else item | {"by": "", "reason": ""}) for item in attention]
 
 
-def concerns(
-    status: Mapping[str, Any], attention: Iterable[Attention], lang: Lang, titles: Titles
-) -> list[Concern]:
-    """Group the items by cause. Wrong data on display comes first, then approvals, then the most severe."""
+def concerns(status: Status, attention: Iterable[Attention], lang: Lang, titles: Titles) -> list[Concern]:
+    """Group the items by cause. Approvals come first, then the most severe."""
     all_items, groups = list(attention), dict[tuple[str, str, str], list[Attention]]()
     paused = {
         (item.get("system", ""), item.get("kind", "")) for item in all_items if item.get("what") == "paused"
@@ -157,7 +110,7 @@ def concerns(
     ]
     for item in all_items:
         note = pause_note(item, lang) if item.get("what") == "paused" else ""
-        groups.setdefault((item.get("what", "other"), item.get("code", ""), note), []).append(item)
+        groups.setdefault((item["what"], item.get("code", ""), note), []).append(item)
     grouped = [
         _build_concern(what, code, note, items=items, lang=lang, titles=titles)
         for (what, code, note), items in groups.items()
@@ -166,7 +119,6 @@ def concerns(
     return sorted(
         grouped,
         key=lambda concern: (
-            not concern.exposed,
             concern.what != "approval",
             SEVERITIES.index(concern.severity),
             positions.get(concern.what, len(positions)),
@@ -174,58 +126,46 @@ def concerns(
     )
 
 
-def _items_from_status(status: Mapping[str, Any]) -> list[Attention]:
-    """Derive items from the status: outages, pauses, expiring certificates, stale kinds and drift."""
+def _items_from_status(status: Status) -> list[Attention]:
+    """Derive items from the status: outages, pauses, expiring certificates and stale kinds."""
     items: list[Attention] = []
-    for system, system_status in status.get("systems", {}).items():
-        if not system_status.get("reachable"):
+    for name, system in status.systems.items():
+        if not system.reachable:
             items.append(
-                {
-                    "what": "outage",
-                    "code": "MM-SYS-DOWN",
-                    "system": system,
-                    "since": system_status.get("last_ok") or "",
-                }
+                {"what": "outage", "code": "MM-SYS-DOWN", "system": name, "since": system.last_ok or ""}
             )
-        items += [{"what": "paused", "system": system}] if system_status.get("paused") else []
-        days = system_status.get("certificate_days")
+        items += [{"what": "paused", "system": name}] if system.paused else []
+        days = system.certificate_days
         if days is not None and days <= CERTIFICATE_WARNING_DAYS:
             code = next(code for max_days, code in _CERTIFICATE_CODES if days <= max_days)
-            items.append({"what": "certificate", "code": code, "system": system})
-    for kind, kind_status in status.get("kinds", {}).items():
-        items += [{"what": "stale", "code": "MM-STALE", "kind": kind}] if kind_status.get("stale") else []
-        items += [{"what": "paused", "kind": kind}] if kind_status.get("paused") else []
-    items += [
-        {"what": "drift", "code": drift["code"], "kind": drift["kind"], "since": drift["since"]}
-        for drift in status.get("drift", ())
-    ]
+            items.append({"what": "certificate", "code": code, "system": name})
+    for name, kind in status.kinds.items():
+        items += [{"what": "stale", "code": "MM-STALE", "kind": name}] if kind.stale else []
+        items += [{"what": "paused", "kind": name}] if kind.paused else []
     return items
 
 
 def _build_concern(
     what: str, code: str, note: str, *, items: Sequence[Attention], lang: Lang, titles: Titles
 ) -> Concern:
-    category = what if what in PROBLEM_LABELS[lang] else "other"
-    exposed = sum(item.get("exposed", 0) for item in items)
-    page, severity = PAGES.get(category, ""), CRITICAL if exposed else SEVERITY.get(category, SERIOUS)
+    page, severity = PAGES.get(what, ""), SEVERITY[what]
     counts: dict[tuple[str, str], int] = {}
     for part in (_build_part(item, page, lang, titles) for item in items):
         counts[part.name, part.page] = counts.get((part.name, part.page), 0) + part.count
     parts = [ConcernPart(name, count, part_page) for (name, part_page), count in counts.items() if name]
     times = [time for item in items if (time := parse(item.get("since")))]
     return Concern(
-        what=category,
+        what=what,
         severity=severity,
         severity_label=SEVERITY_LABELS[lang][severity],
-        label=PROBLEM_LABELS[lang][category],
+        label=PROBLEM_LABELS[lang][what],
         code=mask(code),
         count=sum(item.get("count", 1) for item in items),
         parts=parts[:MAX_LISTED_PARTS],
         more=len(parts[MAX_LISTED_PARTS:]),
         note=note,
         since=short_time(min(times), lang) if times else "",
-        exposed=exposed,
-        advice=(CAUSE_ADVICE if category in CAUSES else ADVICE_LABELS)[lang][category],
+        advice=ADVICE_LABELS[lang][what],
         page=page,
     )
 
@@ -233,12 +173,5 @@ def _build_concern(
 def _build_part(item: Attention, page: str, lang: Lang, titles: Titles) -> ConcernPart:
     if item_page := item.get("page"):
         return ConcernPart(APPROVAL_LABELS[lang][item_page], item.get("count", 1), item_page)
-    kind = item.get("kind", "")
-    names = (
-        system_name(item.get("system", ""), lang),
-        kind_name(kind, lang, titles),
-        mask(item.get("key", "")),
-    )
-    if kind and page.startswith(FILTERED_BY_KIND):
-        page = f"{page}{'&' if '?' in page else '?'}kind={kind}"
+    names = (system_name(item.get("system", ""), lang), kind_name(item.get("kind", ""), lang, titles))
     return ConcernPart(" · ".join(name for name in names if name), item.get("count", 1), page)

@@ -1,0 +1,236 @@
+"""Combines groups of items into one task for each party that must act, and ranks the tasks by harm."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable
+from hashlib import sha256
+from typing import Final, NamedTuple
+
+from msgspec import structs
+
+from medmost.domain.consent import Suspension
+from medmost.domain.kinds import POLICY
+from medmost.domain.record import Side
+from medmost.features.tasks import store
+from medmost.features.tasks.causes import CAUSES, CRITICAL, MINOR, SERIOUS, SEVERITIES, Party, is_group_visit
+from medmost.features.tasks.schemas import CauseCount, Task, TaskCounts
+from medmost.features.tasks.store import Group, Problem, Selection
+from medmost.store.controls import drift
+from medmost.store.filters import RecordFilter
+from medmost.store.records.causes import PairCause
+from medmost.store.transaction import Transaction
+
+MANY_CLINICS: Final = 10
+"""An error at this many clinics probably comes from the mapping or the system, not from their staff."""
+MAX_COUNTED_RECORDS: Final = 1000
+"""The number of a task's records whose citizens are counted. Each of them costs a lookup."""
+IDENTITY_REVIEW: Final = Problem("identity", POLICY, "review")
+"""The key of the task in which an operator confirms an identity, and a consent officer then the link."""
+
+_MAPPING_ERRORS: Final = ("unknown_code", "unmapped", "failed")
+_IDENTITY_STEPS: Final = {
+    Problem("quarantined", POLICY, ""),
+    Problem("identity", POLICY, ""),
+    Problem("link", POLICY, Suspension.POLICY_HELD.value),
+    Problem("link", POLICY, Suspension.IDENTITY_CHANGED.value),
+    Problem("link", POLICY, Suspension.OTHER_PERSON.value),
+}
+_ACROSS_KINDS: Final = {"report": "report", "disputed": "report", "dead": "dead", "foreign": "foreign"}
+_ORDER: Final = {cause: position for position, cause in enumerate(CAUSES)}
+
+
+def task_id(key: Problem) -> str:
+    return "t" + sha256(" ".join(key).encode()).hexdigest()[:9]
+
+
+class TaskGroups(NamedTuple):
+    """A task and its groups, the most urgent first. `clinic` is set if they are limited to one clinic."""
+
+    key: Problem
+    groups: dict[Group, Party]
+    clinic: str | None
+    owner: str
+    now: float
+
+    @property
+    def id(self) -> str:
+        return task_id(self.key)
+
+    @property
+    def problems(self) -> list[Problem]:
+        return list(dict.fromkeys(group.problem for group in self.groups))
+
+    @property
+    def selection(self) -> Selection:
+        return Selection(self.problems, self.now, self.clinic)
+
+    @property
+    def ids(self) -> list[str]:
+        """The task's ID, and the IDs that its problems have as separate tasks. Notes may be under any."""
+        return list(dict.fromkeys([self.id, *map(task_id, self.problems)]))
+
+    def only(self, *, clinic: str | None, kind: str | None = None, cause: str | None = None) -> TaskGroups:
+        """Return the part of the task that matches the filters. It may have no groups."""
+        groups = {
+            group: party
+            for group, party in self.groups.items()
+            if clinic in (None, group.clinic)
+            and kind in (None, group.problem.kind or kind)
+            and cause in (None, group.problem.cause)
+        }
+        return self._replace(groups=groups, clinic=self.clinic if clinic is None else clinic)
+
+
+def current(tx: Transaction, kinds: Collection[str] | None, now: float) -> list[TaskGroups]:
+    """Return all open and waiting tasks. The number of statements is constant."""
+    groups = [group for group in store.groups(tx, now) if kinds is None or group.problem.kind in ("", *kinds)]
+    groups.sort(key=lambda group: (not group.exposed, _ORDER[group.problem.cause], -group.size, group[:2]))
+    clinic_counts = Counter(group.problem for group in groups)
+    changed_fields = {(change.kind, f"{change.system} {change.field}") for change in drift.active(tx)}
+    tasks: dict[Problem, dict[Group, Party]] = {}
+    for group in groups:
+        field = (group.problem.kind, group.problem.detail.rpartition(" ")[0])
+        party = _party(group.problem, clinic_counts[group.problem] >= MANY_CLINICS or field in changed_fields)
+        tasks.setdefault(_key(group, party), {})[group] = party
+    owners = store.owners(tx)
+    return [
+        TaskGroups(key, members, key.detail if key.cause == Party.CLINIC else None, owner, now)
+        for key, members in tasks.items()
+        for owner in [_owner(key, members, owners)]
+    ]
+
+
+def _party(problem: Problem, is_widespread: bool) -> Party:
+    side, reason = problem.detail.partition(" ")[0], problem.detail.rpartition(" ")[2]
+    if is_group_visit(problem.detail):
+        return Party.OPERATOR
+    if problem.cause in ("invalid", "refused") and (is_widespread or reason in _MAPPING_ERRORS):
+        return Party.SHIFT_LEAD
+    if problem.cause == "invalid" and side == Side.GOSUSLUGI:
+        return Party.PORTAL
+    if problem.cause == "refused" and side == Side.EMIAS:
+        return Party.OPERATOR  # the change came from a citizen, so the clinic has nothing to correct
+    return CAUSES[problem.cause].party
+
+
+def _key(group: Group, party: Party) -> Problem:
+    if party in (Party.CLINIC, Party.PORTAL):
+        return Problem(party.value, "", group.clinic if party is Party.CLINIC else "")
+    if group.problem in _IDENTITY_STEPS:
+        return IDENTITY_REVIEW
+    if cause := _ACROSS_KINDS.get(group.problem.cause):
+        return Problem(cause, "", "")
+    return group.problem
+
+
+def _owner(key: Problem, groups: Iterable[Group], owners: dict[str, str]) -> str:
+    """Return the stored owner. A task inherits it from a problem that was a separate task before."""
+    if task_id(key) in owners:
+        return owners[task_id(key)]
+    return next((owner for group in groups if (owner := owners.get(task_id(group.problem)))), "")
+
+
+def letter_side(problem: Problem) -> Side | None:
+    """Return the system whose staff can act on a problem, or None if a letter is of no use."""
+    party = _party(problem, is_widespread=False)
+    if party is Party.PORTAL or (party is Party.SHIFT_LEAD and problem.detail.startswith(Side.GOSUSLUGI)):
+        return Side.GOSUSLUGI
+    is_staff_work = (problem.cause in ("invalid", "refused") and party is Party.OPERATOR) or (
+        problem.cause == "link" and problem not in _IDENTITY_STEPS
+    )
+    return Side.EMIAS if CAUSES[problem.cause].request and not is_staff_work else None
+
+
+def summarize(task: TaskGroups) -> Task:
+    """Return the figures of a task that need no further query."""
+    groups, first = list(task.groups), task.problems[0]
+    open_groups = [group for group in groups if group.waiting < group.size]
+    exposed = sum(group.exposed for group in groups)
+    severities = {CAUSES[group.problem.cause].severity for group in open_groups or groups}
+    return Task(
+        id=task.id,
+        cause=first.cause,
+        kind=first.kind if all(group.problem.kind == first.kind for group in groups) else "",
+        detail=first.detail if len(task.problems) == 1 else "",
+        severity=CRITICAL if exposed else min(severities, key=SEVERITIES.index),
+        count=sum(group.size for group in groups),
+        exposed=exposed,
+        since=min((group.since for group in groups if group.since is not None), default=None),
+        owner=task.owner or next((group.reserved_by for group in groups if group.reserved_by), ""),
+        waiting_until=None if open_groups else min(group.waiting_until or 0 for group in groups),
+        waiting=sum(group.waiting for group in groups),
+        parties=[party.value for party in dict.fromkeys(task.groups.values())],
+        causes=list(dict.fromkeys(problem.cause for problem in task.problems)),
+        kinds=list(dict.fromkeys(problem.kind for problem in task.problems if problem.kind)),
+    )
+
+
+def with_citizens(tx: Transaction, task: TaskGroups, personal_kinds: Collection[str]) -> Task:
+    """Return a task with the citizens of its first records. It is serious if any is missing a record."""
+    summary = summarize(task)
+    items = store.items(tx, task.selection, limit=MAX_COUNTED_RECORDS)
+    missing = {
+        item.patient
+        for item in items
+        if CAUSES[item.cause].hides
+        and (item.kind in personal_kinds or (item.is_linked and item.cause != "conflict"))
+    }
+    summary.citizens = len({item.patient for item in items} - {None})
+    summary.missing = len(missing - {None})
+    summary.more_citizens = len(items) == MAX_COUNTED_RECORDS < summary.count
+    if summary.missing and summary.severity == MINOR:
+        summary.severity = SERIOUS
+    if task.key == IDENTITY_REVIEW and items and not summary.more_citizens:  # a policy can be in both steps
+        summary.count = len({item.pair for item in items})
+        summary.waiting = summary.count - len({item.pair for item in items if item.waiting_until is None})
+    return summary
+
+
+def rank(task: Task) -> tuple[bool, int, int, int, float, str]:
+    """Sort wrong copies first, then urgent causes, then by the number of citizens who miss a record."""
+    order = _ORDER[task.cause]
+    first, second = (order, -task.missing) if task.severity == CRITICAL else (-task.missing, order)
+    return not task.exposed, SEVERITIES.index(task.severity), first, second, task.since or 0, task.id
+
+
+def counts(tx: Transaction, kinds: Collection[str], now: float) -> TaskCounts:
+    """Return the counts that the menu, the overview and `medmost status` display."""
+    tasks, causes = current(tx, kinds, now), dict[tuple[str, str], CauseCount]()
+    groups = [group for task in tasks for group in task.groups]
+    for group in sorted(groups, key=lambda group: (not group.exposed, _ORDER[group.problem.cause])):
+        if group.waiting < group.size or group.exposed:
+            total = causes.setdefault(group.problem[:2], CauseCount(*group.problem[:2]))
+            total.count += group.size if group.exposed else group.size - group.waiting
+            total.exposed += group.exposed
+    open_tasks = [task for task in map(summarize, tasks) if task.waiting_until is None]
+    waiting = Selection({group.problem for group in groups if group.waiting}, now)
+    return TaskCounts(
+        open=len(open_tasks),
+        urgent=sum(task.severity == CRITICAL for task in open_tasks),
+        waiting=len(tasks) - len(open_tasks),
+        waiting_citizens=store.waiting_citizens(tx, waiting, MAX_COUNTED_RECORDS) if waiting.problems else 0,
+        outdated_copies=sum(group.exposed for group in groups),
+        causes=list(causes.values()),
+    )
+
+
+def ids_of_held(
+    tx: Transaction, kinds: Collection[str], now: float, held: Collection[PairCause]
+) -> dict[int, str]:
+    """Return the task of each held pair that has one."""
+    tasks = {
+        group[:2]: task.id for task in (current(tx, kinds, now) if held else ()) for group in task.groups
+    }
+    clinics = store.clinics_of(tx, [row.pair for row in held])
+    keys = {row.pair: (Problem(row.cause, row.kind, row.detail), clinics.get(row.pair, "")) for row in held}
+    return {pair: tasks[key] for pair, key in keys.items() if key in tasks}
+
+
+def with_owned_tasks(tx: Transaction, chosen: RecordFilter) -> RecordFilter:
+    """Complete a filter by assignee, because the records of a task are assigned to its owner."""
+    if chosen.assigned_to is None:
+        return chosen
+    tasks = current(tx, None, chosen.now)
+    owned = [task.selection for task in tasks if task.owner and chosen.assigned_to in ("", task.owner)]
+    return structs.replace(chosen, owned=store.pairs_query(owned)) if owned else chosen

@@ -1,0 +1,82 @@
+"""Names the specific problem of a task. Titles contain no record values."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from medmost.app import App
+from medmost.domain.consent import Suspension
+from medmost.domain.record import Side
+from medmost.features.common.service import field_title, kind_title
+from medmost.features.tasks.causes import CAUSES, PARTY_LABELS, Party
+from medmost.features.tasks.grouping import IDENTITY_REVIEW, TaskGroups
+from medmost.features.tasks.store import Problem
+from medmost.i18n.brakes import REASONS
+from medmost.i18n.field_errors import invalid_reason
+from medmost.i18n.labels import Label
+from medmost.i18n.names import Lang, system_name
+from medmost.translation import Message
+
+
+def recipient_name(recipient: str, clinic_names: Mapping[str, str], lang: Lang) -> str:
+    """Return the name of a letter's recipient, which is a clinic's OID or a system."""
+    if recipient == Side.GOSUSLUGI:
+        return PARTY_LABELS[lang][Party.PORTAL]
+    if recipient in ("", Side.EMIAS):
+        return Label("EMIAS support").text(lang)
+    return clinic_names.get(recipient, recipient)
+
+
+def title(app: App, task: TaskGroups, clinic_names: Mapping[str, str], lang: Lang) -> str:
+    if task.key == IDENTITY_REVIEW:
+        return Label("A patient's details have changed: confirm that it is the same person").text(lang)
+    if task.key.cause not in (Party.CLINIC, Party.PORTAL):
+        text = _problem_title(app, task.key, lang)
+        return text[:1].upper() + text[1:]
+    recipient = Side.GOSUSLUGI if task.key.cause == Party.PORTAL else task.key.detail
+    first, *others = dict.fromkeys(_problem_title(app, problem, lang) for problem in task.problems)
+    more = Label("and {count} more").text(lang).format(count=len(others))
+    return f"{recipient_name(recipient, clinic_names, lang)}: {first}" + (f" {more}" if others else "")
+
+
+def _problem_title(app: App, problem: Problem, lang: Lang) -> str:
+    label = CAUSES[problem.cause].label.text(lang)
+    if problem.cause == "invalid" and problem.detail:
+        field, reason = _invalid_field(app, problem, lang)
+        return Label("{problem} in “{field}”").text(lang).format(problem=reason, field=field)
+    if problem.cause in ("conflict", "drift"):
+        return (
+            Label("{problem} in “{field}”")
+            .text(lang)
+            .format(problem=label, field=_detail(app, problem, lang))
+        )
+    if problem.cause == "brake" and problem.detail in REASONS:
+        return f"{label}: {REASONS[problem.detail].text(lang)}"
+    has_detail = problem.detail and problem.cause in ("link", "refused")
+    return f"{label} ({_detail(app, problem, lang)})" if has_detail else label
+
+
+def description(app: App, task: TaskGroups, lang: Lang) -> str:
+    """Describe the details that distinguish problems with the same cause."""
+    return "; ".join(dict.fromkeys(filter(None, (_detail(app, problem, lang) for problem in task.problems))))
+
+
+def _detail(app: App, problem: Problem, lang: Lang) -> str:
+    if not problem.detail or problem.cause == "brake":
+        return problem.detail
+    if problem.cause == "link":
+        return Message.of(Suspension(problem.detail)).text(lang)
+    if problem.cause in ("conflict", "drift"):
+        return field_title(app, problem.kind, problem.detail)[lang]
+    side, __, error = problem.detail.partition(" ")
+    if " " in error:
+        error = ": ".join(_invalid_field(app, problem, lang))
+    return ", ".join(filter(None, (system_name(side, lang), error)))
+
+
+def _invalid_field(app: App, problem: Problem, lang: Lang) -> tuple[str, str]:
+    """Return the field and the error of a detail in the form `SIDE FIELD REASON`."""
+    field, __, reason = problem.detail.partition(" ")[2].rpartition(" ")
+    name, __, member = field.partition("[].")
+    text = field_title(app, problem.kind, name)[lang] if name else kind_title(app, problem.kind)[lang]
+    return text + (f" ({member})" if member else ""), invalid_reason(reason, "", lang)

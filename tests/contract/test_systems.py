@@ -248,5 +248,5 @@ async def test_system_passes_trial(remote: AnyHarness) -> None:
     small = remote.adapter(page_size=PAGE_SIZE, overlap=1)
     trial = SystemProbe(remote.adapter(), mappings["policy"], file=file, in_small_pages=small)
     await trial.run_all()
-    assert [(step.en, step.why) for step in trial.steps if not step.kept] == []
+    assert [(step.en, step.why) for step in trial.steps if step.broken] == []
     assert len(trial.steps) == 18

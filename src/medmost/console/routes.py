@@ -215,6 +215,7 @@ ROUTES: Final = (
     route("GET /api/v1/drift", mappings.ShowDrift, "mappings"),
     # synchronization status
     route("POST /api/v1/check", checks.CheckSystems, "status"),
+    route("GET /api/v1/unverified", checks.ShowUnverified, "status"),
     route("GET /api/v1/counts", status.ShowCounts, "status", automatic=True),
     route("GET /api/v1/shift", status.ShowShift, "status", query={"hours": Hours}),
     route("GET /api/v1/schedule", schedule.ShowSchedule, "status"),

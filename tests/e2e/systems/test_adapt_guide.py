@@ -43,12 +43,6 @@ def set_stages(folder: Path, stage: str) -> None:
         database.execute("UPDATE stage SET stage = ?", (stage,))
 
 
-def treat_missing_results_as_deleted(file: Path) -> None:
-    system = yaml.safe_load(file.read_text())
-    system["kinds"]["result"]["read"]["gone"] = [404]
-    file.write_text(yaml.safe_dump(system))
-
-
 async def prepare(systems: Systems, api: MixedApi, url: str) -> set[str]:
     """Write the inputs that the guide assumes, and return the IDs of the patients who consent."""
     folder = systems.folder
@@ -91,9 +85,9 @@ async def test_guide_leads_from_a_specification_to_synchronization(
                     set_stages(systems.folder, "observe")
                     overlay = systems.folder / "systems" / "emias" / "kinds" / "result.yaml"
                     assert "{at: doctorFio}" in overlay.read_text()
-                    overlay.write_text(
-                        overlay.read_text().replace("{at: doctorFio}", "{at: author, or: [doctorFio]}")
-                    )
+                    text = overlay.read_text().replace("{at: doctorFio}", "{at: author, or: [doctorFio]}")
+                    # The built-in path of a field that the API does not have causes a warning.
+                    overlay.write_text(re.sub(r".*name: access_label, emias: null.*\n", "", text))
                 if line == "medmost sync":
                     api.listed_patients.clear()
                 # Before the rollout, the systems are not in sync and the promotion criteria are not met.
@@ -133,7 +127,6 @@ async def test_guide_leads_from_a_specification_to_synchronization(
             assert "POST appointments" in api.writes or "PUT appointments" in api.writes
 
             # The clinic moves one result to a patient whose list is not polled, and one to a linked patient.
-            treat_missing_results_as_deleted(systems.folder / "systems" / "emias.yaml")
             first, second = sorted(results)[:2]
             receiver = min(linked - {api.owners[second]})
             api.owners |= {first: min(api.tables["patients"].keys() - linked), second: receiver}

@@ -238,8 +238,8 @@ async def test_the_draft_of_the_specification_reads_every_type(tmp_path):
 
         overlay = systems.folder / "systems" / "emias" / "kinds" / "result.yaml"
         text = overlay.read_text().replace("{at: conclusion}", "null")
-        overlay.write_text(text.replace("{at: test_name}", "{at: wrong}"))
+        overlay.write_text(text.replace("{at: status}", "{at: wrong}"))
         await succeed(systems, "mapping", "apply")
         failed = await command(systems, "system", "try", "emias", "--json", within=180)
         reasons = [step["why"] for step in failed.json()["steps"] if step["promised"] and not step["kept"]]
-        assert (failed.code, reasons) == (1, ["no record has title"])
+        assert (failed.code, reasons) == (1, ["no record has status"])

@@ -73,6 +73,7 @@ GET /api/v1/counts: Число записей, требующих проверк
 DELETE /api/v1/limits/{place}: Вернуть лимиты из файлов настроек
 PUT /api/v1/limits/{place}: Изменить лимиты (poll, brakes, gosuslugi или emias)
 GET /api/v1/marks/{of}: Отпечаток, который меняется вместе со списком или записью
+GET /api/v1/unverified: Как давно проверялись записи клиники
 GET /api/v1/schedule: Расписание опроса, лимиты и окна плановых работ
 POST /api/v1/schedule/{kind}/now: Опросить обе системы вне расписания
 GET /api/v1/shift: Инциденты и действия пользователей за смену

@@ -353,6 +353,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
         return False
     # The record has new data. A different patient is a correction if the other identifying fields are
     # unchanged. The record then moves to a pair of the correct patient.
+    record.silently_moved = revised and mixed_up
     if other_patient and is_correction(work, row, record):
         correct_row = reassign_record(work, row, record)
         if correct_row is None:

@@ -32,6 +32,12 @@ def is_revised(work: WorkingSet, row: PairRow, record: MappedObservation) -> boo
         if kind.patient in changed and is_renumbered(work, row, record):
             changed.remove(kind.patient)
         return bool(changed or reading.problems)
+    if (
+        kind.patient
+        and record.patient_index not in (None, row.patient_index)
+        and not is_renumbered(work, row, record)
+    ):
+        return True
     if state.has_doc:
         return state.doc != observation.doc
     if (stored := state.summary) is None or stored.version != state.version:

@@ -67,7 +67,7 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
         )
     if record.identity_confirmed:
         return True
-    if observation.version <= state.version:
+    if observation.version <= state.version and not record.silently_moved:
         return False
     if state.current is None:  # for an unlinked patient, only the blind index of the key is stored
         return kind.patient in kind.key or row.key_index == record.key_index

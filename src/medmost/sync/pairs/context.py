@@ -57,6 +57,7 @@ class MappedObservation(msgspec.Struct):
     key_version: int = 0  # version of the keys used to compute the indexes
     # When the read started, if it was made to verify the record. Such a read is not a delayed response.
     read_at: float = 0.0
+    silently_moved: bool = False  # it names another patient at the stored version (rule: content-counts)
     requested_at: float = 0.0  # the same for any request, if the content of a known version is compared
 
 

@@ -188,6 +188,12 @@ async def test_a_late_label_withdraws_the_copy(tmp_path):
         assert (await world.after(HOUR)).keys() == {"doc-1"}
 
 
+async def test_a_record_that_silently_moves_to_another_patient_is_withdrawn(tmp_path):
+    async with synchronized(tmp_path) as world:
+        world.clinic.tables["results"]["0"]["policyNumber"] = "7799000000000011"
+        assert (await world.after(HOUR)).keys() == {"doc-1"}
+
+
 @pytest.mark.parametrize(("actor", "copies"), [("schedule", 0), ("officer", 1)])
 async def test_only_a_scheduled_audit_ingests_the_owners_version(tmp_path, monkeypatch, actor, copies):
     """The version is a counter, and the system declares that it announces everything."""

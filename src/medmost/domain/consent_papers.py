@@ -49,6 +49,10 @@ def dates_in(text: str) -> list[date]:
     return [day for match in _DATE.finditer(text.casefold()) if (day := parse.document_date(match[0]))]
 
 
+def without_dates(text: str) -> str:
+    return _DATE.sub(" ", text.casefold())
+
+
 def stated_dates(text: str) -> PaperDates:
     """Return the date of signing and the period that a text states. The earliest end applies."""
     text = _LAW.sub("law", text.casefold())

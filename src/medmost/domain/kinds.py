@@ -8,6 +8,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
+from medmost.domain.preparations import is_passive_immunization
 from medmost.domain.record import Fields, Side
 from medmost.domain.values.normalize import amount, with_amounts
 from medmost.translation import Message, join, verbatim
@@ -219,7 +220,7 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
             value = fields.get(self.key[0])
             return None if value is None or value == "" else str(value)
         parts = [fields.get(name) for name in self.key]
-        if None in parts or "" in parts:
+        if None in parts or "" in parts or self.key_fallback:
             if any(fields.get(name) in (None, "") for name in self.key if name not in self.optional_key):
                 return None
             parts = ["" if fields.get(name) is None else fields[name] for name in self.key_fields(fields)]
@@ -228,7 +229,8 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     def key_fields(self, fields: Fields) -> tuple[str, ...]:
         """Return the names of the fields that identify this record."""
         is_complete = all(fields.get(name) is not None for name in self.optional_key)
-        return self.key if is_complete else (*self.key, *self.key_fallback)
+        is_passive = self.name == "vaccination" and is_passive_immunization(str(fields.get("vaccine")))
+        return self.key if is_complete and not is_passive else (*self.key, *self.key_fallback)
 
     def slot_key_of(self, fields: Fields) -> str | None:
         """Return the natural key without the patient field.

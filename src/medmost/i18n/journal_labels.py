@@ -64,6 +64,7 @@ ACTION_LABELS: Final = Choices(
         "link_backlog": Label("Records loaded after linking"),
         "link_confirm": Label("Link resumed"),
         "link_follow": Label("New policy's holder reviewed"),
+        "link_family": Label("Child's link moved to another account"),
         "link_renew": Label("Consent renewed"),
         "link_review": Label("Link reviewed"),
         "link_reason": Label("Reason for a withdrawal recorded"),

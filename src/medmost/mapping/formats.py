@@ -10,12 +10,14 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Callable
+from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
 import msgspec
 
 from medmost.domain.values import normalize
+from medmost.domain.values.moscow_time import MOSCOW
 from medmost.mapping import dates
 from medmost.mapping.cache import MemoDict
 from medmost.mapping.value_errors import BadValue
@@ -282,12 +284,16 @@ def _flag(yes: Any, no: Any) -> tuple[Read, Write]:
 
 
 def read_not_ended(wire: Any) -> bool:
-    """Return whether an end date (EMIAS deleteDate) is absent, which means that the object is active."""
+    """Return whether an end date (EMIAS deleteDate) is absent or in the future, so the object is active."""
     if wire is None or wire == "":
         return True
     clean = read_text(wire)
-    dates.read_date_iso(clean[:10] if clean is not None else None)
-    return False
+    end = dates.read_date_iso(clean[:10] if clean is not None else None)
+    return end is not None and end > today()
+
+
+def today() -> str:
+    return datetime.now(MOSCOW).date().isoformat()
 
 
 def code_text(value: Any) -> str:
@@ -429,7 +435,7 @@ LENSES: dict[str, Lens] = {
         canon="boolean",
         read=read_not_ended,
         write=unchanged,
-        description=_("a date; active if absent"),
+        description=_("a date; active if it is absent or in the future"),
         writes=False,
     ),
 }

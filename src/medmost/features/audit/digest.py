@@ -145,8 +145,10 @@ def is_valid_alone(kind: Kind, side: Side, fields: Fields) -> bool:
     """Return whether a record is in sync even though the other system has no counterpart.
 
     This is the case if the other system requests such records on demand, or if the record is marked as
-    rejected by the other system, as a visit can be.
+    rejected by the other system, as a visit can be. Gosuslugi also retains a removed organization.
     """
+    if kind.name == "organization" and side is Side.GOSUSLUGI and fields.get("active") is False:
+        return True
     return side.other in kind.asks or any(
         value is not None and fields.get(name) == value
         for rejection_values in kind.refusal.values()

@@ -170,9 +170,10 @@ def cannot_be_created(kind: Kind, missing_at: Side) -> bool:
 def one_sided_category(kind: Kind) -> str:
     """Return the report category for records that are valid on one side only.
 
-    This is normal if a side requests records on demand, so such records count as in sync.
+    This is normal if a side requests records on demand, so such records count as in sync. So does the
+    inactive copy of a removed organization.
     """
-    return "level" if kind.asks else "rejected"
+    return "level" if kind.asks or kind.name == "organization" else "rejected"
 
 
 def refine_finding_type(what: str, versions: Mapping[Side, int | None], known_pair: KnownPair | None) -> str:

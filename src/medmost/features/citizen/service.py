@@ -29,6 +29,7 @@ from medmost.features.citizen.policies import (
 from medmost.features.citizen.receipts import Receipt, receipts_of
 from medmost.features.citizen.reports import OwnReport
 from medmost.features.citizen.sessions import CitizenSession, CitizenSessions
+from medmost.features.links import families
 from medmost.features.links.consent_terms import Terms, consequences_of, store_receipt, unnamed_recipients
 from medmost.features.links.create import LinkRequest, open_link, rejection
 from medmost.features.links.matching import matches, person_of_holder, policy_at
@@ -127,6 +128,9 @@ class CitizenService:
     # Queries
     async def choices(self, visit: CitizenSession) -> list[PolicyChoice]:
         """Return the policies of the citizen and their children, with their link status."""
+        holders = _holders(visit)
+        if await self._database.read(lambda tx: families.misplaced_links(tx, self._context, holders)):
+            await self._database.write(lambda tx: families.move_misplaced_links(tx, self._context, holders))
         return await self._database.read(lambda tx: choices_of(tx, self._context, _holders(visit)))
 
     def document(self, lang: Lang) -> ConsentDocument:

@@ -75,7 +75,7 @@ def import_(
     withdrawn_on and status. Exit with 1 if a row is rejected.
     """
     from medmost.features.links.consent_file import read_consents
-    from medmost.features.links.consent_wording import count_wordings
+    from medmost.features.links.consent_wording import count_statuses, count_wordings
 
     with show_progress("file"):
         consents = read_consents(file)
@@ -89,9 +89,10 @@ def import_(
             markup=False,
         )
     if dry_run:
-        report["wordings"] = count_wordings(
-            (row["consent"] for row in consents.rows), datetime.now(UTC).date()
-        )
+        today = datetime.now(UTC).date()
+        report["wordings"] = count_wordings((row["consent"] for row in consents.rows), today)
+        if statuses := count_statuses((row["status"] for row in consents.rows if "status" in row), today):
+            report["statuses"] = statuses
     _link(
         config,
         map(consents.withdrawals.apply, consents.rows),
@@ -318,9 +319,11 @@ def _spans(numbers: list[int]) -> str:
 
 def linked(result: dict[str, Any]) -> None:
     """Print the counts of linked, already linked and rejected rows, or the forecast of a dry run."""
-    if wordings := result.get("wordings"):
+    for name, title in (("wordings", _("consent text")), ("statuses", _("status"))):
+        if not (wordings := result.get(name)):
+            continue
         listed = table(
-            localized(_("consent text")),
+            localized(title),
             localized(_("rows")),
             localized(_("accepted")),
         )

@@ -15,7 +15,7 @@ from datetime import date
 from functools import lru_cache
 from typing import Any, Final
 
-from medmost.domain.consent_papers import TEXT_KEYS, stated_dates, wording
+from medmost.domain.consent_papers import TEXT_KEYS, stated_dates, without_dates, wording
 from medmost.domain.identity import name_key
 from medmost.files.spreadsheets import is_error_value
 
@@ -85,7 +85,17 @@ _NO_DATE: Final = re.compile(
     r"[\W_0]*|нет|no|none|null|false|ложь|н/[дп]|n/a|не (?:отозван|отзывал|ограничен|указан)\w*|бессрочн\w+"
     r"|без (?:срока|ограничени).*|до (?:\w+ )?отзыва.*"
     r"|unlimited|indefinite\w*|never|until (?:withdrawn|revoked)"
+    # The empty dates of 1C and .NET, of SQL Server and of spreadsheets.
+    r"|(?:0?1[./-]0?1[./-](?:0001|1753|1900)|(?:0001|1753|1900)-01-01|30[./]12[./]1899|1899-12-30|00[./]01[./]1900)"
+    r"(?:[ t][0:.]+(?:z|[+-][\d:]+)?)?"
 )
+_AFFIRMATIVE_STATUS: Final = re.compile(
+    r"да|есть|имеется|дано|истина|силе|действует|(?:действующ|действител|актив|актуал)\w*"
+    r"|(?:подписан|получен|оформлен|зарегистрирован|принят|подтвержден|предоставлен|согласован)[оа]?"
+    r"|соглас(?:ен|на)|бессрочно\w?"
+    r"|yes|y|ok|true|active|valid|current|effective|force|effect|signed|given|granted|agreed|accepted|confirmed"
+)
+_STATUS_FILLER: Final = re.compile(r"согласие|пациент\w*|в|с|от|до|по|г|года|consent|in|on|from|until|to")
 _EMPTY_FILE: Final = hashlib.sha256(b"").hexdigest()
 _FLAG_KEYS: Final = ("given", "agreed", "signed", "consent")
 
@@ -111,6 +121,18 @@ def is_denial(text: str) -> bool:
     if len(words) <= _LONG_TEXT_WORDS:
         return _NEGATION.search(plain) is not None
     return _NEGATION.match(plain) is not None or _NEGATED_CONSENT.search(plain) is not None
+
+
+@lru_cache(1024)
+def is_affirmative_status(text: str) -> bool:
+    """Return whether a status is known to mean that a consent is in effect. Any other status fails closed."""
+    plain = _plain(text)
+    if is_denial(text):
+        return False
+    if plain in _TICKS or plain in ("1", "1.0", "1,0"):
+        return True
+    words = [word for word in _WORD.findall(without_dates(plain)) if not _STATUS_FILLER.fullmatch(word)]
+    return bool(words) and all(map(_AFFIRMATIVE_STATUS.fullmatch, words))
 
 
 def is_outside_its_period(consent: dict[str, Any], today: date) -> bool:
@@ -143,8 +165,22 @@ def count_wordings(consents: Iterable[dict[str, Any]], today: date) -> list[dict
     ]
 
 
+def count_statuses(statuses: Iterable[str], today: date) -> list[dict[str, Any]]:
+    """Return the same as `count_wordings` for the cells of the status column. An empty cell is accepted."""
+    return [
+        {
+            "text": text,
+            "count": count,
+            "accepted": not text
+            or (is_affirmative_status(text) and not is_outside_its_period({"text": text}, today)),
+        }
+        for text, count in Counter(statuses).most_common()
+    ]
+
+
 def _plain(text: str) -> str:
     """Normalize case, spaces and Latin look-alike letters, and remove the harmless phrases."""
+    text = unicodedata.normalize("NFC", text)
     visible = "".join(char for char in text if unicodedata.category(char) != "Cf").replace("_", " ")
     mixed = _WORD.sub(lambda word: word[0] if word[0].isascii() else name_key(word[0]), visible)
     return _HARMLESS.sub("да", " ".join(mixed.casefold().replace("ё", "е").split()))

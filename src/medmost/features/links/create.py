@@ -11,6 +11,7 @@ from medmost.domain.errors import Refused
 from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.kinds import POLICY
 from medmost.domain.values.normalize import policy_number
+from medmost.features.links import families
 from medmost.features.links.consent_wording import is_consent
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
@@ -69,12 +70,22 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
     now = context.clock.now()
     holder = link_request.holder or _stored_holder(tx, context, link_request.policy_number)
     _reject_stale_consent(tx, context, link_request, holder)
-    current = links.of_accounts(tx, context.cipher, [link_request.account])
+    birth_date = holder.birth_date if holder else None
+    is_child = not link_request.proven and families.is_minor(birth_date, now, context.ages)
+    if is_child:
+        reject_override(tx, context, link_request)
+    relatives, current = existing_for(tx, context, link_request, holder, is_child=is_child)
     ended = [link.id for link in current if is_superseded(tx, context, link, link_request)]
     for link_id in ended:
         close_link(tx, context, link_id, "link.add")
+    account = link_request.account
+    for link in relatives:
+        if is_child:
+            account = families.placeholder_for(link_request.account)
+        else:
+            families.move(tx, context, link, families.placeholder_for(link.account))
     present = extend_account_link(
-        tx, context, link_request.account, link_request.policy_number, proven=link_request.proven
+        tx, context, account, link_request.policy_number, proven=link_request.proven
     )
     if present is not None:
         return NewLink(present, [], extended=True)
@@ -82,12 +93,13 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
     id_ = links.add(
         tx,
         context.cipher,
-        account=link_request.account,
+        account=account,
         policy_number=link_request.policy_number,
         consent=link_request.consent,
         consent_hash=link_request.consent_hash,
         at=now,
         holder=holder,
+        representative=None if account == link_request.account else link_request.account,
     )
     if id_ is None:
         raise rejection(*TAKEN)
@@ -97,6 +109,32 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
     policies = pairs.by_ids(tx, context.cipher, pairs.ids_of_patient(tx, patient, ["policy"]))
     index_clinics(tx, policies.values())
     return NewLink(id_, ended)
+
+
+def existing_for(
+    tx: Transaction, context: Context, request: LinkRequest, holder: Person | None, *, is_child: bool
+) -> tuple[list[links.StoredLink], list[links.StoredLink]]:
+    """Return the account's link if it is a family member's, and the links that stand in the request's way."""
+    cipher, number = context.cipher, request.policy_number
+    holder = holder or _stored_holder(tx, context, number)
+    by_account = links.of_accounts(tx, cipher, [request.account])
+    relatives = [
+        link
+        for link in by_account
+        if (is_child or families.is_childs_paper(link, context.ages))
+        and families.is_for_other_person(tx, context, link, number, holder)
+    ]
+    by_policy = links.of_patients(tx, cipher, patients.group(tx, links.patient_index(cipher, number)))
+    current = {link.id: link for link in (*by_account, *by_policy) if link not in relatives}
+    return relatives, list(current.values())
+
+
+def reject_override(tx: Transaction, context: Context, request: LinkRequest) -> None:
+    if families.overrides_own_consent(tx, context, request.account, request.policy_number):
+        message = _(
+            "this teenager has given or withdrawn their own consent, which a representative cannot replace"
+        )
+        raise rejection("MM-LINK-AGE", message, "oid")
 
 
 def rejection(code: str, message: Message, field: str | None = None) -> Refused:
@@ -163,12 +201,14 @@ def is_superseded(
     """Return whether a new consent replaces a suspended link of the same account.
 
     A citizen who has just been verified replaces a link whose identity is in doubt. A paper consent replaces
-    only one that its term or the patient's age has invalidated, and only if it is a different paper.
+    only one that its term or the patient's age has invalidated, and only if it is a different paper. That
+    also applies to a child's link under another account, which may be a representative's.
     """
     suspension = expiry_of(link, context.ages, context.clock.now()) or link.suspension
-    if link.account != link_request.account or suspension is None:
+    is_same_account = link.account == link_request.account
+    if suspension is None or not (is_same_account or families.is_childs_paper(link, context.ages)):
         return False
-    if link_request.proven:
+    if link_request.proven and is_same_account:
         return suspension not in (Suspension.DECEASED, Suspension.POLICY_HELD)
     group = patients.group(tx, links.patient_index(context.cipher, link.policy_number))
     same_policy = links.patient_index(context.cipher, link_request.policy_number) in group

@@ -47,10 +47,23 @@ def withdrawn_error() -> Refused:
 def existing_links(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow]) -> dict[int, StoredLink]:
     """Return the active link with the same account, policy and consent as each row, by row number."""
     active = links.of_accounts(tx, cipher, [row.link_request.account for row in rows])
-    by_consent, found = {(link.account, link.consent_hash): link for link in active}, {}
+    indexes = [links.patient_index(cipher, row.link_request.policy_number) for row in rows]
+    matched = {link.policy_number for link in active}
+    others = [
+        index
+        for row, index in zip(rows, indexes, strict=True)
+        if row.link_request.policy_number not in matched
+    ]
+    if others:  # a child's link may have moved to another account
+        active += links.of_patients(tx, cipher, set().union(*patients.groups(tx, others).values()))
+    by_consent: dict[tuple[str, str], list[StoredLink]] = {}
+    for link in active:
+        for account in {link.account, link.representative or link.account}:
+            by_consent.setdefault((account, link.consent_hash), []).append(link)
+    found = {}
     for row in rows:
         request = row.link_request
-        if link := by_consent.get((request.account, request.consent_hash)):
+        for link in by_consent.get((request.account, request.consent_hash), ()):
             linked, listed = (links.patient_index(cipher, item.policy_number) for item in (link, request))
             if linked == listed or linked in patients.group(tx, listed):
                 found[row.row_number] = link

@@ -160,7 +160,7 @@ def _link(work: WorkingSet, link: StoredLink, display: Callable[[str], str]) -> 
     return PatientLink(
         id=link.id,
         state="suspended" if link.suspension and link.state == "active" else link.state,
-        account=display(link.account),
+        account=display(link.listed_account),
         created_at=link.created_at,
         suspended_at=link.suspended_at if link.suspension else None,
         ended_at=link.revoked_at,

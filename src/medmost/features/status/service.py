@@ -15,6 +15,7 @@ from medmost.operations.progress import Progress
 from medmost.store.database import timed_read
 from medmost.store.records import deliveries
 from medmost.sync.inbound.poll import PollResult
+from medmost.sync.remapping.end_dates import apply_end_dates
 
 
 async def show_status(app: App, _: ShowStatus) -> Status:
@@ -35,6 +36,7 @@ async def sync_now(app: App, request: SyncNow, progress: Progress) -> SyncResult
     ).items():
         poll_results[Side.EMIAS, kind].error = error
     await link_waiting(app)
+    await apply_end_dates(app.context, app.database)
     await TrialMonitor(app.engine, app.config.gate).check()
     return await deliver_all(app, poll_results, progress)
 

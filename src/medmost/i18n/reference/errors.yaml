@@ -796,10 +796,10 @@ linking:
         - Откройте страницу заново.
     MM-LINK-CONSENT:
       en:
-        - 'There is no valid consent: the cell or file is empty, the text denies, withdraws or postpones consent, the checkbox is cleared, or the consent text has changed.'
+        - 'There is no valid consent: the cell or file is empty, the text denies, withdraws or postpones consent, the status is not affirmative, the checkbox is cleared, or the consent text has changed.'
         - Enter the consent. At `/link`, read the text and select the checkbox again.
       ru:
-        - 'Нет действующего согласия: ячейка или файл пусты, в тексте отказ, отзыв или отсрочка, не установлен флажок либо изменился текст согласия.'
+        - 'Нет действующего согласия: ячейка или файл пусты, в тексте отказ, отзыв или отсрочка, статус не утвердительный, не установлен флажок либо изменился текст согласия.'
         - Укажите согласие. На странице `/link` прочитайте текст и снова установите флажок.
     MM-LINK-SUSPENDED:
       en:
@@ -1088,10 +1088,10 @@ documents:
         - Попросите оператора РЭМД отозвать документ.
     MM-DOC-CHANGED:
       en:
-        - The document no longer needs a signature, because it is signed or its record has changed.
+        - The document no longer needs a signature, because it is signed or the data in it has changed.
         - Find the current document with `medmost documents list`.
       ru:
-        - 'Документ больше не ожидает подписи: он подписан, или его запись изменилась.'
+        - 'Документ больше не ожидает подписи: он подписан, или данные в нём изменились.'
         - Найдите актуальный документ командой `medmost documents list`.
     MM-DOC-CONSENT:
       en:

@@ -16,7 +16,7 @@ from math import inf
 from typing import Any, NamedTuple
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.consent import moscow_date
+from medmost.domain.consent import AgeLimits, age, moscow_date
 from medmost.domain.consent_papers import paper_key, signing_day
 from medmost.store.records import links
 from medmost.store.records.links import StoredLink
@@ -30,11 +30,14 @@ class Paper(NamedTuple):
     policy_number: str
     birth_date: str | None
     consent: dict[str, Any]
+    is_childs: bool = False  # the account may be a representative's, so it does not identify the patient
 
     @classmethod
     def of(cls, link: StoredLink) -> Paper:
         born = link.holder.birth_date if link.holder else link.birth_date
-        return cls(link.account, link.policy_number, born, link.consent)
+        is_minor = born is not None and 0 <= age(born, link.created_at) < AgeLimits().representation_ends
+        is_childs = is_minor and link.consent.get("by") != "esia"
+        return cls(link.listed_account, link.policy_number, born, link.consent, is_childs)
 
 
 def _mark(secret: bytes, text: str) -> str:
@@ -48,10 +51,8 @@ def _erasure_mark(cipher: Cipher, patient: bytes) -> str:
 def _marks(cipher: Cipher, paper: Paper, key: str = "") -> list[str]:
     """Return the marks of the patient's document with this key or, without a key, those of the patient."""
     account, policy = cipher.blind("account", paper.account), links.patient_index(cipher, paper.policy_number)
-    return [
-        _mark(cipher.stable_index(account), key),
-        _mark(cipher.stable_index(policy), f"{paper.birth_date} {key}"),
-    ]
+    marks = [_mark(cipher.stable_index(index), f"{paper.birth_date} {key}") for index in (account, policy)]
+    return marks if paper.is_childs else [*marks, _mark(cipher.stable_index(account), key)]
 
 
 def paper_marks(cipher: Cipher, paper: Paper) -> set[str]:

@@ -44,6 +44,7 @@ from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.outbound.send import Outcome
 from medmost.sync.pairs.context import Context
 from medmost.sync.remapping import remap
+from medmost.sync.remapping.end_dates import apply_end_dates
 from medmost.sync.rereads.patient_links import read_pending_records
 from medmost.sync.stops.environment import EnvironmentGuard
 from medmost.systems.contract import System
@@ -332,6 +333,8 @@ class Engine:
             await housekeeping.checkpoint(self.context, self.database)
             if is_leader := may_lead and await leader.is_leader():
                 await housekeeping.run_housekeeping(self.context, self.database, leader)
+                if await apply_end_dates(self.context, self.database):
+                    self.wakeup.notify("deliver.gosuslugi", "deliver.emias")
             await self._environment_guard.check()
             if is_leader and await self.freshness.check(self.outage_monitor.available_since()):
                 self.wakeup.notify("notify")

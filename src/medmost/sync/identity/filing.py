@@ -7,12 +7,14 @@ from medmost.domain.record import Filing, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.directory import record_reference
 from medmost.sync.pairs.owners import is_owner_unclear
 from medmost.sync.pairs.working_set import WorkingSet
 
 
 def file_record(work: WorkingSet, row: PairRow, record: MappedObservation, *, readable: bool) -> None:
     """Update the pair's filing before a version is stored, if the record is new or has a new number."""
+    record_reference(work, record)
     observation, pair, number = record.observation, row.pair, record.patient_index
     side, state = observation.side, pair.side(observation.side)
     if number is None or not work.context.kind(pair.kind).personal or observation.version < state.version:

@@ -40,7 +40,9 @@ async def read(*contained: Resource, **members) -> dict:
         ([row("i", "E. coli", "d", valueQuantity={"value": 100000, "unit": "КОЕ/мл"})], "E. coli"),
         ([row("i", "E. coli", "d", valueString="10^5 КОЕ/мл")], "E. coli"),
         ([row("i", "E. coli, посев", "d", valueCodeableConcept={"text": "Heavy growth"})], "E. coli, посев"),
-        ([row("i", "E. coli", "d", valueString="много")], "E. coli (много)"),
+        ([row("i", "E. coli", "d", valueString="см. бланк")], "E. coli (см. бланк)"),
+        ([row("i", "Посев E. coli", "d", valueString="сплошной")], "Посев E. coli (сплошной)"),
+        ([row("i", "Bacteria identified", "d", valueString="Gram-positive cocci")], "Gram-positive cocci"),
         ([row("i", "E. coli", "d")], "E. coli"),
         ([row("i", "Микроорганизм", "p", valueString="E. coli"), row("p", "Панель", "d")], "E. coli"),
         ([row("i", "Рост", "o", "d"), row("o", "Возбудитель", valueString="E. coli")], "Рост: E. coli"),
@@ -72,6 +74,12 @@ async def test_context_of_the_whole_report_is_stated_once() -> None:
     assert fields["conclusion"] == "Раздел: Биохимия\nБиоматериал: Моча\nДата исследования: 03.11.2026"
     fields = await read(urine, *values, code={"text": "Анализ мочи"}, effectiveDateTime=TUESDAY)
     assert fields["conclusion"] is None
+
+
+async def test_heading_with_a_note_is_not_repeated_on_every_row() -> None:
+    heading = row("h", "Биохимия", "a", note=[{"text": "Натощак"}])
+    fields = await read(specimen("u", "Моча"), heading, row("a", "Калий", specimen=ref("#u")))
+    assert fields["names"] == ["Биохимия", "Калий"]
 
 
 async def test_rows_name_the_context_in_which_they_differ() -> None:

@@ -21,10 +21,12 @@ _ASKS_FOR_ORGANISM = re.compile(
     r"identifi|culture|organism|isolate|pathogen|посев|микроорганизм|возбудител|изолят|культур|идентифи",
     re.IGNORECASE,
 )
-_AMOUNT = re.compile(
-    r"^\W*\d|^\W+$|\b(growth|detected|positive|present|cfu|рост|кое|да)\b|обнаруж|выдел|положительн",
+_AMOUNT_WORD = re.compile(
+    r"growth|detected|positive|present|isolated|heavy|moderate|scanty?|light|many|few|rare|cfu|colonies|out|not"
+    r"|рост|кое|колони\w+|обнаруж\w+|выдел\w+|положительн\w+|(?:обильн|умеренн|скудн|единичн)\w+|много|мало|степен\w+",
     re.IGNORECASE,
 )
+_LATIN_SPECIES = re.compile(r"\b[A-Z][a-z]*[. ] ?[a-z]{3,}\b")
 _SUSCEPTIBILITY_NAME = re.compile(r"susceptib|antibiogram|\bMIC\b|чувствительност|\bМПК\b", re.IGNORECASE)
 
 
@@ -63,9 +65,13 @@ def add_context(rows: list[ResultRow], specimens: list[Specimen], title: str, ta
 def _add_headings(rows: list[ResultRow], title: str) -> list[str]:
     paths = [_path(row, rows) for row in rows]
     shared = []
-    while paths and all(path and path[0] == paths[0][0] and not path[0][1] for path in paths):
-        shared.append(paths[0][0][0])
-        paths = [path[1:] for path in paths]
+    is_heading = _heading_flags(rows)
+    while True:
+        first = {path[0] if path else None for path, flag in zip(paths, is_heading, strict=True) if not flag}
+        if len(first) != 1 or (step := first.pop()) is None or step[1]:
+            break
+        shared.append(step[0])
+        paths = [path[1:] if path[:1] == [step] else path for path in paths]
     # A heading below an organism, such as "Susceptibility panel", is needed only to tell two rows apart.
     short = [
         _join(
@@ -85,6 +91,12 @@ def _add_headings(rows: list[ResultRow], title: str) -> list[str]:
         row.name = name if counts[name] == 1 else _join([*(text for text, _ in path), row.name])
     headings = [text for text in dict.fromkeys(shared) if not mentions(title, text)]
     return [f"Раздел: {_join(headings)}"] if headings else []
+
+
+def _heading_flags(rows: list[ResultRow]) -> list[bool]:
+    """Return whether each row is a heading, which is listed only because it has a remark or a flag."""
+    groups = {group for row in rows for group in row.ancestors}
+    return [row in groups and not row.value for row in rows]
 
 
 def _has_subject(path: list[tuple[str, bool]]) -> bool:
@@ -109,11 +121,16 @@ def _path(row: ResultRow, rows: list[ResultRow]) -> list[tuple[str, bool]]:
 
 def _subject(row: ResultRow) -> str:
     """Return what a group with a value is about. An organism can be in its name or in its value."""
-    if "valueQuantity" in row.doc and row.doc["valueQuantity"].get("value") is not None:
+    if _is_amount(row):
         return row.own_name
-    if _AMOUNT.search(row.value):
-        return row.own_name
-    return row.value if _ASKS_FOR_ORGANISM.search(row.own_name) else f"{row.own_name} ({row.value})"
+    may_name_species = _LATIN_SPECIES.search(row.own_name) and "identifi" not in row.own_name.casefold()
+    is_question = _ASKS_FOR_ORGANISM.search(row.own_name) and not may_name_species
+    return row.value if is_question else f"{row.own_name} ({row.value})"
+
+
+def _is_amount(row: ResultRow) -> bool:
+    """Return whether a value states only how much has grown, such as "10^5 CFU/mL" or "heavy growth"."""
+    return all(map(_AMOUNT_WORD.fullmatch, re.findall(r"[^\W\d_]{3,}", row.value)))
 
 
 def _is_susceptibility(row: ResultRow) -> bool:
@@ -138,7 +155,7 @@ def _organism_of(row: ResultRow, rows: list[ResultRow]) -> ResultRow | None:
 
 def _is_organism(row: ResultRow) -> bool:
     is_finding = not SUSCEPTIBILITIES.isdisjoint((row.value.casefold(), *row.remarks))
-    return len(row.value) > 3 and not is_finding and _subject(row) == row.value
+    return not (is_finding or _is_amount(row)) and _ASKS_FOR_ORGANISM.search(row.own_name) is not None
 
 
 def _specimen(row: ResultRow) -> Specimen:
@@ -148,6 +165,7 @@ def _specimen(row: ResultRow) -> Specimen:
 def _add_specimens(rows: list[ResultRow], specimens: list[Specimen], title: str) -> list[str]:
     listed = list(dict.fromkeys(specimen.name for specimen in specimens if specimen.name))
     default = listed[0] if len(listed) == 1 else ""
+    rows = [row for row, is_heading in zip(rows, _heading_flags(rows), strict=True) if not is_heading]
     names = [_specimen(row).name or default for row in rows]
     if len(set(names)) > 1:
         for row, name in zip(rows, names, strict=True):

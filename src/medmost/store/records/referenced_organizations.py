@@ -1,0 +1,21 @@
+"""The organizations to which any patient's record has referred (see `sync.pairs.directory`)."""
+
+from __future__ import annotations
+
+from medmost.store import settings
+from medmost.store.transaction import Transaction
+
+PREFIX = "referenced."
+
+
+def is_stored(tx: Transaction, oid: str) -> bool:
+    return settings.setting(tx, PREFIX + oid) is not None
+
+
+def add(tx: Transaction, oid: str) -> None:
+    tx.execute("INSERT INTO setting (name, value) VALUES (?, '1') ON CONFLICT DO NOTHING", (PREFIX + oid,))
+
+
+def may_be_referenced(tx: Transaction, oid: str) -> bool:
+    """Return True for every organization after an upgrade, because earlier releases stored no references."""
+    return is_stored(tx, oid) or settings.setting(tx, "upgraded_from") is not None

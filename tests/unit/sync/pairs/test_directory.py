@@ -1,0 +1,102 @@
+"""A clinic that was closed or removed does not block its history."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.record import BOTH, UNKNOWN_PARENT, Problem
+from medmost.features.audit.compare import audit
+from medmost.mapping import formats
+from medmost.store.records import pairs
+from medmost.sync.commit import finish
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.remapping.end_dates import apply_end_dates
+from support.memory.app import ManualClock, MemoryEnv, memory_env
+from support.memory.patients import ANNA, document, records, register_patients, result
+
+G, E = BOTH
+BRANCH, UNUSED = "1.2.643.5.1.13.13.12.2.77.1", "1.2.643.5.1.13.13.12.2.77.2"
+UNLINKED = "7799000000000017"
+
+
+def organization(oid: str) -> dict:
+    return document("organization", E, oid=oid, parent_oid=None)
+
+
+async def clinics(env: MemoryEnv) -> dict[str, bool]:
+    await env.synchronize()
+    return {fields["oid"]: fields["active"] for fields in records(env, G, "organization")}
+
+
+async def test_referenced_organization_stays_inactive_until_it_returns(tmp_path: Path) -> None:
+    async with memory_env(tmp_path) as env:
+        refs = [env.emias.put("organization", organization(oid)) for oid in (BRANCH, UNUSED)]
+        env.emias.put("result", result(UNLINKED, "r", organization_oid=BRANCH))
+        assert await clinics(env) == {BRANCH: True, UNUSED: True}
+        for ref in refs:
+            env.emias.remove("organization", ref)
+        assert await clinics(env) == {BRANCH: False}
+        assert (await env.states("organization"))["level"] == 1
+        report = await audit(
+            env.context, env.database, env.systems, ["organization"], lambda *_: None, pauses=[0]
+        )
+        assert report.findings == []
+        env.emias.put("organization", organization(BRANCH))
+        assert await clinics(env) == {BRANCH: True}
+        assert len(env.gosuslugi.refs("organization")) == 1
+
+
+async def test_correction_drops_a_reference_that_gosuslugi_no_longer_knows(tmp_path: Path) -> None:
+    async with memory_env(tmp_path) as env:
+        await register_patients(env)
+        ref = env.emias.put("result", result(ANNA, "r", organization_oid=BRANCH))
+        await env.synchronize()
+        env.emias.edit("result", ref, title="Исправлено")
+        await env.engine.poll_once()
+
+        def omit_as_after_a_rejection(tx) -> None:
+            work = UnitOfWork(tx, env.context, "test")
+            work.load(ids := pairs.ids_in_states(tx, ["result"], ["behind"], 1))
+            work.rows[ids[0]].pair.emias.gaps += (Problem("organization_oid", UNKNOWN_PARENT, ""),)
+            replan(work, work.rows[ids[0]])
+            finish(work)
+
+        await env.database.write(omit_as_after_a_rejection)
+        await env.synchronize()
+        (copy,) = records(env, G, "result")
+        assert (copy["title"], copy["organization_oid"]) == ("Исправлено", None)
+        assert await env.states("result") == {"level": 1}
+
+
+async def test_organization_closes_on_its_date(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        monkeypatch.setattr(formats, "today", lambda: "2031-01-31")
+        env.emias.put("organization", organization(BRANCH) | {"deleteDate": "2031-02-01"})
+        assert await clinics(env) == {BRANCH: True}
+        assert not await apply_end_dates(env.context, env.database)
+        monkeypatch.setattr(formats, "today", lambda: "2031-02-01")
+        clock.at += 86400
+        assert await apply_end_dates(env.context, env.database)
+        assert await clinics(env) == {BRANCH: False}
+
+
+@pytest.mark.parametrize(
+    ("other", "states"),
+    [
+        ("Иммуноглобулин антирабический", {"level": 2}),
+        ("Ребинолин", {"level": 2}),
+        ("Rabies immune globulin", {"level": 2}),
+        ("Вакцина антирабическая", {"ambiguous": 1, "level": 1}),
+    ],
+)
+async def test_immunoglobulin_is_not_a_duplicate_of_the_vaccine(tmp_path: Path, other: str, states) -> None:
+    async with memory_env(tmp_path) as env:
+        await register_patients(env)
+        for name in ("КОКАВ", other):
+            env.emias.put("vaccination", document("vaccination", E, policy_number=ANNA, vaccine=name))
+        await env.synchronize()
+        assert await env.states("vaccination") == states

@@ -18,6 +18,7 @@ from medmost.features.runs import store as runs
 from medmost.features.runs.progress import RunTracker
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import timed_read
+from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 
 STEP: Final = "recent"
@@ -95,7 +96,8 @@ class RecentRecords:
         if not any(stages[kind].stage.share for kind in self.kinds):
             return None
         kinds = [kind for kind in (*self.kinds, *self._parents) if stages[kind].stage.share]
-        return count_recent(tx, kinds, read_at)
+        # Records that were listed before their patient was linked have no deliveries until they are read.
+        return count_recent(tx, kinds, read_at) or len(pairs.ids_unread(tx))
 
     def _record_completion(self, tx: Transaction) -> None:
         runs.save_summary(tx, self._run.id, self._run.summary)

@@ -74,6 +74,8 @@ def print_runs(rows: list[Run]) -> None:
             format_counts(counts, TOTAL_LABELS) or remaining,
         )
     out.print(run_table)
+    if recent_at := rows[0].summary.get("recent_at"):
+        print_localized(_("The last 90 days were complete at {time}").format(time=at(recent_at)))
 
 
 def print_run(run: ReportedRun) -> None:

@@ -12,7 +12,7 @@ import msgspec
 
 from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState
-from medmost.domain.traffic.priorities import URGENT_RANK, Lane
+from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, URGENT_RANK, Lane, history_rank
 from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.transaction import MAX_IN_VALUES, Deferred, Rows, Transaction, is_shared, query_in
@@ -368,6 +368,17 @@ def release_waiting(tx: Transaction, side: str, reasons: Sequence[str]) -> list[
     batches = [reasons[start : start + MAX_IN_VALUES] for start in range(0, len(reasons), MAX_IN_VALUES)]
     query = "UPDATE delivery SET state = 'due' WHERE state = 'waiting' AND side = ? AND reason IN ({})"
     return [tx.execute(query.format(",".join("?" * len(batch))), (side, *batch)) for batch in batches]
+
+
+def advance_history(tx: Transaction, patients: Sequence[bytes], now: float) -> None:
+    """Move the history of these patients ahead of all other history, without changing its order."""
+    today = history_rank(now)
+    query = (
+        "UPDATE delivery SET rank = rank - ? WHERE (pair, side) IN (SELECT pair, side FROM delivery "
+        "WHERE rank >= ? AND pair IN (SELECT id FROM pair WHERE patient_index IN (?…)) "
+        "/*+ FOR UPDATE SKIP LOCKED */) RETURNING pair"
+    )
+    list(query_in(tx, query, (today - FIRST_HISTORY_RANK, today), patients))
 
 
 def pending_versions(tx: Transaction, kind: str, limit: int) -> dict[int, int]:

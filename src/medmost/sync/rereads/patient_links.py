@@ -13,6 +13,8 @@ from medmost.domain.states import Presence
 from medmost.store.controls import comparisons
 from medmost.store.database import Database
 from medmost.store.records import gaps, links, pairs, pending_reads, wakeups
+from medmost.store.records.deliveries import advance_history
+from medmost.store.records.patients import group
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import compare_policies, finish
 from medmost.sync.drift import held_releases
@@ -75,11 +77,16 @@ def _refs_without_body(
 async def read_backlog(
     context: Context, database: Database, pollers: dict[Side, Poller], patients: list[bytes]
 ) -> int:
-    """Read the records that accumulated before the link. They are then delivered like other changes."""
+    """Read the records that accumulated before the link. They are then delivered like other changes.
+
+    A single patient is probably waiting for these records, so they overtake the history of a migration.
+    """
     refs = await database.read(lambda tx: waiting_refs(tx, context, patients))
     count = sum([await pollers[side].read_records(refs[side]) for side in Side])
     if context.cipher.has_erasures:
         count += sum([await _read_queued(context, database, pollers[side], set()) for side in Side])
+    if count and patients and await database.read(lambda tx: group(tx, patients[0]).issuperset(patients)):
+        await database.write(lambda tx: advance_history(tx, patients, context.clock.now()))
     return count
 
 

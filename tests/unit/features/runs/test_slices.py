@@ -8,6 +8,7 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import timedelta
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +23,7 @@ from typer.testing import CliRunner
 from medmost.app import App
 from medmost.bootstrap import open_app
 from medmost.config import load_config
+from medmost.dispatch import run
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.features.audit import compare, sliced
@@ -29,10 +31,13 @@ from medmost.features.audit.schemas import Scope
 from medmost.features.audit.service import audit_now
 from medmost.features.migration import slices as migration_slices
 from medmost.features.migration.cli import print_audit
+from medmost.features.migration.recent import RecentRecords
 from medmost.features.migration.service import migrate
 from medmost.features.runs import store as runs
 from medmost.features.runs.cli import app as runs_command
-from medmost.features.runs.schemas import AuditNow, AuditResult, Migrate, MigrationResult
+from medmost.features.runs.cli import print_runs
+from medmost.features.runs.progress import RunTracker
+from medmost.features.runs.schemas import AuditNow, AuditResult, ListRuns, Migrate, MigrationResult
 from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import no_progress
@@ -266,6 +271,10 @@ async def test_migration_completes_the_last_90_days_before_it_needs_the_rest(
             first = await migrate(app, Migrate(compare=False, actor="test"), no_progress)
         assert (len(first.errors), bool(first.recent_at)) == (len(PERSONAL), True)
         assert {kind: target.writes[kind] for kind in PERSONAL} == expected(90)
+        listed = await run(app, ListRuns(what="migration"))
+        with out.capture() as printed:
+            print_runs(listed)
+        assert "90" in printed.get().splitlines()[-1]
         steps: set[str] = set()
         second = await migrate(app, Migrate(actor="test"), lambda step, *_: steps.add(step))
         assert (second.errors, second.compared.healthy) == ({}, True)
@@ -365,3 +374,22 @@ def test_list_read_by_an_audit_does_not_hide_a_clock_jump_from_polling() -> None
 def test_negative_limit_of_the_run_list_is_a_usage_error() -> None:
     result = CliRunner().invoke(runs_command, ["list", "--limit", "-1"], standalone_mode=False)
     assert isinstance(result.exception, BadParameter)
+
+
+async def test_recent_records_are_not_reported_while_a_new_link_has_unread_ones(tmp_path: Path) -> None:
+    async with city(tmp_path, copied=0.0) as installation, open_installation(installation) as app:
+        await app.engine.poll_once()
+        account, number = next(installation.population.links())
+        terms = {"account": str(account), "consent": {}, "consent_hash": "", "at": time.time()}
+        await app.database.write(lambda tx: links.add(tx, app.context.cipher, policy_number=number, **terms))
+        run_ = RunTracker(app, 0, no_progress)
+        recent = RecentRecords(app, list(app.context.mappings), run_)
+        for side, kind in product(Side, recent.kinds):
+            recent.mark_read(side, kind)
+        await app.engine.run_until_idle(0.0)
+        await recent.check()
+        assert recent.completed_at is None
+        await app.engine.read_single_records()
+        await app.engine.run_until_idle(0.0)
+        await recent.check()
+        assert recent.completed_at is not None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import msgspec
@@ -10,6 +11,7 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, Priority, Rotation
+from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.outbound.claim import claim
@@ -17,8 +19,11 @@ from medmost.sync.outbound.patient_turns import PatientTurns, Turn
 from medmost.sync.outbound.send_slots import RequestQueue
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.waits.postpone import pending_parent
-from support.memory.app import MemoryEnv, memory_env
+from support.memory import clinic as people
+from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.backlog import add_history, add_organizations, days_ago, written
+from support.memory.citizen import citizen_pages, session_of
+from support.memory.clinic import FIRST, SECOND, Clinic
 from support.memory.patients import ANNA, BORIS, document, register_patients, result, visit
 from unit.sync.outbound.test_send_slots import put_request
 
@@ -118,3 +123,25 @@ def test_current_change_overtakes_the_history_of_its_patient() -> None:
     turns = PatientTurns()
     turns.update([], [Turn(b"anna", pair, is_history=pair != 3) for pair in range(1, 5)])
     assert turns.next_pairs(lambda _: 2) == [3, 1]
+
+
+@pytest.mark.parametrize("database", ["sqlite", "postgresql"])
+async def test_citizen_who_has_just_linked_does_not_wait_for_the_history_of_others(
+    tmp_path: Path, request: pytest.FixtureRequest, database: str
+) -> None:
+    url = request.getfixturevalue("fresh_postgresql")() if database == "postgresql" else None
+    clock = ManualClock()
+    async with memory_env(
+        tmp_path, clock=clock, database=url and await PostgresqlDatabase(url).open()
+    ) as env:
+        clinic, pages = Clinic(env, clock), citizen_pages(env)
+        await clinic.register(FIRST, people.ANNA)
+        await clinic.register(SECOND, people.ZOYA)
+        await clinic.link(SECOND, account="2")
+        now = datetime.fromtimestamp(clock.at, UTC)
+        for patient, days in ((FIRST, 900), (FIRST, 500), (SECOND, 3), (SECOND, 0)):
+            env.emias.put("result", result(patient, f"{days} days"), at=now - timedelta(days=days))
+        await env.engine.poll_once()
+        await pages.accept_consent(session_of(env, FIRST, "1"), 0, pages.document("ru").sha256, "ru")
+        await env.engine.run_until_idle(0.0)
+        assert written(env) == ["0 days", "500 days", "900 days", "3 days"]

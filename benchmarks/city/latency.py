@@ -80,7 +80,11 @@ def report(phase: str, seconds: list[float]) -> float:
 
 async def measure(folder: Path, server: Server, args: argparse.Namespace) -> None:
     population = RealisticPopulation(args.pairs // sum(PER_PERSON.values()), int(time.time()) // DAY * DAY)
-    async with installed(folder, population, server.url) as city, aiohttp.ClientSession() as session:
+    async with (
+        installed(folder, population, server.url) as city,
+        # The service may close an idle connection just as a webhook reuses it.
+        aiohttp.ClientSession(connector=aiohttp.TCPConnector(force_close=True)) as session,
+    ):
         phases, target = Phases(city, population, server, args.workers), city.systems[G]
         await phases.read_policies()
         await phases.import_links()

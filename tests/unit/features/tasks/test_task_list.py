@@ -18,6 +18,7 @@ from medmost.features.status.collect import current_status, status
 from medmost.features.status.schemas import ShowCounts
 from medmost.features.tasks.causes import CAUSES
 from medmost.features.tasks.schemas import ListTaskRefs, ListTasks, ShowTask, UpdateTask
+from medmost.server.monitoring_jobs import MetricsRefresher
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels import citizen_reports
 from medmost.store.records import pairs
@@ -222,3 +223,17 @@ async def test_pages_and_metrics_read_no_held_pairs(clinic: Clinic, count: int) 
     assert (await status(clinic.env.engine)).kinds["result"].invalid == count
     assert statements
     assert not [statement for statement in statements if "g_ref" in statement]
+
+
+@pytest.mark.parametrize("count", [3, 30])
+async def test_metrics_count_tasks_less_often_if_more_records_are_held(
+    clinic: Clinic, monkeypatch, count: int
+) -> None:
+    monkeypatch.setattr("medmost.server.monitoring_jobs.HELD_RECORDS_PER_SECOND", 1)
+    await add_invalid(clinic, count)
+    refresher, statements = MetricsRefresher(clinic.app), []
+    await clinic.env.database.read(lambda tx: tx.set_trace_callback(statements.append))
+    for _ in range(60):
+        assert (await refresher._status()).tasks.causes[-1].count == count
+        clinic.clock.at += 1
+    assert count * sum("SUM(exposed)" in statement for statement in statements) == 60

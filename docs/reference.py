@@ -184,8 +184,8 @@ def _command(command: Any, path: list[str], lang: str) -> Iterator[str]:
     yield f"{'#' * (len(path) + 2)} medmost {' '.join(path)}"
     if description := inspect.cleandoc(command.help or "").replace("\b", "").strip():
         yield "\n\n".join(" ".join(part.split()) for part in description.split("\n\n"))
-    if alias := ALIASES.get(" ".join(path)):
-        yield f"{LABELS['alias'][lang]}: `{alias}`."
+    if aliases := ALIASES.get(" ".join(path)):
+        yield f"{LABELS['alias'][lang]}: {', '.join(f'`{alias}`' for alias in aliases)}."
     if hasattr(command, "commands"):
         for name in sorted(command.commands):
             yield from _command(command.commands[name], [*path, name], lang)
@@ -397,11 +397,16 @@ def catalog_problems() -> Iterator[str]:
 
 def causes(lang: Lang) -> str:
     """Return the causes of tasks, with the error code and the next step of each."""
-    header = ("Причина", "Код", "Что делать") if lang == "ru" else ("Cause", "Code", "What to do")
+    header = ("Cause", "Code", "What to do", "Command")
     return table(
-        header,
+        ("Причина", "Код", "Что делать", "Команда") if lang == "ru" else header,
         (
-            (cause.label.text(lang), f"`{cause.code}`" if cause.code else "", cause.advice.text(lang))
+            (
+                cause.label.text(lang),
+                f"`{cause.code}`" if cause.code else "",
+                cause.advice.text(lang),
+                f"`medmost {cause.command}`" if cause.command else "",
+            )
             for cause in CAUSES.values()
         ),
     )

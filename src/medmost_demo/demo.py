@@ -69,6 +69,9 @@ def main(args: Sequence[str] | None = None) -> None:
         default=200,
         help=f"number of patients; default: 200, or {channels.DEFAULT_PEOPLE} with --channels",
     )
+    parser.add_argument(
+        "--all-faults", action="store_true", help="plant every fault of the simulator, as --once does"
+    )
     parser.add_argument("--seed", type=int, default=1, help="seed of the test data generator")
     parser.add_argument(
         "--life", type=float, default=LIFE_RATE, help="simulated changes per second in each system"
@@ -156,7 +159,12 @@ async def demo(options: argparse.Namespace) -> int:
             visit = None
             if not options.once and data is None:
                 visit = await prepare_visit(folder, options, people, portal_url, emias_url)
-            config = load_config(folder, {**os.environ, "MEDMOST_CONSOLE__PORT": str(console)})
+            environment = {
+                "MEDMOST_NOTICES__LANG": lang(),
+                **os.environ,
+                "MEDMOST_CONSOLE__PORT": str(console),
+            }
+            config = load_config(folder, environment)
             app = await stack.enter_async_context(open_app(config))
         if data is not None:
             return await data.synchronize(app)
@@ -304,6 +312,7 @@ async def simulator(
         "--people", str(options.people), "--seed", str(options.seed),
         "--write-config", str(folder), "--console-url", f"http://127.0.0.1:{console}",
         *(channels.SIMULATOR_FLAGS if options.channels else ()),
+        *(() if options.all_faults or options.once else ("--few-faults",)),
     ]  # fmt: skip
     process = await asyncio.create_subprocess_exec(
         *command,

@@ -8,7 +8,7 @@ from typing import Final
 
 import aiohttp
 
-from medmost.terminal.output import localized, out, print_localized, print_wrapped
+from medmost.terminal.output import lang, localized, out, print_localized, print_wrapped
 from medmost.translation import gettext as _
 from medmost_demo.channel_activity import Body, export
 
@@ -85,9 +85,14 @@ def link_suggestion(portal_url: str, citizen: Body, *, channels: bool = False) -
 
 def default_suggestions() -> list[str]:
     return [
-        localized(_("Book a visit on the third tab. The console's overview shows it being sent to EMIAS.")),
         localized(
-            _("Resolve a conflict. Open Tasks, Conflicts in the console and choose the correct value.")
+            _("Book a visit on the third tab. The console's Systems page shows it being sent to EMIAS.")
+        ),
+        localized(
+            _(
+                "Finish the tasks. A few faults are planted in the data: resolve the "
+                "conflicts, and write to the clinics."
+            )
         ),
     ]
 
@@ -112,7 +117,8 @@ def print_welcome(console_url: str, suggestions: list[str], logins: Path, comman
         _("The demo is running. All data is fictional."),
         style="bold",
     )
-    print_localized(_("\nWeb console: {console_url}/").format(console_url=console_url))
+    address = f"{console_url}/" + ("?lang=en" if lang() == "en" else "")
+    print_localized(_("\nWeb console: {address}").format(address=address))
     print_localized(_("Sign in:     operator / {password}").format(password=PASSWORD))
     print_localized(_("\nThings to try:"), style="bold")
     for number, suggestion in enumerate(suggestions, 1):

@@ -93,6 +93,7 @@ def _parser() -> argparse.ArgumentParser:
         action="store_true",
         help="ЕМИАС хранит и принимает неаккуратные данные: заглушки, пропуски, поздние явки",
     )
+    add("--few-faults", action="store_true", help="оставить в данных лишь несколько ошибок разного рода")
     add("--hub", action="store_true", help="портал записывает к врачу через КУ ФЭР: спрашивает medmost")
     add(
         "--documents",
@@ -145,6 +146,7 @@ def settings_of(arguments: list[str]) -> SimulatorSettings:
         added=added,
         ambiguous=args.ambiguous,
         untidy=args.untidy,
+        few_faults=args.few_faults,
         empty=args.empty,
         legacy_rsa=args.legacy_rsa,
         hub=args.hub,

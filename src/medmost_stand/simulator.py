@@ -34,6 +34,7 @@ from medmost_stand.gosuslugi.wire import DIALECT as GOSUSLUGI
 from medmost_stand.server.base import SystemCore, SystemServer, build_core
 from medmost_stand.untidy import add_flaws, lenient
 from medmost_stand.world import World, build_world
+from medmost_stand.world.few_faults import remove_most_faults
 from medmost_stand.worlds import Population, load_population, populate
 from medmost_stand.write_config import Addresses, check_no_other_systems, known_secrets, locked, write_config
 
@@ -64,6 +65,7 @@ class SimulatorSettings:
     added: tuple[AddedCollection, ...] = ()
     ambiguous: bool = False
     untidy: bool = False
+    few_faults: bool = False
     empty: bool = False  # start with no registered clients, as for a new integration
     world: Callable[[], World] | None = None
     secrets: Mapping[str, str] | None = None  # fields of `Credentials`; ignored if `config` is set
@@ -229,6 +231,8 @@ class Simulator:
         world = build_world(
             settings.people, settings.seed, today, settings.added, ambiguous=settings.ambiguous
         )
+        if settings.few_faults:
+            remove_most_faults(world)
         if settings.untidy:
             add_flaws(world, settings.seed)
         return world

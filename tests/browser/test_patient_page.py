@@ -84,6 +84,7 @@ async def test_first_page_after_a_search_names_the_cause(tmp_path: Path, browser
             "href", "/tasks?cause=refused"
         )
         await save_translated_screenshots(page, "console")
+        await page.goto(f"{env.url}/?lang=en")
         await clinic.edit(card, policy_number=THIRD)
         await clinic.edit(card, first_name="Евстигнея")
         await search(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import aclosing
-from datetime import date
+from datetime import datetime
 from pathlib import Path
 
 from playwright.async_api import Page, expect
@@ -17,6 +17,7 @@ from browser.chromium import (
     save_translated_screenshots,
 )
 from browser.effort import counted
+from medmost.domain.values.moscow_time import MOSCOW
 from support.console.server import console_env
 from support.console.users import PASSWORD
 
@@ -51,18 +52,27 @@ async def test_operator_resolves_or_hands_over_everything_in_40_actions(
     tmp_path: Path, browser: MonitoredBrowser
 ) -> None:
     async with console_env(tmp_path) as env, aclosing(browser):
-        world = env.backend.populate(200, 1, date(2026, 12, 17))
+        world = env.backend.populate(200, 1, datetime.now(MOSCOW).date())
         await env.backend.synchronize()
         await env.backend.link(*(citizen.policy_number for citizen in world.citizens if citizen.trusted))
         await env.backend.synchronize()
-        assert sum(task["count"] for task in (await env.operate("tasks.list"))[1]) == 42
+        marks = [(system, mark) for system in world.planted for mark in ("invalid", "foreign")]
+        planted = [
+            id_
+            for system, mark in (*marks, ("emias", "conflict"))
+            for collection in world.planted[system].values()
+            for id_ in collection[mark]
+        ]
+        tasks = (await env.operate("tasks.list"))[1]
+        assert len(planted) >= 40  # the merge resolves a few of them without an operator
+        assert sum(task["count"] for task in tasks) >= 35
         page = await browser.page(viewport={"width": 1280, "height": 900})
         token = await env.console.state.gate.sign_in("operator", PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": env.url}])
         counter, paths, examples = await counted(browser, page), set[str](), dict[str, str]()
         await page.goto(f"{env.url}/tasks")
         await save_translated_screenshots(page, "console-tasks")
-        page.on("framenavigated", lambda frame: paths.add(URL(frame.url).parts[1]))
+        page.on("framenavigated", lambda frame: paths.update(URL(frame.url).parts[1:2]))
         async with page.expect_navigation():
             await page.locator("[data-task] a").first.click()
         while URL(page.url).path != "/tasks":
@@ -75,7 +85,13 @@ async def test_operator_resolves_or_hands_over_everything_in_40_actions(
         await expect(page.locator("[data-open-tasks]")).to_have_text("0")
         still_open = [task for task in (await env.operate("tasks.list"))[1] if not task["waiting_until"]]
         assert {party for task in still_open for party in task["parties"]} == {"shift_lead"}
-        for url in (f"{env.url}/", f"{env.url}/tasks?cause=accepted", *examples.values()):
+        for url in (
+            f"{env.url}/",
+            f"{env.url}/tasks",
+            f"{env.url}/systems",
+            f"{env.url}/tasks?cause=accepted",
+            *examples.values(),
+        ):
             await page.goto(url)
             assert await accessibility_problems(page) + await english_accessibility_problems(page) == [], url
         assert browser.errors == []

@@ -15,45 +15,55 @@ class Section(NamedTuple):
 SECTIONS: Final = (
     Section("Getting started", "demo init access check accept".split()),
     Section("Running the service", "run worker status sync pause resume".split()),
-    Section("Resolving problems", "shift conflicts pairs dead brakes notify".split()),
+    Section(
+        "Resolving problems",
+        "tasks shift conflicts records failed-deliveries safety-stops notifications".split(),
+    ),
     Section("Citizens and documents", "patient link documents dictionaries erase".split()),
     Section("Rollout and reconciliation", "stage gate entries migrate audit runs".split()),
     Section("Configuration", "config mapping system channel".split()),
-    Section("Administration", "user backup restore state key journal".split()),
+    Section("Administration", "user backup restore database key journal".split()),
     Section("About", "version completion".split()),
 )
 
 ALIASES: Final = {
-    "accept": "acceptance-test",
-    "access": "register",
-    "audit": "reconcile",
-    "brakes": "safety-stops",
-    "channel forget": "reset",
-    "dead": "dead-letters",
-    "dead drop": "discard",
-    "entries": "double-entry",
-    "entries judge": "review",
-    "entries numbers": "stats",
-    "gate": "criteria",
-    "journal": "audit-log",
-    "key people": "init-patient-keys",
-    "link follow": "new-policy",
-    "mapping try": "test",
-    "notify": "notifications",
-    "pairs": "records",
-    "run": "serve",
-    "runs": "history",
-    "shift": "handover",
-    "stage": "rollout",
-    "state": "database",
-    "state restored": "after-restore",
-    "system try": "test",
-    "user forget-code": "reset-2fa",
-    "user passwd": "set-password",
+    "accept": ("acceptance-test",),
+    "access": ("register",),
+    "audit": ("reconcile",),
+    "channel forget": ("reset",),
+    "database": ("state",),
+    "database restored": ("after-restore",),
+    "entries": ("double-entry",),
+    "entries judge": ("review",),
+    "entries numbers": ("stats",),
+    "failed-deliveries": ("dead", "dead-letters"),
+    "failed-deliveries drop": ("discard",),
+    "gate": ("criteria",),
+    "journal": ("audit-log",),
+    "key people": ("init-patient-keys",),
+    "link follow": ("new-policy",),
+    "mapping try": ("test",),
+    "notifications": ("notify",),
+    "records": ("pairs",),
+    "run": ("serve",),
+    "runs": ("history",),
+    "safety-stops": ("brakes",),
+    "shift": ("handover",),
+    "stage": ("rollout",),
+    "system try": ("test",),
+    "user forget-code": ("reset-2fa",),
+    "user passwd": ("set-password",),
 }
-"""The alias of each command, keyed by the command's full name. An alias replaces the last word."""
+"""The other names of each command, which the help omits. An alias replaces the last word of the full name."""
+RENAMED: Final = ("records", "failed-deliveries", "safety-stops", "notifications", "database")
+"""The groups whose first alias is their released name, which stays in the command tree as a hidden group."""
 
 
 def aliases_in(group: list[str]) -> dict[str, str]:
     """Return the command name for each alias in a group. The path of the root group is empty."""
-    return {alias: name.split()[-1] for name, alias in ALIASES.items() if name.split()[:-1] == group}
+    return {
+        alias: name.split()[-1]
+        for name, aliases in ALIASES.items()
+        if name.split()[:-1] == group
+        for alias in aliases
+    }

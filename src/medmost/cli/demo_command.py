@@ -21,6 +21,9 @@ def demo(
     people: Annotated[
         int | None, typer.Option(help="number of patients (default: 200, or 30 with --channels)")
     ] = None,
+    all_faults: Annotated[
+        bool, typer.Option("--all-faults", help="plant every fault of the simulator, as --once does")
+    ] = False,
     seed: Annotated[int, typer.Option(help="seed of the test data generator")] = 1,
     life: Annotated[float, typer.Option(help="simulated changes per second in each system")] = 1.0,
     folder: Annotated[Path, typer.Option(help="working directory; emptied at startup")] = Path(".demo"),
@@ -61,5 +64,6 @@ def demo(
         "emias-url": emias_url,
         "fhir-data": fhir_data,
     }
-    flags = [flag for flag, enabled in (("--once", once), ("--channels", channels)) if enabled]
+    switches = {"--once": once, "--channels": channels, "--all-faults": all_faults}
+    flags = [flag for flag, enabled in switches.items() if enabled]
     main([*flags, *(f"--{name}={value}" for name, value in values.items() if value is not None)])

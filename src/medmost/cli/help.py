@@ -12,7 +12,7 @@ from typing import Any, Final
 import typer
 
 from medmost.cli.arguments import HELP_OPTIONS
-from medmost.cli.command_names import ALIASES, SECTIONS
+from medmost.cli.command_names import SECTIONS
 from medmost.terminal.output import lang
 from medmost.translation import Domain
 
@@ -31,22 +31,20 @@ HELP_OPTION: Final = "Show this message and exit."
 
 
 def prepare_help(root: Any) -> None:
-    """Localize the help, group the commands into sections and list each alias next to its command."""
+    """Localize the help and group the commands into sections."""
     translate_help(root)
     for section in SECTIONS:
         for name in section.commands:
             root.commands[name].rich_help_panel = _translated(section.title, lang())
-    _format_names(root, [])
+    _format_flags(root)
 
 
-def _format_names(command: Any, path: list[str]) -> None:
-    if alias := ALIASES.get(" ".join(path)):
-        command.name = f"{path[-1]}, {alias}"
+def _format_flags(command: Any) -> None:
     for param in command.get_params(_context(command)):
         if getattr(param, "is_flag", False):
             param.metavar = ""  # Typer would print <bool>, although a flag takes no value
-    for name, subcommand in getattr(command, "commands", {}).items():
-        _format_names(subcommand, [*path, name])
+    for subcommand in getattr(command, "commands", {}).values():
+        _format_flags(subcommand)
 
 
 def _context(command: Any) -> typer.Context:

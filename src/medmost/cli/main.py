@@ -14,6 +14,7 @@ import typer
 
 from medmost import __version__
 from medmost.cli.arguments import HELP_OPTIONS
+from medmost.cli.command_names import ALIASES, RENAMED
 from medmost.cli.demo_command import demo
 from medmost.cli.lazy_commands import LazyGroup, prune_commands
 from medmost.cli.usage import COMPLETE_VARIABLE, Commands, run_commands
@@ -34,6 +35,7 @@ from medmost.features.status.cli import (
     print_synced,
 )
 from medmost.features.status.schemas import ShowShift, ShowStatus, SyncNow
+from medmost.features.tasks.cli import tasks
 from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, run_and_confirm, run_and_print
 from medmost.terminal.options import AlwaysJson, Config, Json, Kind
@@ -55,7 +57,7 @@ config_app = typer.Typer(no_args_is_help=True, help="Inspect the settings")
 
 
 GROUPS: Final[dict[str, typer.Typer]] = {
-    "pairs": pairs_app,
+    "records": pairs_app,
     "conflicts": conflicts_app,
     "patient": LazyGroup("medmost.features.patients.cli", help="Explain which records a citizen sees"),
     "link": LazyGroup("medmost.features.links.cli", help="Manage links between accounts and policies"),
@@ -64,7 +66,7 @@ GROUPS: Final[dict[str, typer.Typer]] = {
     "system": LazyGroup("medmost.features.connect.cli", help="Check systems defined in system files"),
     "config": config_app,
     "journal": LazyGroup("medmost.features.journal.cli", help="Export and verify the audit log"),
-    "dead": dead_app,
+    "failed-deliveries": dead_app,
     "mapping": LazyGroup("medmost.features.mappings.cli", help="Manage field mappings"),
     "dictionaries": LazyGroup(
         "medmost.features.documents.dictionaries.cli", help="Manage the official dictionaries for documents"
@@ -72,13 +74,13 @@ GROUPS: Final[dict[str, typer.Typer]] = {
     "documents": LazyGroup(
         "medmost.features.documents.cli", help="Manage documents for REMD and their signatures"
     ),
-    "brakes": LazyGroup("medmost.features.brakes.cli", help="Review and release safety stops"),
+    "safety-stops": LazyGroup("medmost.features.brakes.cli", help="Review and release safety stops"),
     "user": LazyGroup("medmost.features.users.cli", help="Manage web console users"),
-    "notify": LazyGroup(
+    "notifications": LazyGroup(
         "medmost.features.notifications.cli",
         help="Manage notifications and incidents",
     ),
-    "state": LazyGroup("medmost.features.state.cli", help="Manage the database"),
+    "database": LazyGroup("medmost.features.state.cli", help="Manage the database"),
     "runs": LazyGroup("medmost.features.runs.cli", help="Inspect audits, plans and migrations"),
     "gate": LazyGroup(
         "medmost.features.stages.cli",
@@ -94,6 +96,8 @@ GROUPS: Final[dict[str, typer.Typer]] = {
 
 for name, group in GROUPS.items():
     app.add_typer(group, name=name)
+for name in RENAMED:
+    app.add_typer(GROUPS[name], name=ALIASES[name][0], hidden=True)
 
 
 def _print_version(requested: bool) -> None:
@@ -255,6 +259,9 @@ def shift(
     It lists outages and their duration, safety stops, rejections and user actions.
     """
     run_and_print(config, ShowShift(hours=hours), json, print_shift)
+
+
+app.command("tasks")(tasks)
 
 
 app.command("migrate")(migrate)

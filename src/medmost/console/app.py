@@ -185,6 +185,7 @@ async def _add_response_headers(message: Message, scope: Scope) -> None:
         if "cache-control" not in headers:
             headers["cache-control"] = "no-store"
         lang = parse_qs(scope.get("query_string", b"").decode("latin-1")).get("lang", [""])[0]
-        if lang in ("ru", "en") and headers.get("content-type", "").startswith("text/html"):
+        is_page = "location" in headers or headers.get("content-type", "").startswith("text/html")
+        if lang in ("ru", "en") and is_page:
             cookie = f"{language_cookie(secure)}={lang}; Path=/; SameSite=lax; Max-Age=31536000; HttpOnly"
             headers.add("set-cookie", f"{cookie}; Secure" if secure else cookie)

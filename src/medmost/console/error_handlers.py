@@ -106,7 +106,8 @@ def _error_response(request: WebRequest, status: int) -> Response[Any]:
         return default_problem(request, status)
     if status == 401 and request.method == "GET":
         next_url = request.url.path + (f"?{request.url.query}" if request.url.query else "")
-        return Redirect(f"/sign-in?{urlencode({'next': next_url})}", status_code=303)
+        language = {"lang": page_language(request)} if "lang" in request.query_params else {}
+        return Redirect(f"/sign-in?{urlencode({'next': next_url} | language)}", status_code=303)
     code, message = _default_error(request, status)
     lang = page_language(request)
     return render_screen(

@@ -28,7 +28,7 @@ class BrakeExplanation(msgspec.Struct, frozen=True):
 
 
 _CONFIRM_ADVICE: Final = _(
-    "Check with that system's operators that this is intended, then run medmost brakes release"
+    "Check with that system's operators that this is intended, then run medmost safety-stops release"
 )
 
 REASONS: Final[dict[str, BrakeExplanation]] = {  # by code
@@ -46,28 +46,34 @@ REASONS: Final[dict[str, BrakeExplanation]] = {  # by code
     ),
     "MM-BRAKE-VERSIONS": BrakeExplanation(
         _("version numbers decreased: the system was restored from a backup"),
-        _("Find out the age of the backup, compare with medmost audit, then run medmost brakes release"),
+        _(
+            "Find out the age of the backup, compare with medmost audit, "
+            "then run medmost safety-stops release"
+        ),
     ),
     "MM-BRAKE-ROLLBACK": BrakeExplanation(
         _("medmost's database may have lost its latest changes: a failover or a restored copy"),
         _(
             "Check the latest consent withdrawals and erasures (medmost link list); run medmost audit; "
-            "then medmost brakes release"
+            "then medmost safety-stops release"
         ),
     ),
     "MM-BRAKE-CANARY": BrakeExplanation(
         _("the canary record is missing or has changed"),
-        _("Check that this is the correct system; restore the canary record or run medmost brakes release"),
+        _(
+            "Check that this is the correct system; restore the canary record "
+            "or run medmost safety-stops release"
+        ),
     ),
     "MM-BRAKE-ENVIRONMENT": BrakeExplanation(
         _("the system reports a different environment than the configured one"),
-        _("Correct base_url or environment, then run medmost brakes release"),
+        _("Correct base_url or environment, then run medmost safety-stops release"),
     ),
     "MM-BRAKE-RULES": BrakeExplanation(
         _("the configured address, account or file of a system has changed"),
         _(
-            "Verify that it is the same system (medmost check, medmost audit), then run medmost brakes "
-            "release"
+            "Verify that it is the same system (medmost check, medmost audit), then run "
+            "medmost safety-stops release"
         ),
     ),
     "MM-BRAKE-MAPPING": BrakeExplanation(

@@ -144,7 +144,7 @@ EVENT_LABELS: Final = Choices(
         "link": Label("a link needs review"),
         "outage": Label("system not responding"),
         "page": Label("invalid responses"),
-        "patient": Label("another patient's record"),
+        "patient": Label("a citizen may have seen wrong data"),
         "quarantined": Label("another patient's data returned"),
         "reading": Label("unusually many records opened"),
         "reassigned": Label("record reassigned to another patient"),

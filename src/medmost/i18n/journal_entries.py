@@ -50,6 +50,17 @@ def record_history(
     return [_step(entry, str(pair), lang, field_name) for entry in reversed(entries)]
 
 
+def copy_removed_at(entries: Sequence[Mapping[str, Any]], pair: int) -> float | None:
+    """Return the last time at which a pair lost a copy that Gosuslugi had. The entries are oldest first."""
+    had_copy, removed_at = False, None
+    for entry in entries:
+        if summary := _PAIR_SUMMARY.match(str(entry.get("pairs", {}).get(str(pair), ""))):
+            has_copy = int(summary["g"]) >= 0
+            removed_at = entry["at"] if had_copy and not has_copy else removed_at
+            had_copy = has_copy
+    return removed_at
+
+
 def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName) -> HistoryStep:
     if fields := entry.get("changed_fields", {}).get(pair):
         entry = {**entry, "fields": fields}

@@ -16,6 +16,7 @@ FIRST_LINE_SECONDS = 2.0
 """Work that finishes sooner prints nothing if stderr is not a terminal."""
 LINE_INTERVAL_SECONDS = 5.0
 STEP_TITLES: Final = {
+    "accept": _("Running the acceptance tests"),
     "audit": _("Reconciling"),
     "backup": _("Backing up"),
     "backup.verify": _("Verifying the backup"),

@@ -64,10 +64,11 @@ def test_option_value_is_not_taken_for_a_global_option_or_an_alias() -> None:
     assert scan(ROOT_COMMAND, arguments).args == arguments
 
 
-@pytest.mark.parametrize(("name", "alias"), ALIASES.items())
+@pytest.mark.parametrize(("name", "alias"), [(name, alias) for name in ALIASES for alias in ALIASES[name]])
 def test_alias_runs_its_command(name: str, alias: str) -> None:
     *group, _ = name.split()
-    assert alias not in scan(ROOT_COMMAND, group).command.commands
+    same_name = scan(ROOT_COMMAND, group).command.commands.get(alias)
+    assert same_name is None or same_name.hidden
     assert scan(ROOT_COMMAND, [*group, alias]).words == name.split()
 
 
@@ -104,11 +105,11 @@ def medmost(*args: str, **environ: str) -> str:
     ).stdout
 
 
-def test_help_is_grouped_and_lists_aliases() -> None:
+def test_help_is_grouped_and_shows_one_name_per_command() -> None:
     output = medmost("-h", LC_ALL="en_US.UTF-8")
     positions = [output.index(f"─ {section.title} ─") for section in SECTIONS]
     assert positions == sorted(positions)
-    assert "brakes, safety-stops" in output
+    assert ("safety-stops" in output, "brakes" in output) == (True, False)
     assert "<bool>" not in output
 
 

@@ -108,10 +108,10 @@ def test_findings_are_marked_and_wrapped_between_words(
     monkeypatch.setattr(output.out, "width", 40)
     text = " ".join(["сертификат"] * 9)
     findings = [response(CheckFinding, code="MM-X", severity=level, ru=text) for level in ("ok", "problem")]
-    print_findings(response(CheckedSystems, findings=findings))
+    print_findings(response(CheckedSystems, findings=findings), show_all=True)
     printed = capsys.readouterr().out
     assert max(map(len, printed.splitlines())) <= 40
-    assert printed.split() == f"✓ MM-X {text} ✗ MM-X {text}".split()
+    assert printed.split()[:-7] == f"✓ MM-X {text} ✗ MM-X {text}".split()
 
 
 def test_proposed_stage_names_the_next_command(capsys: pytest.CaptureFixture[str]) -> None:

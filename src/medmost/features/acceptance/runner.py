@@ -69,7 +69,7 @@ async def accept(
                 seconds = round(time.monotonic() - started, 2)
                 texts = (requirement.text, requirement.method, requirement.expected)
                 protocol.tried.append(_result(requirement.id, texts, seconds, failures))
-                progress(requirement.id, number, len(requirements))
+                progress("accept", number, len(requirements))
         finally:
             remaining = await sandbox.clear()
     if not read_only:

@@ -2,7 +2,7 @@
 
 The checks that engage a brake are in `medmost.sync.stops.brakes`.
 
-- Commands: `medmost brakes list`, `show` and `release`.
+- Commands: `medmost safety-stops list`, `show` and `release`.
 - Pages: `/brakes` and `/brakes/{id}`.
 - Tables: `brake`, `delivery` and `bulk`, through `medmost.store.controls`.
 """

@@ -1,4 +1,4 @@
-"""The `medmost brakes` commands: list, inspect and release brakes."""
+"""The `medmost safety-stops` commands: list, inspect and release brakes."""
 
 from __future__ import annotations
 
@@ -120,8 +120,8 @@ def print_held_changes(brake: HeldChanges) -> None:
     print_localized(_("Held: {counts}; deletions {deletes}").format(counts=counts, deletes=brake.deletes))
     out.print(held_changes_table(brake.rows))
     if brake.more is not None:
-        out.print(localized(_("Next page")) + f": medmost brakes show {brake.id} --after {brake.more}")
-    command = f"medmost brakes release {brake.id} --only {brake.rows[0].id}"
+        out.print(localized(_("Next page")) + f": medmost safety-stops show {brake.id} --after {brake.more}")
+    command = f"medmost safety-stops release {brake.id} --only {brake.rows[0].id}"
     out.print(localized(_("To allow one change")) + f": {command}")
 
 

@@ -175,7 +175,8 @@ def _get_active(tx: Transaction, ids: Collection[int]) -> list[StoredBrake]:
     for id_ in ids:
         if id_ not in {brake.id for brake in active}:
             raise Fatal(
-                "MM-CLI-BRAKE", _("safety stop {id} does not exist: see medmost brakes list").format(id=id_)
+                "MM-CLI-BRAKE",
+                _("safety stop {id} does not exist: see medmost safety-stops list").format(id=id_),
             )
     return active
 
@@ -184,7 +185,7 @@ def _not_held_error(ids: Collection[object]) -> Fatal:
     names = ", ".join(map(str, ids))
     return Fatal(
         "MM-CLI-BRAKE",
-        _("these changes are not held by the safety stop: {names}; see medmost brakes show").format(
+        _("these changes are not held by the safety stop: {names}; see medmost safety-stops show").format(
             names=names
         ),
     )

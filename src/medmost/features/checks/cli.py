@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from datetime import datetime
 from pathlib import Path
 from typing import Annotated
@@ -10,7 +11,7 @@ import typer
 
 from medmost import __version__
 from medmost.domain.record import SYSTEM_NAMES, Side
-from medmost.features.checks.schemas import CheckedSystems, CheckSystems
+from medmost.features.checks.schemas import CheckedSystems, CheckFinding, CheckSystems
 from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
@@ -27,6 +28,8 @@ def check(
         typer.Option("--report", help="write an .html or .json report for the access application"),
     ] = None,
     json: Json = False,
+    *,
+    show_all: Annotated[bool, typer.Option("--all", help="also print the checks that passed")] = False,
 ) -> None:
     """Check the connection to both systems and suggest fixes.
 
@@ -40,7 +43,11 @@ def check(
     if report is not None:
         write_check_report(result, _installation_details(config), report, lang())
         result = result | {"report": str(report)}
-    finish((code, result), json, typed(CheckedSystems, lambda response: print_findings(response, report)))
+    finish(
+        (code, result),
+        json,
+        typed(CheckedSystems, lambda response: print_findings(response, report, show_all=show_all)),
+    )
 
 
 def _installation_details(config: Path | None) -> dict[str, str]:
@@ -59,14 +66,28 @@ def _installation_details(config: Path | None) -> dict[str, str]:
     return details
 
 
-def print_findings(result: CheckedSystems, report: Path | None = None) -> None:
-    """Print each finding with its recommended action."""
+def print_findings(result: CheckedSystems, report: Path | None = None, *, show_all: bool = False) -> None:
+    """Print the problems and warnings, each recommended action once, and a summary line."""
     marks = {"ok": ("✓", "green"), "warning": ("!", "yellow"), "problem": ("✗", "red")}
+    by_action: dict[str, list[CheckFinding]] = {}
     for finding in result.findings:
-        mark, color = marks[finding.severity]
-        message = f"{finding.code} {localized(Message.of(finding))}"
-        print_wrapped(f"{mark} ", message, prefix_style=color, style="bold red" if finding.red else "")
-        if finding.todo_ru:
-            print_wrapped("    ", localized(Message(finding.todo_ru, finding.todo_en)))
+        if show_all or finding.red or finding.severity != "ok":
+            action = localized(Message(finding.todo_ru, finding.todo_en)) if finding.todo_ru else ""
+            by_action.setdefault(action, []).append(finding)
+    for action in sorted(by_action, key=bool, reverse=True):
+        for finding in by_action[action]:
+            mark, color = marks[finding.severity]
+            message = f"{finding.code} {localized(Message.of(finding))}"
+            print_wrapped(f"{mark} ", message, prefix_style=color, style="bold red" if finding.red else "")
+        if action:
+            print_wrapped("    ", action)
+    counts = Counter(finding.severity for finding in result.findings)
+    summary = _("Checks passed: {passed}, warnings: {warnings}, problems: {problems}")
+    print_wrapped(
+        "",
+        localized(
+            summary.format(passed=counts["ok"], warnings=counts["warning"], problems=counts["problem"])
+        ),
+    )
     if report:
         print_localized(_("Report: {report}").format(report=report))

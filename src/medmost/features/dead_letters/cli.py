@@ -1,4 +1,4 @@
-"""The `medmost dead` commands: list, retry and drop dead letters."""
+"""The `medmost failed-deliveries` commands: list, retry and drop dead letters."""
 
 from __future__ import annotations
 
@@ -33,7 +33,9 @@ def print_dead_letters(rows: list[DeadLetter]) -> None:
         key = f"{row.kind_title[lang()]} {row.key or ''}".strip()
         delivery_table.add_row(row.id, key, display_name(row.side), at(row.since), reason)
     out.print(delivery_table)
-    print_localized(_("To retry: medmost dead retry ID; to discard: medmost dead drop ID"))
+    print_localized(
+        _("To retry: medmost failed-deliveries retry ID; to discard: medmost failed-deliveries drop ID")
+    )
 
 
 dead_app = typer.Typer(no_args_is_help=True, help="Manage changes not delivered within 72 hours")

@@ -31,7 +31,7 @@ NOTIFICATIONS: Final = {
         NotificationText("{system} has not received bookings from the portal"),
         NotificationText(
             "{since}: citizens see appointments that the clinic does not have yet ({code}).\n"
-            "What to do: `medmost status` shows why they wait, and `medmost pairs list --state behind` "
+            "What to do: `medmost status` shows why they wait, and `medmost records list --state behind` "
             "or `--state invalid` lists them. If the cause will last, warn the registry and the patients."
         ),
     ),
@@ -92,7 +92,7 @@ NOTIFICATIONS: Final = {
         NotificationText(
             "Since {since}, corrections of delivered records are held: {count} ({code}). Data type: {kind}.\n"
             "The outdated copies are being withdrawn, but citizens may have read them.\n"
-            "What to do: fix the cause under “Needs review”, and ask the clinic to contact the patients."
+            "What to do: fix the cause under “Tasks”, and ask the clinic to contact the patients."
         ),
     ),
     "retraction": (
@@ -100,7 +100,7 @@ NOTIFICATIONS: Final = {
         NotificationText(
             "Since {since}, {system} has rejected withdrawals: {count} ({code}). Data type: {kind}.\n"
             "Citizens still see records that are wrong, outdated or not theirs.\n"
-            "What to do: ask the system's support to withdraw them, then confirm it under “Needs review”."
+            "What to do: ask the system's support to withdraw them, then confirm it under “Tasks”."
         ),
     ),
     "disputed": (
@@ -110,7 +110,7 @@ NOTIFICATIONS: Final = {
             "Data type: {kind}.\n"
             "The records are hidden and are no longer sent. One patient's data may have been "
             "disclosed to another.\n"
-            "Review “Citizen reports” in the web console, and decide whether to report an incident."
+            "Review “Tasks” in the web console, and decide whether to report an incident."
         ),
     ),
     "drift": (
@@ -133,7 +133,7 @@ NOTIFICATIONS: Final = {
             "Since {since}, FERZL and EMIAS have reported different data for linked policies: {count} "
             "({code}).\n"
             "Synchronization continues.\n"
-            "What to do: in the web console, open Needs review and the tab “FERZL differs”, and check "
+            "What to do: in the web console, open “Tasks”, and check "
             "the policy with its holder."
         ),
     ),
@@ -143,7 +143,7 @@ NOTIFICATIONS: Final = {
             "Since {since}, links were suspended or stopped covering a policy: {count} ({code}).\n"
             "A policy describes another person or was deleted, a death was reported, or a "
             "representative's consent has ended. Personal records are not sent.\n"
-            "What to do: `medmost link list --state suspended` shows the reasons, and `medmost pairs "
+            "What to do: `medmost link list --state suspended` shows the reasons, and `medmost records "
             "list` shows the held records."
         ),
     ),
@@ -179,7 +179,7 @@ NOTIFICATIONS: Final = {
             "Since {since}, the system has permanently rejected writes: {count}. Data type: {kind}, "
             "code: {code}.\n"
             "These records need review and are not retried until they change.\n"
-            "What to do: open Needs review in the web console."
+            "What to do: open “Tasks” in the web console."
         ),
     ),
     "registry": (
@@ -224,8 +224,8 @@ NOTIFICATIONS: Final = {
             "Since {since}, known records have been returned with another patient's data: {count} "
             "({code}). Data type: {kind}.\n"
             "This data was not stored or sent, and the records are quarantined.\n"
-            "What to do: list them with `medmost pairs list --state quarantined` and contact the "
-            "system's on-call staff. Once it returns the correct patient, run `medmost pairs "
+            "What to do: list them with `medmost records list --state quarantined` and contact the "
+            "system's on-call staff. Once it returns the correct patient, run `medmost records "
             "release`."
         ),
     ),

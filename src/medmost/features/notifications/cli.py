@@ -1,4 +1,4 @@
-"""The `medmost notify` commands: send a test notification, list open incidents and acknowledge them."""
+"""The `medmost notifications` commands."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def print_incidents(rows: list[Alert]) -> None:
         localized(_("since")), localized(_("event")), localized(_("where")), translate("State")
     )
     for row in rows:
-        event = EVENT_LABELS[lang()].get(row.event, row.event)
+        event = EVENT_LABELS[lang()].get(row.subject or row.event, row.event)
         location = " · ".join(display_name(name) for name in (row.system, row.kind) if name)
         state = localized(_("acknowledged")) if row.acknowledged else localized(_("unacknowledged"))
         incident_table.add_row(at(row.since), f"{event} {row.code}".strip(), location, state)

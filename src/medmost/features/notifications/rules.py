@@ -247,6 +247,7 @@ def list_open_incidents(state: NotifierState) -> list[dict[str, object]]:
     return [
         {
             "event": event,
+            "subject": source.kind if source.kind in _DIGEST_EVENTS else event,
             "system": source.system,
             "kind": source.object_kind,
             "code": source.code,

@@ -26,6 +26,7 @@ class Alert(Struct, kw_only=True):
     since: str
     notice: str
     acknowledged: bool
+    subject: str = ""  # the event itself, because `event` is the group to which recipients subscribe
 
 
 @operation("notices.list", Right.STATE)

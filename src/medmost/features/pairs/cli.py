@@ -1,8 +1,9 @@
-"""The `medmost pairs` commands: list, inspect and release pairs."""
+"""The `medmost records` commands: list, inspect and release pairs."""
 
 from __future__ import annotations
 
 import sys
+from pathlib import Path
 from typing import Annotated, Final
 
 import typer
@@ -10,11 +11,14 @@ from msgspec import UNSET
 from rich.table import Table
 
 from medmost.domain.record import SYSTEM_NAMES
+from medmost.domain.states import PairState
 from medmost.domain.values.pair_ids import format_pair_id
 from medmost.features.pairs.choices import SENT_BY_LABELS
 from medmost.features.pairs.schemas import Card, ListPairs, PairSummary, ReleasePair, ShowPairs
+from medmost.features.patients.schemas import FindPatients, ShowPatient
 from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS
-from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
+from medmost.operations.base import LocalizedText
+from medmost.terminal.execute import fetch, finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, pair_id
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -32,7 +36,7 @@ def print_review_list(rows: list[PairSummary]) -> None:
         return
     out.print(pairs_table(rows))
     print_localized(
-        _("Details: medmost pairs show ID; to check again: medmost pairs release --check --pair ID")
+        _("Details: medmost records show ID; to check again: medmost records release --check --pair ID")
     )
 
 
@@ -67,7 +71,7 @@ def print_pair(cards: list[Card]) -> None:
 
     if len(cards) > MAX_CARDS:
         out.print(_summary_table(cards))
-        print_localized(_("Details: medmost pairs show ID"))
+        print_localized(_("Details: medmost records show ID"))
         return
 
     def title(card: Card, field: str) -> str:
@@ -78,7 +82,7 @@ def print_pair(cards: list[Card]) -> None:
         )
 
     for card in cards:
-        state = PAIR_STATE_LABELS[lang()].get(card.state, card.state)
+        state = _state(card)
         name = f"{card.kind_title[lang()]} {card.key or ''}".strip()
         out.print(f"{name} ({format_pair_id(card.pair)}): {state}", style="bold")
         if omitted := _omitted(card):
@@ -121,11 +125,18 @@ def print_pair(cards: list[Card]) -> None:
         print_localized(_("  audit log entries: {entry_count} (--json)").format(entry_count=entry_count))
 
 
+def _state(card: Card) -> str:
+    state, reason = PAIR_STATE_LABELS[lang()].get(card.state, card.state), card.explanation.get(lang())
+    if reason and card.state == PairState.NO_CONSENT:  # also the state of the records of a suspended link
+        return reason
+    return state if reason in (None, state) else f"{state}: {reason}"
+
+
 def _summary_table(cards: list[Card]) -> Table:
     """Return a table with one row per record."""
     pair_table = table("ID", translate("Data type"), translate("Record"), translate("State"))
     for card in cards:
-        state = PAIR_STATE_LABELS[lang()].get(card.state, card.state)
+        state = _state(card)
         pair_table.add_row(format_pair_id(card.pair), card.kind_title[lang()], card.key or "–", state)
     return pair_table
 
@@ -150,7 +161,25 @@ def pairs_show(
 ) -> None:
     """Show a record in both systems, the planned action and the history."""
     request = ShowPairs(kind=kind, key=key or "", values=values, titles=not json and sys.stdout.isatty())
-    finish(perform(config, request), json, at_terminal=typed(list[Card], print_pair))
+    code, cards = perform(config, request)
+    if any(card["state"] != PairState.IN_SYNC for card in cards):
+        explanations = _explanations(config, format_pair_id(cards[0]["pair"]))
+        cards = [card | {"explanation": explanations.get(card["pair"], {})} for card in cards]
+    finish((code, cards), json, at_terminal=typed(list[Card], print_pair))
+
+
+def _explanations(config: Path | None, record: str) -> dict[int, LocalizedText]:
+    """Return the reasons that `medmost patient show` gives for the records of a record's patient."""
+    reasons: dict[int, LocalizedText] = {}
+    for pair in fetch(config, FindPatients(record)):
+        after: int | None = 0
+        while after is not None:
+            patient = fetch(config, ShowPatient(pair, after))
+            reasons |= {item.record.pair: item.cause.text for item in patient.records if item.cause}
+            if patient.obstacle:
+                reasons |= {policy.pair: patient.obstacle.text for policy in patient.policies}
+            after = patient.more
+    return reasons
 
 
 @pairs_app.command("list")
@@ -181,7 +210,7 @@ def pairs_release(
     json: Json = False,
     pair: Annotated[
         int | None,
-        typer.Option("--pair", parser=pair_id, metavar="ID", help="pair ID from medmost pairs list"),
+        typer.Option("--pair", parser=pair_id, metavar="ID", help="pair ID from medmost records list"),
     ] = None,
     *,
     check: Annotated[bool, typer.Option("--check", help="only read again; accept no identity")] = False,

@@ -255,6 +255,7 @@ class PairCard(Struct, kw_only=True):
     history: list[SentRow] = []
     gaps: list[InvalidField] = []
     waiting_records: int = 0  # the number of records that cannot be sent before this one
+    explanation: LocalizedText = {}  # the reason on the patient's page; only the command adds it
 
 
 class InsuranceCheck(Struct):

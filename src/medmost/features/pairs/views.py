@@ -25,7 +25,7 @@ from medmost.features.pairs.schemas import (
     ShowIdentity,
 )
 from medmost.i18n.formatting import format_value
-from medmost.i18n.journal_entries import record_history
+from medmost.i18n.journal_entries import copy_removed_at, record_history
 from medmost.web.filters import TASK_FILTERS, filter_query, parse_filters, return_address
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user
@@ -55,6 +55,7 @@ async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
         else [],
         record_names=await record_names(request, ports, [pair]),
         history=history,
+        withdrawn_at=copy_removed_at(details.story, pair),
         fingerprint=fingerprint,
         delivery_state_labels=DELIVERY_STATE_LABELS,
         display_labels=DISPLAY_LABELS,

@@ -39,7 +39,7 @@ def patient_show(
         fetch(config, ReadPatient())
     found = fetch(config, FindPatients(number))
     if len(found) != 1:
-        message = _("{count} patients match; use a record ID from medmost pairs show, or try --read")
+        message = _("{count} patients match; use a record ID from medmost records show, or try --read")
         raise exit_for_error(Fatal("MM-CLI-SEARCH", message.format(count=len(found))))
     run_and_print(config, ShowPatient(found[0], after, values), json, print_patient)
 

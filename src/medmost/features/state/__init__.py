@@ -1,5 +1,5 @@
 """Maintenance of the state database: backup, restore, size reports and migration to PostgreSQL.
 
-Provides the `medmost state` commands (`move`, `restored`, `size` and `retention`) and the logic behind
+Provides the `medmost database` commands (`move`, `restored`, `size` and `retention`) and the logic behind
 `medmost backup` and `medmost restore`.
 """

@@ -1,4 +1,4 @@
-"""The `medmost state` commands, which operate on the entire state database."""
+"""The `medmost database` commands, which operate on the entire state database."""
 
 from __future__ import annotations
 

@@ -111,7 +111,7 @@ def _print_blockers(result: Status) -> None:
         scope = " → ".join(display_name(name) for name in (brake.kind, brake.system) if name)
         scope = scope or localized(_("all data types"))
         print_localized(
-            _("Safety stop {code}: {scope}. Details: medmost brakes list").format(
+            _("Safety stop {code}: {scope}. Details: medmost safety-stops list").format(
                 code=brake.code, scope=scope
             ),
             style="red",

@@ -125,7 +125,7 @@ CAUSES: Final = {
         "MM-DELIVERY-DEAD",
         Label("Not delivered within 72 hours. Retry or discard the delivery."),
         severity=CRITICAL,
-        command="failed retry",
+        command="failed-deliveries retry",
     ),
     "drift": Cause(
         Label("field held"),

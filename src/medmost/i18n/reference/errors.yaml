@@ -142,17 +142,17 @@ configuration:
     MM-SMEV-REFUSED:
       en:
         - SMEV or the portal rejected a request status.
-        - Fix the cause given in the record details, then run `medmost pairs release`. See [Request statuses](smev.md).
+        - Fix the cause given in the record details, then run `medmost records release`. See [Request statuses](smev.md).
       ru:
         - СМЭВ или портал отклонили статус заявления.
-        - Устраните причину, указанную в карточке заявления, и выполните `medmost pairs release`. См. [«Статусы заявлений»](smev.md).
+        - Устраните причину, указанную в карточке заявления, и выполните `medmost records release`. См. [«Статусы заявлений»](smev.md).
     MM-SMEV-STATUS:
       en:
         - A status has no event code.
-        - Add the code to [`event-status.csv`](federal.md#smev-assumptions), then run `medmost pairs release`.
+        - Add the code to [`event-status.csv`](federal.md#smev-assumptions), then run `medmost records release`.
       ru:
         - Для статуса не задан код события.
-        - Добавьте код в [`event-status.csv`](federal.md#допущения-для-смэв) и выполните `medmost pairs release`.
+        - Добавьте код в [`event-status.csv`](federal.md#допущения-для-смэв) и выполните `medmost records release`.
     MM-SMEV-TABLE:
       en:
         - '`event-status.csv` cannot be read.'
@@ -386,10 +386,10 @@ commands:
     MM-CLI-TWINS:
       en:
         - A system still contains duplicate records.
-        - Delete the extra record in that system. Then run `medmost sync` and repeat `medmost pairs release`.
+        - Delete the extra record in that system. Then run `medmost sync` and repeat `medmost records release`.
       ru:
         - В системе по-прежнему есть дубли.
-        - Удалите лишнюю запись в самой системе, выполните `medmost sync` и повторите `medmost pairs release`.
+        - Удалите лишнюю запись в самой системе, выполните `medmost sync` и повторите `medmost records release`.
     MM-CLI-RESOLVE:
       en:
         - The command does not specify how to resolve the conflict.
@@ -400,10 +400,10 @@ commands:
     MM-CLI-DEAD:
       en:
         - No failed delivery has this ID.
-        - Find the ID with `medmost dead list`.
+        - Find the ID with `medmost failed-deliveries list`.
       ru:
         - Недоставленная запись с таким номером не найдена.
-        - Найдите номер командой `medmost dead list`.
+        - Найдите номер командой `medmost failed-deliveries list`.
     MM-CLI-BACKUP:
       en:
         - The file is not a backup or is corrupted.
@@ -477,10 +477,10 @@ commands:
     MM-CLI-BRAKE:
       en:
         - No active safety stop has this ID, or it does not hold the specified changes.
-        - Check with `medmost brakes list` and `medmost brakes show`.
+        - Check with `medmost safety-stops list` and `medmost safety-stops show`.
       ru:
         - Защитная остановка с таким номером не найдена или не задерживает указанные изменения.
-        - Проверьте номера командами `medmost brakes list` и `medmost brakes show`.
+        - Проверьте номера командами `medmost safety-stops list` и `medmost safety-stops show`.
     MM-BRAKE-WHY:
       en:
         - Releasing a safety stop in the console requires a reason.
@@ -916,10 +916,10 @@ linking:
     MM-NOT-WITHDRAWN:
       en:
         - a system rejected the withdrawal of a wrong or outdated copy
-        - ask the system's support to withdraw it, then run `medmost pairs release --withdrawn --pair ID`
+        - ask the system's support to withdraw it, then run `medmost records release --withdrawn --pair ID`
       ru:
         - система отклонила отзыв ошибочной или устаревшей копии
-        - попросите поддержку системы отозвать её, затем выполните `medmost pairs release --withdrawn --pair ID`
+        - попросите поддержку системы отозвать её, затем выполните `medmost records release --withdrawn --pair ID`
     MM-LINK-POLICY-DROPPED:
       en:
         - a link no longer covers an additional policy, because it may be another patient's
@@ -999,10 +999,10 @@ conflicts:
     MM-RECORD-TAKEN:
       en:
         - The record is assigned to another user.
-        - Contact that user, or select *Take over* and then decide.
+        - Contact that user, or assign the record's task to yourself and then decide.
       ru:
         - Запись взял в работу другой пользователь.
-        - Свяжитесь с ним или нажмите «Назначить себе» и примите решение.
+        - Свяжитесь с ним или возьмите задачу с этой записью в работу и примите решение.
     MM-CONFLICT-FIELD:
       en:
         - The conflict concerns another field or the entire record.
@@ -1697,7 +1697,7 @@ records:
         - See [Conflicts](troubleshooting.md#a-record-is-held).
       ru:
         - Одно и то же поле изменено в обеих системах.
-        - См. [«Конфликты»](troubleshooting.md#запись-задержана).
+        - См. [«Запись задержана»](troubleshooting.md#запись-задержана).
     MM-RECORD-SIZE:
       en:
         - A record is larger than the [limit](limits.md). It is listed as invalid, with its size.
@@ -1722,10 +1722,10 @@ records:
     MM-RECORD-FAILED:
       en:
         - An internal error occurred while one record was processed. A received record is listed as invalid, and a delivery becomes a dead letter.
-        - Send the log line that contains this code to support. After the fix, run `medmost audit --repair` or `medmost dead retry`.
+        - Send the log line that contains this code to support. After the fix, run `medmost audit --repair` or `medmost failed-deliveries retry`.
       ru:
         - Внутренняя ошибка при обработке одной записи. Полученная запись показана среди некорректных, а отправка — среди недоставленных.
-        - Передайте в поддержку строку журнала работы с этим кодом. После исправления выполните `medmost audit --repair` или `medmost dead retry`.
+        - Передайте в поддержку строку журнала работы с этим кодом. После исправления выполните `medmost audit --repair` или `medmost failed-deliveries retry`.
     MM-INVALID:
       en:
         - A record is invalid according to its field mapping.
@@ -1785,10 +1785,10 @@ records:
     MM-DELIVERY-DEAD:
       en:
         - A change was not delivered within 72 hours.
-        - Run `medmost dead list`, then `medmost dead retry` or `medmost dead drop`.
+        - Run `medmost failed-deliveries list`, then `medmost failed-deliveries retry` or `medmost failed-deliveries drop`.
       ru:
         - Изменение не доставлено за 72 часа.
-        - Выполните `medmost dead list`, затем `medmost dead retry` или `medmost dead drop`.
+        - Выполните `medmost failed-deliveries list`, затем `medmost failed-deliveries retry` или `medmost failed-deliveries drop`.
     MM-UNVERIFIED:
       en:
         - Some records have not been read again within the stated time, so an unannounced change may be unnoticed.
@@ -1900,14 +1900,14 @@ records:
         - Choose the correct value. See [Conflicts](troubleshooting.md#a-record-is-held).
       ru:
         - За сутки поле трижды переключилось между двумя значениями.
-        - Выберите верное значение. См. [«Конфликты»](troubleshooting.md#запись-задержана).
+        - Выберите верное значение. См. [«Запись задержана»](troubleshooting.md#запись-задержана).
     MM-BRAKE-ENVIRONMENT:
       en:
         - A system or the database belongs to another environment, such as the simulator instead of production.
-        - Correct `base_url` or `environment`, then run `medmost brakes release`.
+        - Correct `base_url` or `environment`, then run `medmost safety-stops release`.
       ru:
         - Система или база данных относится к другой среде, например к стенду вместо промышленной.
-        - Исправьте `base_url` или `environment` и выполните `medmost brakes release`.
+        - Исправьте `base_url` или `environment` и выполните `medmost safety-stops release`.
     MM-BRAKE-RULES:
       en:
         - A system's configured address, account or system file has changed.

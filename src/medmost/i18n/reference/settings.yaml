@@ -140,8 +140,8 @@ contacts.people.duty:
   ru: Часы дежурства по московскому времени, например `daily 08:00-20:00` или `sat 09:00-18:00`
   default: {en: "always", ru: "всегда"}
 contacts.people.after:
-  en: 'The escalation delay: the recipient is notified after this number of minutes without an acknowledgment (`medmost notify ack`). 0 notifies immediately'
-  ru: 'Задержка эскалации: через сколько минут без подтверждения (`medmost notify ack`) уведомить получателя. 0 — сразу'
+  en: 'The escalation delay: the recipient is notified after this number of minutes without an acknowledgment (`medmost notifications ack`). 0 notifies immediately'
+  ru: 'Задержка эскалации: через сколько минут без подтверждения (`medmost notifications ack`) уведомить получателя. 0 — сразу'
 contacts.people.least:
   en: The minimum severity. `critical` includes only outages, denied access, safety stops, waiting bookings, patient mismatches, low disk space and a certificate's last week
   ru: Минимальная важность. `critical` — только сбои, отказ в доступе, защитные остановки, ожидающие записи, данные другого пациента, нехватка места и последняя неделя действия сертификата

@@ -1,7 +1,7 @@
 """Recovery after the state database went back in time (rule: rollback-stops-sending).
 
-`medmost restore`, `medmost state restored` and a detected rollback share one procedure, `recover`. A detected
-rollback also triggers a safety stop, because no operator has reviewed it yet.
+`medmost restore`, `medmost database restored` and a detected rollback share one procedure, `recover`. A
+detected rollback also triggers a safety stop, because no operator has reviewed it yet.
 """
 
 from __future__ import annotations

@@ -134,7 +134,7 @@ def release_corrected(
     """Ingest new reads of these quarantined pairs, and return the number of pairs released.
 
     A corrected record moves to the correct patient. A pair is released if all its records have the expected
-    patient again. Only an operator can decide who holds a policy (`medmost pairs release`).
+    patient again. Only an operator can decide who holds a policy (`medmost records release`).
     """
     ingest_mapped(tx, context, records, action=REPAIR, correlation=correlation)
     work = UnitOfWork(tx, context, REPAIR, correlation)

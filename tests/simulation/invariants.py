@@ -303,6 +303,9 @@ class _Checker:
             return [f"out-of-sync: {name} is marked as in sync but cannot be parsed: {error!r}"]
         skipped = {tracked.name for tracked in TRACKED_FIELDS[collection]} | {"observations"}
         skipped |= self.open_conflicts[id_]
+        numbers = {self.log.current_number(fields.get("policy_number")) for fields in (g_value, e_value)}
+        if collection in PERSONAL and len(numbers) == 1:
+            skipped.add("policy_number")  # a system that rejects the previous number gets the current one
         unequal = [
             field
             for field in g_value

@@ -155,6 +155,7 @@ class RestoreLog(EffectLog):
                 f"not-shown: {ref} ({label}) is neither at gosuslugi nor listed for a real reason"
                 for ref, label in not_shown(systems).items()
                 if label not in unlinked | (held & (reused | self.unpaired))
+                if label not in reused & self.cancelled  # its copy appears deleted, so it has ended in both
             ),
         ]
 

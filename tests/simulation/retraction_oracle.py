@@ -122,8 +122,8 @@ def _supersedes(source: list[Effect], copy: Doc) -> bool:
 
 
 def _is_moved_copy(copy: list[Effect], sources: list[list[Effect]]) -> bool:
-    """Return whether a citizen has moved medmost's copy of a visit to a slot that the clinic never had."""
-    if (copy[0].collection, copy[0].by) != ("visits", "medmost"):
+    """Return whether a citizen has moved one of the clinic's visits to a slot that the clinic never had."""
+    if copy[0].collection != "visits" or not sources:
         return False
     slot = slot_of("gosuslugi", copy[-1].before or {})
     return all(slot_of(e.side, e.after) != slot for source in sources for e in source if e.after)

@@ -213,7 +213,7 @@ async def test_slot_taken_in_emias_rejects_visit(tmp_path: Path) -> None:
         portal_visit = env.gosuslugi.doc("visit", ref)
         assert (portal_visit["Статус записи"], portal_visit["Причина отмены"]) == (
             "Отклонена",
-            "Время отдано",
+            "Это время уже занято",
         )
         assert env.emias.refs("visit") == []
 

@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain.appointment_plans import merge_appointment
+from medmost.domain.kinds import Owner
 from medmost.domain.merge import merge
 from medmost.domain.record import BOTH, Pair, SideState
 from medmost.domain.retractions import plan_retractions
@@ -66,6 +67,12 @@ def test_cancellation_passes_an_open_conflict():
 def test_correction_ends_a_conflict():
     pair, kind = edited("result", {"title": "a"}, {"title": "b"}, review_fields=["title"])
     assert outcome(pair, kind) == ({G: {"title": "b"}}, [])
+
+
+def test_correction_leaves_the_conflict_on_a_field_that_the_clinic_does_not_own():
+    pair, kind = edited("result", {"conclusion": "a"}, {"title": "b"}, review_fields=["conclusion"])
+    fields = tuple(replace(f, owner=Owner.PERSON) if f.name == "conclusion" else f for f in kind.fields)
+    assert outcome(pair, replace(kind, fields=fields)) == ({G: {"title": "b"}}, ["conclusion"])
 
 
 def test_two_numbers_of_a_patient_match_on_the_first_comparison():

@@ -7,10 +7,10 @@ from msgspec.structs import replace
 
 from medmost.domain import decisions, pairing
 from medmost.domain.appointment_answers import CANCELLED_BY_CLINIC
-from medmost.domain.record import BOTH, Pair, SideState
+from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, SideState
 from medmost.domain.retractions import plan_retractions
 from medmost.domain.states import Hold, Presence
-from medmost.domain.summaries import summary_of
+from medmost.domain.summaries import apply_summary, summary_of
 from medmost.domain.visibility import Consent, shows_wrong_copy, visibility
 from support.memory.app import mappings
 
@@ -148,3 +148,19 @@ def test_existing_source_outdates_a_delete_unless_it_makes_way(makes_way):
         pair, G, op="delete", fields={}, doc=None, key="", origin=None, until=0
     )
     assert decisions.source_has_changed(pair, E, sent) is not makes_way
+
+
+def test_missing_consent_withholds_a_record_but_an_invalid_value_does_not():
+    pair = delivered(RESULT)
+    pair.emias.problems = (Problem("title", "format", "number"),)
+    withheld = [visibility(pair, RESULT, consent).is_withheld for consent in (Consent.MISSING, Consent.GIVEN)]
+    assert withheld == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("reading", "writes"), [(None, "delete"), (Reading(FIELDS["visit"] | CANCELLED), ENDED)]
+)
+def test_new_read_replaces_the_stored_version_with_its_summary(reading, writes):
+    pair = delivered(VISIT)
+    apply_summary(VISIT, pair.emias, Observation(side=E, kind="visit", ref="e", version=3, doc=None), reading)
+    assert (pair.emias.current, outcome(pair, VISIT)[1]) == (None, {G: writes})

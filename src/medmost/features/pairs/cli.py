@@ -91,6 +91,8 @@ def print_pair(cards: list[Card]) -> None:
             print_localized(_("  records waiting for this one: {count}").format(count=count), style="yellow")
         if card.refused:
             out.print(f"  {card.refused}", style="red")
+        if card.declined:
+            print_localized(_("  last declined request: {reason}").format(reason=card.declined))
         for side, names in SYSTEM_NAMES.items():
             side_state = card.sides[side]
             version = (

@@ -247,6 +247,7 @@ class PairCard(Struct, kw_only=True):
     state: str
     hold: str | None
     refused: str | None
+    declined: str | None  # the last rejection of a citizen's request, in the system's own words
     sides: dict[str, CardSide]
     would_do: dict[str, tuple[str, list[str]]]
     conflicts: list[str]

@@ -14,7 +14,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.insurance import DIFFERENCES
 from medmost.domain.kinds import POLICY, Kind, Style
 from medmost.domain.reasons import rejection_of, review_reason, review_reasons
-from medmost.domain.record import BOTH, Pair, Problem, Side, SideState
+from medmost.domain.record import BOTH, Pair, Problem, Rejection, Side, SideState
 from medmost.domain.wait_reasons import explain
 from medmost.features.common.service import (
     build_record_filter,
@@ -230,6 +230,8 @@ def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) 
         "state": row.state,
         "hold": review_reason(row.pair),
         "refused": _rejection_text(row.pair),
+        "declined": (declined := row.pair.declined)
+        and str(Rejection(Side.EMIAS, declined.code, declined.detail)),
         "sides": {side.value: _card_side(row.pair.side(side), include_values) for side in BOTH},
         "would_do": {side.value: (plan.op, sorted(plan.fields)) for side, plan in merged.writes.items()},
         "gaps": _gaps(app, row.pair, include_values),

@@ -70,11 +70,14 @@ tests:
       - {series: medmost_broker_failing, values: 1x120}
       - {series: 'medmost_brakes{code="MM-BRAKE-CHURN"}', values: 1x120}
       - {series: 'medmost_state_bytes{table="journal"}', values: 20000000000+1000000x120}
+      - {series: 'medmost_unverified_seconds{kind="result",records="recent"}', values: 0+60x120}
+      - {series: 'medmost_unverified_limit_seconds{kind="result",records="recent"}', values: 3600x120}
     promql_expr_test:
       - expr: *firing
         eval_time: 2h
         exp_samples:
           - {labels: '{alertname="MedmostIsSilent"}', value: 1}
+          - {labels: '{alertname="MedmostUnverified",kind="result"}', value: 1}
           - {labels: '{alertname="MedmostOutOfDate",kind="result"}', value: 1}
           - {labels: '{alertname="MedmostSystemAway",system="emias"}', value: 1}
           - {labels: '{alertname="MedmostDeadDeliveries"}', value: 1}

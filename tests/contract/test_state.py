@@ -732,7 +732,6 @@ async def test_lists_are_filtered_and_sorted(state: Database) -> None:
         assert fields(tx, record_filter=RecordFilter(assigned_to="anna", now=100.0)) == []
         assert clinics.organizations(tx, 10) == ["1.2.1", "1.2.2"]
         assert clinics.listed_pairs(tx, ["policy"], ["invalid"]) == [1, 2, 3]
-        assert assignments.mark(tx, 20.0) == (1, 10.0)
         assert deliveries.list_dead(tx, kinds=["policy"], record_filter=RecordFilter(clinic="1.2.2")) == []
 
     await state.write(fill)

@@ -35,7 +35,7 @@ def prune_commands(app: typer.Typer, args: Collection[str]) -> typer.Typer:
 
     This is safe because an invoked command always appears in the arguments under its full name or alias.
     """
-    args = [aliases_in([]).get(arg, arg) for arg in args]
+    args = [*args, *(aliases_in([]).get(arg, arg) for arg in args)]
     pruned = copy.copy(app)
     pruned.registered_commands = [_command_or_stub(command, args) for command in app.registered_commands]
     pruned.registered_groups = [_group_or_stub(group, args) for group in app.registered_groups]

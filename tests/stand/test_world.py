@@ -132,7 +132,7 @@ def test_every_type_of_difference_is_present(any_world: World) -> None:
         assert bool(portal[collection]["invalid"]) == (collection in TWO_WAY)
         assert bool(portal[collection]["foreign"]) == (collection in ONE_WAY)
     assert portal["policies"]["conflict"]
-    assert portal["visits"]["conflict"]
+    assert portal["visits"]["overruled"]
     assert portal["visits"]["rejected"]
     assert all(clinic[collection]["unlinked"] for collection in PERSONAL)
     assert clinic["requests"]["one_sided"] == 0
@@ -192,7 +192,7 @@ def test_differing_visits_sync_in_one_direction(any_world: World) -> None:
     for key in gosuslugi.keys() & emias.keys():
         emias_fields, portal_fields = emias[key][1], gosuslugi[key][1]
         fields = {name for name in emias_fields if emias_fields[name] != portal_fields[name]}
-        if emias[key][0] in any_world.planted["emias"]["visits"]["conflict"]:
+        if emias[key][0] in any_world.planted["emias"]["visits"]["overruled"]:
             assert fields == {"status"}
             assert (emias_fields["status"] in (1, 2), portal_fields["status"]) == (True, 4)
         elif "status" in fields:

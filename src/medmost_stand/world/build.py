@@ -283,7 +283,7 @@ SERIALIZERS: dict[str, dict[System, Callable[[Record], Body]]] = {
     "requests": {"emias": orders.emias, "gosuslugi": orders.gosuslugi},
 }
 SYSTEM_ONLY_FIELDS = {"emias": "ehrId", "gosuslugi": "Примечание портала"}
-LISTED_MARKS = ("conflict", "invalid", "foreign", "rejected", "ambiguous", "respelt")
+LISTED_MARKS = ("conflict", "overruled", "invalid", "foreign", "rejected", "ambiguous", "respelt")
 """The marks for which `World.planted` lists record IDs. The other marks are only counted."""
 
 EMPTY_STRING_FIELDS = {
@@ -335,6 +335,9 @@ def _count(planted: dict[str, Any], entity: Entity, system: System, *, here: boo
     if entity.mark == "differing":
         planted["differing"] += 1
         planted["writes"] += entity.ahead not in (system, None)
+    elif entity.mark == "overruled":  # a canceled portal record cannot return, so it is deleted and created
+        planted["differing"] += 1
+        planted["writes"] += 2 * (system == "gosuslugi")
     elif entity.mark == "one_sided":
         planted["one_sided" if here else "writes"] += 1
     elif entity.mark == "rejected":

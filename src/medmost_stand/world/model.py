@@ -159,6 +159,7 @@ Mark = Literal[
     "one_sided",
     "differing",
     "conflict",
+    "overruled",
     "invalid",
     "foreign",
     "rejected",

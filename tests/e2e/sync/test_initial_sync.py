@@ -101,6 +101,7 @@ async def test_personal_records_of_unlinked_patients_do_not_reach_gosuslugi(sync
     for collection, name in PERSONAL.items():
         records = await sync_run.systems.export("gosuslugi", collection)
         written = {str(effect["id"]) for effect in effects if effect["collection"] == collection}
+        written -= set(sync_run.planted["gosuslugi"][collection]["overruled"])  # replaced by new copies
         assert written
         assert {records[ref][name] for ref in written} <= linked
 

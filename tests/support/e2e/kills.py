@@ -144,7 +144,9 @@ async def make_tracked_changes(
 ) -> None:
     """Alternately change an email address in Gosuslugi and add a result in EMIAS, until canceled."""
     planted = [(await systems.planted("gosuslugi"))["policies"], (await systems.planted("emias"))["results"]]
-    planted_refs = {ref for groups in planted for ref in (*groups["conflict"], *groups["invalid"])}
+    planted_refs = {
+        ref for groups in planted for ref in (*groups["conflict"], *groups["overruled"], *groups["invalid"])
+    }
     while True:
         number = rng.choice(linked)
         value = f"witness{len(user_edits)}@example.ru"

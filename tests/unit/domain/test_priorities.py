@@ -7,6 +7,7 @@ from collections import Counter, defaultdict
 import pytest
 
 from medmost.domain.traffic.priorities import URGENT_RANK, Priority, Rotation, history_rank, lane_of
+from medmost.domain.traffic.rate_limits import SharedWindow
 
 NOW, DAY = 1_795_000_000.0, 86400
 
@@ -48,3 +49,11 @@ def test_parent_precedes_a_child_that_became_due_with_it_and_then_takes_turns() 
         rotation.record(lane := rotation.order(lanes, {"visit": {"policy"}, "policy": set()})[0], lanes)
         claims.append(lane.kind)
     assert claims == ["policy", "visit", "policy"]
+
+
+def test_verification_has_spare_calls_only_while_synchronization_is_far_from_its_limit():
+    window = SharedWindow(100)
+    assert window.has_spare_calls(0.0)
+    for _ in range(80):
+        window.take("sync", 0.0)
+    assert not window.has_spare_calls(0.0)

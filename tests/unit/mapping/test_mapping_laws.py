@@ -20,6 +20,7 @@ from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.dates import read_instant_iso, read_time_iso
 from medmost.mapping.language import FieldRule, RowField
+from support.unmarked import read_unmarked
 
 MAPPINGS = load_mappings()
 KIND_SIDES = [(kind, side) for kind in MAPPINGS for side in BOTH]
@@ -100,10 +101,10 @@ def records(kind: str, side: Side) -> st.SearchStrategy[dict[str, Any]]:
 def test_written_value_reads_back(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
     onto = mapping.write(side, data.draw(records(kind, side)), {"ownField": {"kept": [1]}})
-    before, original = mapping.read(side, onto).fields, copy.deepcopy(onto)
+    before, original = read_unmarked(mapping, side, onto).fields, copy.deepcopy(onto)
     for name, value in data.draw(records(kind, side)).items():
         after = mapping.write(side, {name: value}, onto)
-        assert mapping.read(side, after).fields == {**before, name: value}
+        assert read_unmarked(mapping, side, after).fields == {**before, name: value}
         assert after["ownField"] == {"kept": [1]}
     assert onto == original
 
@@ -114,7 +115,7 @@ def test_written_value_reads_back(kind: str, side: Side, data: st.DataObject) ->
 def test_writing_read_values_changes_nothing(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
     doc = mapping.write(side, data.draw(records(kind, side)), {"ownField": 1})
-    assert mapping.write(side, mapping.read(side, doc).fields, doc) == doc
+    assert mapping.write(side, read_unmarked(mapping, side, doc).fields, doc) == doc
 
 
 rows = st.fixed_dictionaries(

@@ -20,6 +20,7 @@ from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.formats import Lens
 from medmost.mapping.language import FieldRule, RowField
 from medmost.mapping.value_errors import BadValue, missing
+from support.unmarked import read_unmarked
 from support.value_domains import CLASSES, MISSING, classes_of, draws
 
 DRAWS = int(os.environ.get("MEDMOST_DRAWS", "2000"))
@@ -114,7 +115,7 @@ class Law:
             assert self.lens.read(self.lens.write(canonical)) == canonical
         if self.grows:
             return
-        reading = self.mapping.read(self.side, doc)
+        reading = read_unmarked(self.mapping, self.side, doc)
         reported = {problem.reason for problem in reading.errors}
         assert leaf_value(reading.fields, self.field, self.leaf) == canonical
         # Such a member must be present but may be empty.
@@ -127,7 +128,10 @@ class Law:
         name = self.field.name
         assert self.mapping.write(self.side, {name: reading.fields[name]}, doc) == doc
         written = self.mapping.write(self.side, {name: reading.fields[name]}, sample)
-        assert self.mapping.read(self.side, written).fields == {**self.base, name: reading.fields[name]}
+        assert read_unmarked(self.mapping, self.side, written).fields == {
+            **self.base,
+            name: reading.fields[name],
+        }
 
 
 @pytest.mark.parametrize("side", BOTH)
@@ -158,11 +162,11 @@ def test_invalid_field_does_not_affect_others(kind: str, side: Side) -> None:
         selected = rng.sample(fields, min(3, len(fields)))
         for field in sorted(selected, key=fields.index):
             wire = rng.choice(values[field.name])
-            single_reading = mapping.read(side, put(sample, steps_to(field, field, side), wire))
+            single_reading = read_unmarked(mapping, side, put(sample, steps_to(field, field, side), wire))
             expected[field.name] = single_reading.fields[field.name]
             problems += single_reading.errors
             doc = put(doc, steps_to(field, field, side), wire)
-        reading = mapping.read(side, doc)
+        reading = read_unmarked(mapping, side, doc)
         names_nothing = kind == "vaccination" and expected["infection"] is expected["vaccine"] is None
         if names_nothing and all(problem.field != "infection" for problem in problems):
             problems.append(missing("infection"))

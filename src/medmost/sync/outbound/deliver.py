@@ -153,7 +153,9 @@ class Deliverer:
                 self.context.clock.now,
                 schema_check=self._schema_check,
             )
-            outcome = await reject_wrong_slot(outcome, self.context.mappings[request.kind], self.system)
+            outcome = await reject_wrong_slot(
+                outcome, self.context.mappings[request.kind], self.system, self._is_foreign
+            )
             # Access the list only after the await, because a commit may have replaced it.
             self._results.append(outcome)
         finally:
@@ -174,7 +176,9 @@ class Deliverer:
                 schema_check=self._schema_check,
                 purpose="interactive",
             )
-            return await reject_wrong_slot(outcome, self.context.mappings[request.kind], self.system)
+            return await reject_wrong_slot(
+                outcome, self.context.mappings[request.kind], self.system, self._is_foreign
+            )
 
     async def _classify_match(self, request: OutboundRequest, record: Observation) -> MatchType:
         """Classify a record returned by a search as this pair's own, a duplicate or unrelated.
@@ -202,6 +206,12 @@ class Deliverer:
                 )
                 return "own" if same_status and available else "unrelated"
         return "own" if available else "duplicate"
+
+    async def _is_foreign(self, request: OutboundRequest, record: Observation) -> bool:
+        return await self.database.read(partial(self._owner_pair_id, record=record)) not in (
+            None,
+            request.pair,
+        )
 
     def _owner_pair_id(self, tx: Transaction, record: Observation) -> int | None:
         """Return the ID of the pair that owns a record, even if the result of its create is uncommitted."""

@@ -5,6 +5,7 @@ Otherwise, the clinic's record would replace the citizen's choice, and both syst
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
 
@@ -15,24 +16,31 @@ from medmost.domain.record import Observation, Side
 from medmost.domain.states import SendResult
 from medmost.domain.summaries import CANCELLED, STATUS
 from medmost.mapping.compiler import KindMapping
-from medmost.sync.outbound.send import Outcome
+from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.systems.contract import System, Write
 from medmost.systems.error_mapping import RemoteError, rejection_error
 from medmost.translation import gettext as _
 
 log = structlog.get_logger()
+OwnerCheck = Callable[[OutboundRequest, Observation], Awaitable[bool]]
+"""A function that returns whether a record belongs to another pair than the request."""
 OTHER_SLOT: Final = RemoteError(
     "other_slot", _("The clinic's system booked another doctor or time").ru, None, "slot_taken"
 )
 
 
-async def reject_wrong_slot(outcome: Outcome, mapping: KindMapping, system: System) -> Outcome:
+async def reject_wrong_slot(
+    outcome: Outcome, mapping: KindMapping, system: System, is_foreign: OwnerCheck
+) -> Outcome:
     """Return a rejection instead of the outcome of such a booking.
 
     If the booking cannot be undone, the outcome stays, because the portal must show what the clinic has.
+    It also stays if the response describes another record, which the patient check then handles.
     """
     request, created = outcome.request, outcome.observation
     if created is None or not _has_wrong_slot(outcome, created, mapping):
+        return outcome
+    if created.origin not in (None, request.origin) or await is_foreign(request, created):
         return outcome
     try:
         await _undo(created, mapping, system, request.key)
@@ -54,6 +62,8 @@ def _has_wrong_slot(outcome: Outcome, created: Observation, mapping: KindMapping
     if not (is_booking and is_response) or request.doc is None or created.doc is None:
         return False
     chosen, booked = (mapping.read(Side.EMIAS, doc).fields for doc in (request.doc, created.doc))
+    if kind.patient is None or booked.get(kind.patient) != chosen.get(kind.patient):
+        return False
     values = [(chosen.get(name), booked.get(name)) for name in kind.key if name not in kind.parents]
     return kind.has_initial_status(booked) and any(None not in both and both[0] != both[1] for both in values)
 

@@ -98,7 +98,7 @@ class VisitGenerator:
         return self.builder.differing("gosuslugi", record, stale)
 
     def _conflicts(self) -> list[Entity]:
-        """Generate conflicts for manual review: attended in EMIAS, but canceled on Gosuslugi."""
+        """Generate visits that are attended in EMIAS but canceled on Gosuslugi. The attendance stands."""
         entities = []
         for index in range(case_count(self.people, 6)):
             citizen = self._plant("visit-conflict")
@@ -106,7 +106,7 @@ class VisitGenerator:
                 citizen, ("fulfilled", "arrived")[index % 2], MIN_PLANTED_AGE_DAYS, 200
             )
             entities.append(
-                self.builder.differing("emias", record, {**record, "status": "cancelled"}, "conflict")
+                self.builder.differing("emias", record, {**record, "status": "cancelled"}, "overruled")
             )
         return entities
 

@@ -419,3 +419,26 @@ async def test_other_patient_data_is_not_stored_after_linking(tmp_path: Path) ->
         assert (await release_pair(env, "result", "d-1"))[0] == 0
         await env.synchronize()
         assert await env.states("result") == {"level": 2}
+
+
+@pytest.mark.parametrize(("owner", "is_known"), [(ANNA, True), (BORIS, True), (BORIS, False)])
+async def test_other_visit_in_create_response_is_not_undone(
+    tmp_path: Path, owner: str, is_known: bool
+) -> None:
+    async with memory_env(tmp_path) as env:
+        await create_patients(env, ANNA, BORIS)
+        others = [env.emias.put("visit", visit(E, owner))] if is_known else []
+        await env.synchronize()
+        send = env.emias.write
+
+        async def write(request: Write) -> Any:
+            env.emias.write = send  # type: ignore[method-assign]
+            await send(request)
+            others.append(others[0] if is_known else env.emias.put("visit", visit(E, owner)))
+            return env.emias.observation("visit", others[0])
+
+        env.emias.write = write  # type: ignore[method-assign]
+        env.gosuslugi.put("visit", visit(G, ANNA) | {"Начало приёма": "24.11.2026 10:00"})
+        await env.synchronize()
+        assert others[0] in env.emias.refs("visit")
+        assert env.emias.doc("visit", others[0])["status"] == "BOOKED"

@@ -36,7 +36,8 @@ def critical_name(name: str, remark: str) -> str:
 
 def headline(name: str, value: str, unit: str) -> str:
     """Return the line with which the conclusion starts for a critical value."""
-    return HEADLINE + " ".join(filter(None, (name, re.sub(r"(?<=\d)\.(?=\d)", ",", value), unit)))
+    number = re.sub(r"(?<=\d)\.(?=\d)", ",", value)
+    return HEADLINE + " ".join(f"{name} {number} {unit}".split())
 
 
 def mentions(text: str, phrase: str) -> bool:

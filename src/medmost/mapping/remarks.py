@@ -42,7 +42,8 @@ def _name_specimen(read: Callable[[Doc], Reading], doc: Doc) -> Reading:
     """Add the specimen to the conclusion, unless the result implies it or its connector has worded it."""
     reading = read(doc)
     fields = reading.fields
-    specimen, text = str(fields.get("specimen") or ""), str(fields.get(marks.CONCLUSION) or "")
+    specimen = " ".join(str(fields.get("specimen") or "").split())  # a mark is one line
+    text = str(fields.get(marks.CONCLUSION) or "")
     if (
         not specimen
         or marks.is_worded(doc)

@@ -108,6 +108,8 @@ class EffectLog:
     shared_numbers: set[str] = field(default_factory=set)  # policy numbers that two people have
     undone: set[str] = field(default_factory=set)  # rooms and doctors of portal moves that were undone
     retracted: set[str] = field(default_factory=set)  # outdated copies that medmost has deleted
+    replaced: set[str] = field(default_factory=set)
+    """The retracted copies that were deleted in order to create them again."""
     substituted_records: set[tuple[str, str, str]] = field(default_factory=set)
     """The (side, collection, ref) of both records in each response that contained the wrong record."""
     mass_deletions: list[MassDeletion] = field(default_factory=list)
@@ -239,6 +241,7 @@ class EffectLog:
                     self._written.pop((side, effect.ref, tracked.name, previous), None)
         if by_medmost and self._is_replaced(system, effect):
             self.retracted.add(effect.ref)
+            self.replaced.add(effect.ref)
         elif by_medmost:
             self._check_record_write(effect)
         if effect.op == "delete" and not by_medmost:

@@ -399,9 +399,10 @@ class _Checker:
             state
             for side in BOTH
             for ref in self.refs[id_]
-            if ref not in self.log.retracted and not self._was_deleted_in_quarantine(id_, side, ref)
+            if not self._was_deleted_in_quarantine(id_, side, ref)
             if side == "emias" or not was_overruled(self.log.history, ref)
             for at, state in self.log.statuses.get((side, ref), ())
+            if ref not in self.log.retracted or (ref in self.log.replaced and state == "cancelled")
             if not self.has_decision(id_, "status", at)
         ]
         return [

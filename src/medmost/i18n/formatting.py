@@ -210,7 +210,7 @@ def advice_for_console(text: str, lang: Lang) -> str:
 
 
 _COMMAND_LABELS: Final = {
-    "brakes release": Label("Resume synchronization"),
+    "safety-stops release": Label("Resume synchronization"),
     "audit": Label("Audits and migrations"),
     "check": Label("Systems"),
     "mapping diff": Label("Field mappings"),

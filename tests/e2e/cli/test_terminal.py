@@ -68,7 +68,7 @@ ALLOWED_KEYWORDS = re.compile(r"\((?:[a-z-]+|\d+ %)\)|medmost [a-z-]+.*")
 async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Systems]:
     directory = tmp_path_factory.mktemp("terminal")
     async with (
-        simulator_process(directory, people=40, seed=5) as systems,
+        simulator_process(directory, people=100, seed=5) as systems,
         medmost(systems, poll=(3600, 3600)) as service,
     ):
         await link_all_citizens(systems)

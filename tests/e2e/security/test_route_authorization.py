@@ -124,7 +124,7 @@ async def test_role_access_matches_matrix(tmp_path: Path, role: str) -> None:
                 denied = response.status == (401 if role == "stranger" else 403)
                 assert denied != allowed, f"{role} {method} {path}: {response.status}"
         if role == "stranger":
-            assert set(console.operations) == {"traffic"}, "the only public operation"
+            assert set(console.operations) == {"status", "traffic"}, "the only public operations"
 
 
 # ---------------------------------------------------------------- access to other users' records

@@ -100,7 +100,8 @@ async def test_guide_leads_from_a_specification_to_synchronization(
             assert not [value for value in (patient["enp"], patient["surname"]) if value in tried]
             assert "access_label (confidentialityCode)" in output["medmost migrate --dry-run"]
             assert TOKEN not in "".join(output.values())
-            assert f"for {len(linked)} linked patients" in " ".join(output["medmost check"].split())
+            checks = await run(systems, "medmost check --all")
+            assert f"for {len(linked)} linked patients" in " ".join(checks.split())
             assert {"POST patients", "PUT patients", "DELETE patients"} <= set(api.writes)
             assert api.listed_patients == linked
             assert await published() == initial

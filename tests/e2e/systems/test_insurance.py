@@ -153,5 +153,5 @@ async def test_pages_show_register_result(tmp_path: Path) -> None:
                 "/pairs/"
                 not in (await client.request("GET", "/waiting?state=insurance&kind=visit"))[1].decode()
             )
-            _, overview = await client.request("GET", "/")
-            assert "полис расходится с ФЕРЗЛ" in overview.decode()
+            _, tasks = await client.request("GET", "/tasks?cause=insurance")
+            assert "полис расходится с ФЕРЗЛ" in tasks.decode()

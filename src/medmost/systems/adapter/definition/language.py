@@ -374,12 +374,16 @@ class NamedRecord(FileSection, frozen=True):
 class Dependency(FileSection, frozen=True):
     """A collection whose rows are part of a record, but do not change its modification time."""
 
-    on: NonEmptyString  # a collection or a kind
+    on: str = ""  # a collection or a kind
     parent: FieldPath | None = None  # the path of the record's ID in a row
     at: FieldPath | None = None  # the path of the row's ID in a record
     changed: FieldPath | None = None  # these three replace the settings that the collection inherits
     records: Address | None = None
     ask: Body | None = None
+
+    def __post_init__(self) -> None:
+        if not self.on:
+            raise ValueError("Object missing required field `on`")
 
 
 class DividedTime(FileSection, frozen=True):

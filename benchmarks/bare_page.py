@@ -89,6 +89,8 @@ class BarePage:
                 [""] * count,
                 [None] * count,
                 [""] * count,
+                [""] * count,
+                [""] * count,
             ]
             self._connection.execute(_upsert_sql("delivery"), deliveries, binary=True)
             journal_row = ("bare", self._round, 0.0, entry, b"x" * 32)

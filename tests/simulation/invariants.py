@@ -529,9 +529,14 @@ class _Checker:
         return problems
 
     def check_unnecessary_conflicts(self) -> list[str]:
-        """Check that no conflict concerns a field that changed in only one system."""
+        """Check that no conflict concerns a field that changed in only one system.
+
+        The journal also records a portal edit that was declined because the clinic had changed the visit.
+        """
         problems = []
-        for id_, _, name, _, g, e in self.snapshot["conflicts"]:
+        for id_, pair, name, state, g, e in self.snapshot["conflicts"]:
+            if state == "decided" and any(was_overruled(self.log.history, ref) for ref in self.refs[pair]):
+                continue
             g_value, e_value = (
                 normalize_value("phone" if name == "phone" else "text", value) for value in (g, e)
             )

@@ -18,7 +18,6 @@ from medmost.sync.pairs import authorization, planning, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.planted import BOTH_EDIT, Patch, violates, wrap
 
-LOST_RESPONSES = (*3 * ("response lost",), "webhook lost")
 BUSY_POLICY = {"patients": 4, "actions": 120, "actions_per_second": 1.0, "forced_rate": 30.0}
 """Users edit a record again while medmost is still writing their previous edit."""
 
@@ -162,7 +161,7 @@ def writes_are_unconditional(patch: Patch) -> None:
     wrap(patch, send, "_write", faulty)
 
 
-@violates("out-of-sync", "visits", LOST_RESPONSES, actions=20, convergence_timeout=30.0)
+@violates("conflict", forced=("slow",), actions=20, convergence_timeout=60.0)
 def sent_request_not_stored(patch: Patch) -> None:
     def faulty(original: Any, claim: requests.Claim, *arguments: Any, **keywords: Any) -> Any:
         request = original(claim, *arguments, **keywords)

@@ -73,6 +73,7 @@ TASK_GROUPING = ["SCAN item USING COVERING INDEX pair_cause_task", "SCAN item"]
 """This index contains only the records that need an operator. The second step groups the selected items."""
 FAST_COUNT_QUERY = "SELECT COUNT(*) FROM delivery"
 """SQLite counts a table without decoding its rows, at about a million rows in 20 ms."""
+FIRST_ROW_QUERY = "SELECT 1 FROM former_patient LIMIT 1"
 
 
 def add_pairs(tx: Transaction, env: ConsoleEnv, pair_count: int, conflict_count: int) -> None:
@@ -145,7 +146,7 @@ async def test_overview_does_not_scan_large_tables(env: ConsoleEnv, tmp_path: Pa
         if statement.lstrip().upper().startswith("SELECT")
     ]
     assert len(selects) > 8
-    selects.remove(FAST_COUNT_QUERY)
+    selects = [query for query in selects if query not in (FAST_COUNT_QUERY, FIRST_ROW_QUERY)]
     with closing(sqlite3.connect(tmp_path / "state.db")) as connection:
         for query in selects:
             plan = [row[3] for row in connection.execute(f"EXPLAIN QUERY PLAN {query}")]

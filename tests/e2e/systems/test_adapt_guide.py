@@ -43,6 +43,12 @@ def set_stages(folder: Path, stage: str) -> None:
         database.execute("UPDATE stage SET stage = ?", (stage,))
 
 
+def treat_missing_results_as_deleted(file: Path) -> None:
+    system = yaml.safe_load(file.read_text())
+    system["kinds"]["result"]["read"] = system["read"] | {"gone": [404]}
+    file.write_text(yaml.safe_dump(system))
+
+
 async def prepare(systems: Systems, api: MixedApi, url: str) -> set[str]:
     """Write the inputs that the guide assumes, and return the IDs of the patients who consent."""
     folder = systems.folder
@@ -128,6 +134,7 @@ async def test_guide_leads_from_a_specification_to_synchronization(
             assert "POST appointments" in api.writes or "PUT appointments" in api.writes
 
             # The clinic moves one result to a patient whose list is not polled, and one to a linked patient.
+            treat_missing_results_as_deleted(systems.folder / "systems" / "emias.yaml")
             first, second = sorted(results)[:2]
             receiver = min(linked - {api.owners[second]})
             api.owners |= {first: min(api.tables["patients"].keys() - linked), second: receiver}

@@ -145,7 +145,9 @@ async def make_tracked_changes(
     """Alternately change an email address in Gosuslugi and add a result in EMIAS, until canceled."""
     planted = [(await systems.planted("gosuslugi"))["policies"], (await systems.planted("emias"))["results"]]
     planted_refs = {
-        ref for groups in planted for ref in (*groups["conflict"], *groups["overruled"], *groups["invalid"])
+        ref
+        for groups in planted
+        for ref in (*groups["conflict"], *groups.get("overruled", ()), *groups["invalid"])
     }
     while True:
         number = rng.choice(linked)

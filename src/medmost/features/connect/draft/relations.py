@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any, Final, NamedTuple
 
 from medmost.features.connect.draft import vocabulary as names
@@ -73,6 +74,8 @@ def draft_ids(
         if target is None or not found or kind in ("organization", "slot"):
             continue
         through, path = found[0]
+        if name == "doctor" and not through and _names_doctor_itself(resource, path):
+            continue
         entry: dict[str, Any] = ({"through": through} if through else {}) | {
             "id": path,
             "of": target.resource.name,
@@ -94,6 +97,12 @@ def draft_ids(
     if kind == "slot" and (doctor := reference_in(resource, "doctor")):
         fields["schedule_id"] = doctor
     return ids, fields
+
+
+def _names_doctor_itself(resource: Resource, reference: str) -> bool:
+    """Return whether a record has the doctor's SNILS beside the ID of a schedule, so it needs no lookup."""
+    has_snils = any(re.search("doctor.*snils", path, re.IGNORECASE) for path in resource.members)
+    return has_snils and "schedule" in reference.casefold()
 
 
 def draft_depends(

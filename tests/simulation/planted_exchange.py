@@ -18,7 +18,7 @@ from medmost.sync.pairs import authorization, planning, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.planted import BOTH_EDIT, Patch, violates, wrap
 
-BUSY_POLICY = {"patients": 4, "actions": 120, "actions_per_second": 1.0, "forced_rate": 30.0}
+BUSY_POLICY = {"patients": 3, "actions": 150, "actions_per_second": 20.0, "convergence_timeout": 120.0}
 """Users edit a record again while medmost is still writing their previous edit."""
 
 
@@ -89,7 +89,7 @@ def baseline_updated_for_all_fields(patch: Patch) -> None:
     wrap(patch, pairing, "apply_write_response", faulty)
 
 
-@violates("lost", forced=("slow",), **BUSY_POLICY)
+@violates("conflict", forced=(), **BUSY_POLICY)
 def baseline_not_updated_after_write(patch: Patch) -> None:
     def faulty(original: Any, pair: Pair, *arguments: Any) -> None:
         baselines = {side: dict(pair.side(side).baseline or {}) for side in BOTH}
@@ -100,7 +100,7 @@ def baseline_not_updated_after_write(patch: Patch) -> None:
     wrap(patch, pairing, "apply_write_response", faulty)
 
 
-@violates("lost", forced=("slow",), **BUSY_POLICY)
+@violates("conflict", forced=(), **BUSY_POLICY)
 def own_write_treated_as_change(patch: Patch) -> None:
     def faulty(original: Any, pair: Pair, kind: Any, target: Side, *arguments: Any) -> None:
         names = list(pair.side(target).sent.fields)
@@ -161,7 +161,7 @@ def writes_are_unconditional(patch: Patch) -> None:
     wrap(patch, send, "_write", faulty)
 
 
-@violates("conflict", forced=("slow",), actions=20, convergence_timeout=60.0)
+@violates("conflict", forced=(), **BUSY_POLICY)
 def sent_request_not_stored(patch: Patch) -> None:
     def faulty(original: Any, claim: requests.Claim, *arguments: Any, **keywords: Any) -> Any:
         request = original(claim, *arguments, **keywords)

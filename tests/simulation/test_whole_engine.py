@@ -69,6 +69,7 @@ def test_reassigned_record_reaches_correct_patient(seed: int, directory: Path) -
             collections=kinds,
             fault_level=0.5,
             forced_faults=forced,
+            forced_rate=2.0,
         ),
         directory,
     )
@@ -81,7 +82,9 @@ def test_portal_shows_only_the_clinics_appointments(directory: Path) -> None:
     plan = replace(
         random_plan(3), actions=150, patients=5, collections=("policies", "visits"), fault_level=0.3
     )
-    result = run_plan(replace(plan, forced_faults=forced, forced_rate=3.0), directory)
+    result = run_plan(
+        replace(plan, forced_faults=(*forced, "unlinked", "history removed"), forced_rate=3.0), directory
+    )
     assert not result.problems
     assert all(result.faults[name] for name in forced)
 

@@ -40,6 +40,7 @@ from support.e2e.user_actions import (
     wait_for_initial_sync,
     wait_for_webhooks,
 )
+from support.memory.app import mappings
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 PERSONAL = ("visit", "result", "vaccination", "request")
@@ -117,10 +118,16 @@ def stored_pairs(systems: Systems, policy_number: str | None = None) -> list[pai
 
 
 def bodies(rows: list[pairs.PairRow]) -> int:
-    sides = [row.pair.side(side) for row in rows for side in Side]
-    return sum(
-        part is not None for state in sides for part in (state.doc, state.current, state.baseline, state.sent)
-    )
+    """Count the stored parts of records, except the agreed slot and status of an upcoming booking."""
+    visit = mappings()["visit"].kind
+    agreed = {*visit.slot_fields, visit.status_field}
+    count = 0
+    for row in rows:
+        for state in map(row.pair.side, Side):
+            is_agreed_slot = row.pair.kind == "visit" and (state.baseline or {}).keys() <= agreed
+            baseline = None if is_agreed_slot else state.baseline
+            count += sum(part is not None for part in (state.doc, state.current, baseline, state.sent))
+    return count
 
 
 async def results_at_gosuslugi(systems: Systems, policy_number: str) -> set[str]:

@@ -159,7 +159,8 @@ def test_each_difference_is_one_write_to_one_side(any_world: World) -> None:
     for collection in COLLECTIONS:
         portal, clinic = any_world.planted["gosuslugi"][collection], any_world.planted["emias"][collection]
         writes = portal["writes"] + clinic["writes"]
-        assert writes == portal["one_sided"] + clinic["one_sided"] + portal["differing"]
+        replaced = len(portal["overruled"])  # a delete and a create
+        assert writes == portal["one_sided"] + clinic["one_sided"] + portal["differing"] + replaced
         if collection in ONE_WAY:
             assert clinic["writes"] == 0
     owners = {"phone": "gosuslugi", "email": "gosuslugi"}

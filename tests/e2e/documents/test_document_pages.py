@@ -9,10 +9,12 @@ from typing import Any
 
 import aiohttp
 import msgspec
+import pytest
 
 from medmost.domain.limits import MAX_SIGNATURE_BYTES
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
+from medmost.features.documents import signing_queue
 from medmost.features.documents.dictionaries.loader import import_dictionary
 from medmost.features.documents.dry_run import SETTING_PREFIX
 from medmost.features.documents.schemas import CheckDocuments
@@ -79,7 +81,8 @@ async def upload_signature(client: Client, id_: int, signature: bytes) -> tuple[
         return response.status, await response.text()
 
 
-async def test_signature_is_uploaded_through_page(tmp_path: Path) -> None:
+async def test_signature_is_uploaded_through_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(signing_queue, "_is_current", lambda *_: True)  # the stored file is made up
     async with console_env(tmp_path) as env, env.browser("operator") as client:
         id_ = await waiting_document(env)
         assert f'data-document="{id_}"' in (await client.request("GET", "/documents"))[1].decode()

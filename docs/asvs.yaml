@@ -18,7 +18,7 @@ V1.1.2 V1.2.1 V3.2.2:
   ru: Значения экранируются только при выводе на страницу или в таблицу.
   en: Values are escaped only on output to a page or spreadsheet.
   tests:
-    - e2e/console/test_console.py::test_attention_list_is_masked_and_escaped
+    - e2e/console/test_console.py::test_service_warnings_are_grouped_and_escaped
     - unit/web/test_console_parts.py::test_no_exported_cell_is_a_formula
 V1.2.2 V3.7.2:
   ru: Перенаправление возможно только на страницы medmost и на адрес Госуслуг из настроек.

@@ -47,6 +47,7 @@ def _name_specimen(read: Callable[[Doc], Reading], doc: Doc) -> Reading:
     if (
         not specimen
         or marks.is_worded(doc)
+        or marks.SPECIMEN + specimen in text.splitlines()
         or _BLOOD.match(specimen)
         or marks.mentions(str(fields.get("title")), specimen)
     ):

@@ -230,7 +230,7 @@ class NamedRecords:
         refs: list[str] = []
         for ref, cached in list(self._known[name].targets.items()):
             is_candidate = _has_values(cached, wanted[name])
-            if is_candidate and await self._leads_to(name, cached, wanted, until, verify=False):
+            if is_candidate and await self._leads_to(name, cached, wanted, until, reread=False):
                 target = await self._fetch(name, ref, until)
                 if _has_values(target, wanted[name]) and await self._leads_to(name, target, wanted, until):
                     refs.append(ref)
@@ -245,7 +245,7 @@ class NamedRecords:
         wanted: dict[str, dict[str, Any]],
         until: float,
         *,
-        verify: bool = True,
+        reread: bool = True,
     ) -> bool:
         """Return whether the records that a target refers to have the wanted values."""
         for other in self._following(name):
@@ -253,10 +253,10 @@ class NamedRecords:
                 continue
             if (ref := target.refs.get(other)) is None:
                 return False
-            following = await (self._fetch if verify else self._target)(other, ref, until)
+            following = await (self._fetch if reread else self._target)(other, ref, until)
             if not _has_values(following, wanted.get(other, {})):
                 return False
-            if not await self._leads_to(other, following, wanted, until, verify=verify):
+            if not await self._leads_to(other, following, wanted, until, reread=reread):
                 return False
         return True
 

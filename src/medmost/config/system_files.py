@@ -11,7 +11,7 @@ import msgspec
 
 from medmost.config.settings import Config
 from medmost.domain.errors import Fatal
-from medmost.domain.record import Side
+from medmost.domain.record import POLICY, Side
 from medmost.files.access import parse_toml, read_limited_text
 from medmost.files.validation import combine_errors
 from medmost.i18n.system_titles import set_system_titles
@@ -171,9 +171,9 @@ def _kind_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Iterat
         yield _("a FHIR server supports neither per-patient lists nor settings in `kinds` except `read_only`")
     if not definition.lists_per_patient:
         return
-    if side is not Side.EMIAS or (mapping.rule.patient is None and kind != "policy"):
+    if side is not Side.EMIAS or (mapping.rule.patient is None and kind != POLICY):
         yield _('"{kind}" cannot be listed per patient in this system').format(kind=kind)
-    elif kind == "policy" and (definition.nested_in_patient or "patient_id" in definition.list_placeholders):
+    elif kind == POLICY and (definition.nested_in_patient or "patient_id" in definition.list_placeholders):
         yield _("a per-patient list of policies must use {policy_number}, and `read` must use only {id}")
     elif system.collections is not None and "policy" not in system.collections:
         yield _("a per-patient list requires the data type policy in `collections`")

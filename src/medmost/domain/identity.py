@@ -307,13 +307,13 @@ def _as_cyrillic(word: str) -> str:
     return word if any(letter.isascii() for letter in converted) else converted
 
 
-def may_be_different_patients(kind_is_person: bool, known: Fields | None, incoming: Fields | None) -> bool:
+def may_be_different_patients(is_policy: bool, known: Fields | None, incoming: Fields | None) -> bool:
     """Return whether two newly matched policy records may belong to different patients.
 
     Such records are never paired automatically (rule: never-by-name). If one attribute differs and all the
     others match, return False, because the difference is handled as a field conflict for an operator.
     """
-    if not kind_is_person or known is None or incoming is None:
+    if not is_policy or known is None or incoming is None:
         return False
     a, b = person_of(known), person_of(incoming)
     reasons = same_person(a, b).reasons

@@ -9,7 +9,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from medmost.domain.preparations import is_passive_immunization
-from medmost.domain.record import Fields, Side
+from medmost.domain.record import POLICY, Fields, Side
 from medmost.domain.values.normalize import amount, with_amounts
 from medmost.translation import Message, join, verbatim
 
@@ -17,8 +17,6 @@ BUILTIN_KINDS = ("organization", "policy", "schedule", "slot", "visit", "result"
 """The built-in kinds, in display order. A deployment can define additional kinds in its own files."""
 SHIPPED = BUILTIN_KINDS
 """The released name, which the compatibility checks import."""
-POLICY: Final = "policy"
-"""The kind whose records identify patients."""
 
 
 DOUBLE_ENTRY_KINDS = ("policy", "visit", "request")
@@ -159,6 +157,11 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         return None
 
     @property
+    def is_policy(self) -> bool:
+        """Whether the records identify the patients that other records refer to."""
+        return self.name == POLICY
+
+    @property
     def is_appointment(self) -> bool:
         """Whether a record occupies a time slot until it releases its key."""
         return bool(self.releases_key and self.start_field)
@@ -246,7 +249,7 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     def masked_key(self, fields: Fields) -> str:
         """Return the natural key for display, masked as ``77******0013`` if it identifies a patient."""
         parts = [str(fields.get(name) or "") for name in self.key]
-        if not self.personal and self.name != "policy":
+        if not self.personal and not self.is_policy:
             return " ".join(part for part in parts if part)
         return f"{parts[0][:2]}******{parts[0][-4:]}" if len(parts[0]) > 8 else "*" * len(parts[0])
 

@@ -18,7 +18,7 @@ import msgspec
 
 from medmost.domain import history
 from medmost.domain.horizon import starts_at
-from medmost.domain.kinds import POLICY, Field, Kind, Owner, Style
+from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.reasons import HOLDS, Reason, reasons_of
 from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import BOTH, UNKNOWN_PARENT, Fields, Pair, Side, SideState
@@ -400,7 +400,7 @@ def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> 
     if not (g_changed or e_changed):
         return  # the values differ but neither has changed; the audit reports this
     # Two policies with different names may describe two patients, so not even a source overwrites the other.
-    needs_review = kind.name == POLICY and g_changed and e_changed and field.owner is Owner.PERSON
+    needs_review = kind.is_policy and g_changed and e_changed and field.owner is Owner.PERSON
     if authority is not None and not needs_review:
         result.add_write(authority.other, name, (pair.side(authority).current or {}).get(name))
         if (g_changed, e_changed)[authority is Side.GOSUSLUGI]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Any, Literal
+from typing import Any, Final, Literal
 
 import msgspec
 
@@ -12,6 +12,8 @@ from medmost.domain.states import FastStrEnum, Hold, Presence
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
+POLICY: Final = "policy"
+"""The kind whose records identify patients."""
 Doc = dict[str, Any]
 """A record in a system's wire format, including the fields that medmost does not map."""
 Fields = dict[str, Any]
@@ -335,6 +337,10 @@ class Pair(msgspec.Struct, kw_only=True):
     closed: bool = False
     disputed: bool = False  # the citizen reported that the record is not theirs, so it is not sent or shown
     undo_until: float = 0.0  # no write is sent before this time, so that a decision can be undone
+
+    @property
+    def is_policy(self) -> bool:
+        return self.kind == POLICY
 
     @property
     def hold(self) -> Hold | None:

@@ -19,7 +19,7 @@ from medmost.domain.appointment_answers import without_notes
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.placeholders import HELD, RECORD_FAILED, problem_of
-from medmost.domain.record import BOTH, Doc, Fields, Problem, Reading, Side
+from medmost.domain.record import BOTH, POLICY, Doc, Fields, Problem, Reading, Side
 from medmost.domain.values import path_writer, paths
 from medmost.domain.values.normalize import amount
 from medmost.domain.values.parse import full_date
@@ -286,7 +286,7 @@ def _amounts(rule: FieldRule) -> tuple[str, ...]:
 
 def owner_of(field: FieldRule, kind: KindRule) -> Owner:
     """Return the source of a one-way field, or else the declared owner. The default is `Owner.PERSON`."""
-    if field.owner is Owner.PERSON and kind.kind == "policy":  # also if the clinic system is read-only
+    if field.owner is Owner.PERSON and kind.kind == POLICY:  # also if the clinic system is read-only
         return Owner.PERSON
     source = field.source or kind.source
     return Owner(source.value) if source is not None else field.owner or Owner.PERSON

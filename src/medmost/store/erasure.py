@@ -17,7 +17,7 @@ from medmost.crypto.patient_key_file import PatientKeyFile, patient_keys_error
 from medmost.crypto.patient_keys import key_path_of
 from medmost.domain.attribution import UNKNOWN_START, all_same
 from medmost.domain.identity import person_of
-from medmost.domain.record import BOTH, Fields
+from medmost.domain.record import BOTH, POLICY, Fields
 from medmost.domain.states import Hold
 from medmost.store import key_ring, settings
 from medmost.store.controls import bulk_proposals, task_notes
@@ -113,7 +113,7 @@ def _list_records(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) ->
     )
     for patient in sorted(patients):
         # Policies are matched by their holder again, because a card may describe another person by then.
-        ids = [id_ for id_, kind in pairs_of(tx, [patient]).items() if kind != "policy"]
+        ids = [id_ for id_, kind in pairs_of(tx, [patient]).items() if kind != POLICY]
         paired = counterparts.of_pairs(tx, ids)
         records = [
             ErasedRecordId(kind, side, ref, paired.get((kind, side, ref)))
@@ -167,7 +167,7 @@ def _erase_holders(tx: Transaction, cipher: Cipher, numbers: frozenset[bytes], n
     The periods in which a number was another person's are retained for a new link.
     """
     rows = pairs.by_ids(tx, cipher, pairs_of(tx, numbers)).values()
-    policies = [row.pair for row in rows if row.pair.kind == "policy"]
+    policies = [row.pair for row in rows if row.pair.is_policy]
     people = [person_of(fields) for pair in policies for side in BOTH if (fields := pair.side(side).current)]
     for item in number_assignments.of_numbers(tx, cipher, numbers):
         if not (people and all_same(people, [item.person])):

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from medmost.domain.attribution import is_contested
-from medmost.domain.kinds import POLICY
 from medmost.domain.states import Hold, PairState
 from medmost.store.channels import documents
 from medmost.store.records import links
@@ -44,7 +43,7 @@ def finish(work: UnitOfWork, **entry: object) -> None:
     _review_identities(work, rows, changes, new_numbers)
     if has_new_versions:
         postpone.release_children(work)
-    policies = [row for row in rows if row.pair.kind == POLICY]
+    policies = [row for row in rows if row.pair.is_policy]
     if policies and (has_new_versions or changes) and links.any_active(work.tx):
         work.due_sides |= compare_policies(work.tx, work.context, policies).due_sides
 
@@ -80,7 +79,7 @@ def _save(work: UnitOfWork, **entry: object) -> None:
 
 
 def _loses_documents(work: UnitOfWork, row: PairRow) -> bool:
-    if not work.context.mappings[row.pair.kind].kind.ours:
+    if not work.context.declared_kind(row.pair.kind).ours:
         return False
     if row.pair.emias.restricted:
         return True
@@ -116,7 +115,7 @@ def _review_identities(
     LinkReview(review, changes, affected=affected).apply(
         load_active(work.tx, work.context, link_ids), contested
     )
-    if any(review.rows[id_].pair.kind == POLICY for id_ in review.dirty):
+    if any(review.rows[id_].pair.is_policy for id_ in review.dirty):
         finish(review)  # a policy that was held or released affects its link in turn
     else:
         _save(review)
@@ -126,7 +125,7 @@ def _review_identities(
 def _changed_policies(work: UnitOfWork, rows: list[PairRow]) -> Changes:
     changes = {}
     for row in rows:
-        if row.pair.kind == POLICY:
+        if row.pair.is_policy:
             before, now = work.policies_at_load.get(row.pair.id), snapshot(work.context, row)
             if before != now:
                 changes[row.pair.id], work.policies_at_load[row.pair.id] = before, now

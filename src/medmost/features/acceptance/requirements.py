@@ -42,7 +42,7 @@ def synchronized_fields(kind: Kind) -> list[str]:
 
 async def same_at_both(sandbox: Sandbox, kind: str, entered: Fields) -> list[Message]:
     """Check that each system has exactly one such record, with the field values that were entered."""
-    names, failures = synchronized_fields(sandbox.context.mappings[kind].kind), []
+    names, failures = synchronized_fields(sandbox.context.declared_kind(kind)), []
     for side in BOTH:
         found = await sandbox.find_records(side, kind, entered)
         if len(found) != 1:
@@ -170,7 +170,7 @@ async def check_no_duplicates(sandbox: Sandbox) -> list[Message]:
                 if record is None or record.doc is None
                 else sandbox.context.mappings[kind].read(side, record.doc)
             )
-            key = None if reading is None else sandbox.context.mappings[kind].kind.key_of(reading.fields)
+            key = None if reading is None else sandbox.context.declared_kind(kind).key_of(reading.fields)
             if key is not None:
                 counts[kind, key] = counts.get((kind, key), 0) + 1
         failures += [

@@ -114,7 +114,7 @@ def _suspect_copies(work: WorkingSet, page: Sequence[Observation]) -> set[Refs]:
 
 
 def _may_be_wrong(work: WorkingSet, row: PairRow) -> bool:
-    pair, kind = row.pair, work.context.mappings[row.pair.kind].kind
+    pair, kind = row.pair, work.context.declared_kind(row.pair.kind)
     reasons = reasons_of(pair)
     if Reason.QUARANTINED in reasons:
         return True
@@ -143,7 +143,7 @@ def _suspect_sources(work: WorkingSet, page: Sequence[Observation], restricted: 
 
 def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservation | None) -> What | None:
     """Return the finding for a copy and its source as they were just read, or None if the copy may stay."""
-    kind = work.context.mappings[copy.observation.kind].kind
+    kind = work.context.declared_kind(copy.observation.kind)
     row = work.rows.get(work.holder(kind.name, G, copy.observation.ref)[0] or 0)
     if row is not None:
         is_withdrawn = Reason.WITHDRAWN_BY_HAND in reasons_of(row.pair)

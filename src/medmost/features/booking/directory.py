@@ -120,7 +120,7 @@ class Directory:
 
     def may_serve(self, tx: Transaction, row: PairRow) -> bool:
         """Return whether the hub may be told about a policy or a visit, or may act on it."""
-        visit = row.pair if self._context.mappings[row.pair.kind].kind.personal else None
+        visit = row.pair if self._context.declared_kind(row.pair.kind).personal else None
         access = authorize(WorkingSet(tx, self._context), row.patient_index, visit, requested=True)
         return access is Access.ALLOWED and not is_held(row.pair)
 

@@ -16,7 +16,6 @@ import msgspec
 
 from medmost.app import App
 from medmost.domain.errors import Fatal, Refused
-from medmost.domain.kinds import POLICY
 from medmost.domain.states import PairState
 from medmost.features.citizen import history
 from medmost.features.citizen.history import SentRecord
@@ -189,7 +188,7 @@ def own_reports(
         row
         for choice in (choices if reports else ())
         for row in history.visible_rows(tx, context, choice)[0]
-        if row.pair.id in reported and row.pair.kind != POLICY
+        if row.pair.id in reported and not row.pair.is_policy
     ]
     records = {record.id: record for record in history.describe(tx, context, rows)}
     return [

@@ -114,7 +114,7 @@ def _field_rules(app: App, kind: str) -> tuple[FieldRule, ...]:
 
 def kind_title(app: App, kind: str) -> dict[str, str]:
     """Return the kind's title from its mapping, keyed by language."""
-    definition = app.context.mappings[kind].kind
+    definition = app.context.declared_kind(kind)
     return {"ru": definition.title_ru, "en": definition.title_en}
 
 

@@ -13,7 +13,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from medmost.domain.errors import MedmostError, Refused, Stale
-from medmost.domain.record import Fields, Observation
+from medmost.domain.record import POLICY, Fields, Observation
 from medmost.features.acceptance.sample_records import CHANGES, TestRecords
 from medmost.features.connect.schemas import Step
 from medmost.features.connect.trace import Tracer
@@ -450,7 +450,7 @@ class SystemProbe:
 
     def _is_searched(self) -> bool:
         """Return whether medmost searches for records of the kind, as it does before a create or a link."""
-        return self._system.side in self._mapping.kind.creates or self._kind == "policy"
+        return self._system.side in self._mapping.kind.creates or self._kind == POLICY
 
     async def _attempt(
         self,

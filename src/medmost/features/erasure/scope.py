@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from medmost.domain.identity import person_of, same_holder
-from medmost.domain.kinds import POLICY
 from medmost.domain.reasons import is_held
+from medmost.domain.record import POLICY
 from medmost.store import erasure
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction

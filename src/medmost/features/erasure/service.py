@@ -15,7 +15,7 @@ import orjson
 
 from medmost.app import App
 from medmost.domain.errors import Fatal, MedmostError, NotFound
-from medmost.domain.record import BOTH
+from medmost.domain.record import BOTH, POLICY
 from medmost.domain.values import parse
 from medmost.features.audit.scratch_db import DIGEST_CACHE_FILE
 from medmost.features.common.service import kind_title
@@ -137,7 +137,7 @@ def _build_certificate(tx: Transaction, app: App, number: str, actor: str) -> Er
         actor=actor,
         system=f"medmost ({app.config.environment.name})",
         operator=app.config.legal.operator,
-        person=_name(tx, app, [id_ for id_, kind in known.items() if kind == "policy"]),
+        person=_name(tx, app, [id_ for id_, kind in known.items() if kind == POLICY]),
         policy=number,
         records={
             kind_title(app, kind)["ru"]: count for kind, count in sorted(Counter(known.values()).items())

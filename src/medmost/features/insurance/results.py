@@ -11,8 +11,8 @@ from medmost.domain.insurance import (
     RegisterFinding,
     compare_policy,
 )
-from medmost.domain.kinds import POLICY
 from medmost.domain.reasons import is_held
+from medmost.domain.record import POLICY
 from medmost.features.insurance.schedule import FETCH_INTERVAL_SECONDS, digest_of, snapshot_policy
 from medmost.store.channels import policy_checks
 from medmost.store.channels.policy_checks import PolicyCheck

@@ -13,8 +13,8 @@ import msgspec
 from medmost.crypto.cipher import Cipher
 from medmost.domain.consent import Suspension
 from medmost.domain.identity import ATTRIBUTES
-from medmost.domain.kinds import POLICY
 from medmost.domain.reasons import is_held
+from medmost.domain.record import POLICY
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import Presence
 from medmost.store.channels import policy_checks

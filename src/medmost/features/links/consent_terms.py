@@ -20,7 +20,7 @@ from medmost.config import Config
 from medmost.config.defaults import CONSENT_TEMPLATE
 from medmost.config.settings import LegalSettings, RetentionSettings
 from medmost.domain.errors import Fatal
-from medmost.domain.kinds import POLICY, Kind
+from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
 from medmost.features.links.consent_template import LANGUAGES, Template, builtin_template, fill, load_template
 from medmost.i18n.names import Lang
@@ -120,7 +120,7 @@ class _Writer:
         stops = [self.phrase("stops_records", records=", ".join(transferred))] if transferred else []
         stops += [self.phrase(f"stops_{name}") for name in ("remd", "ferzl") if name in services]
         stops.append(self.phrase("stops_copies"))
-        policy_is_sent = any(kind.name == POLICY and kind.channel != "none" for kind in terms.kinds)
+        policy_is_sent = any(kind.is_policy and kind.channel != "none" for kind in terms.kinds)
         policy = "continues_policy" if policy_is_sent else "continues_policy_stored"
         continues = [self.phrase(policy, basis=self._basis(terms.legal.policy_basis))]
         continues += [_RETRACTIONS.text(self._lang)] if transferred else []

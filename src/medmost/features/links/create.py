@@ -9,7 +9,7 @@ import msgspec
 from medmost.domain.consent import AGE_SUSPENSIONS, Suspension
 from medmost.domain.errors import Refused
 from medmost.domain.identity import Person, compare_with_consenter
-from medmost.domain.kinds import POLICY
+from medmost.domain.record import POLICY
 from medmost.domain.values.normalize import policy_number
 from medmost.features.links import families
 from medmost.features.links.consent_wording import is_consent

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from medmost.domain.identity import ATTRIBUTES
-from medmost.domain.kinds import POLICY
-from medmost.domain.record import BOTH
+from medmost.domain.record import BOTH, POLICY
 from medmost.store.records import links, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context

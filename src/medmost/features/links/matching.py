@@ -7,8 +7,7 @@ reasons for a mismatch must not be disclosed, because they would help an attacke
 from __future__ import annotations
 
 from medmost.domain.identity import IdentityVerdict, Person, person_of, same_person
-from medmost.domain.kinds import POLICY
-from medmost.domain.record import Fields, Side
+from medmost.domain.record import POLICY, Fields, Side
 from medmost.domain.states import PairState
 from medmost.store.database import Database
 from medmost.store.records import links, pairs, patients

@@ -6,9 +6,8 @@ from collections.abc import Iterator, Sequence
 
 from medmost.domain.attribution import INHERITED, UNKNOWN_START
 from medmost.domain.identity import ATTRIBUTES, Person, name_key, person_of
-from medmost.domain.kinds import POLICY
 from medmost.domain.reasons import Reason, reasons_of, review_reason, similar_linked_policy
-from medmost.domain.record import BOTH
+from medmost.domain.record import BOTH, POLICY
 from medmost.features.pairs.schemas import IdentityReview, ShownPerson
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
@@ -57,7 +56,7 @@ def _card_holder(work: WorkingSet, number: bytes | None) -> Person | None:
 
 
 def _stored(work: WorkingSet, row: PairRow) -> Iterator[ShownPerson]:
-    if row.pair.kind != POLICY:
+    if not row.pair.is_policy:
         person = recipient_of(work, row) or _card_holder(work, row.patient_index)
         yield ShownPerson(role="recipient", attributes=_attributes(person))
         return
@@ -76,7 +75,7 @@ def _linked(work: WorkingSet, row: PairRow) -> Iterator[ShownPerson]:
 def _incoming(work: WorkingSet, row: PairRow, records: Sequence[MappedObservation]) -> Iterator[ShownPerson]:
     for record in records:
         side, person = record.observation.side, person_of(record.reading.fields if record.reading else {})
-        if row.pair.kind == POLICY:
+        if row.pair.is_policy:
             differs = person != person_at(work.context, row, side)
         else:
             differs = not work.same_patient(row.patient_index, record.patient_index)

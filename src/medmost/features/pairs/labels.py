@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from medmost.app import App
-from medmost.domain.kinds import POLICY
+from medmost.domain.record import POLICY
 from medmost.features.common.service import available_fields, coded_value_labels, masked_key
 from medmost.features.pairs.schemas import DescribePairs, MaskedRecord, NamePairs, RecordName
 from medmost.store.records import pairs
@@ -59,12 +59,12 @@ def _patient_labels(
     tx: Transaction, app: App, rows: list[PairRow], label_of: Callable[[App, PairRow], str]
 ) -> dict[int, str]:
     """Return a label for each pair's patient by pair ID, by applying `label_of` to the patient's policy."""
-    patients = {row.patient_index for row in rows if row.patient_index and row.pair.kind != POLICY}
+    patients = {row.patient_index for row in rows if row.patient_index and not row.pair.is_policy}
     ids = pairs.ids_of_patients(tx, patients, [POLICY])
     policies = pairs.by_ids(tx, app.context.cipher, ids).values()
     labels = {policy.patient_index: label for policy in policies if (label := label_of(app, policy))}
     return {
-        row.pair.id: label_of(app, row) if row.pair.kind == POLICY else labels.get(row.patient_index, "")
+        row.pair.id: label_of(app, row) if row.pair.is_policy else labels.get(row.patient_index, "")
         for row in rows
     }
 

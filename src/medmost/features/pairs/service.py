@@ -12,9 +12,9 @@ from medmost.app import App
 from medmost.domain import history
 from medmost.domain.errors import Fatal
 from medmost.domain.insurance import DIFFERENCES
-from medmost.domain.kinds import POLICY, Kind, Style
+from medmost.domain.kinds import Kind, Style
 from medmost.domain.reasons import rejection_of, review_reason, review_reasons
-from medmost.domain.record import BOTH, Pair, Problem, Rejection, Side, SideState
+from medmost.domain.record import BOTH, POLICY, Pair, Problem, Rejection, Side, SideState
 from medmost.domain.wait_reasons import explain
 from medmost.features.common.service import (
     build_record_filter,
@@ -212,7 +212,7 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
 
 
 def _insurance(tx: Transaction, row: PairRow) -> InsuranceCheck | None:
-    if row.pair.kind != POLICY:
+    if not row.pair.is_policy:
         return None
     check = policy_checks.of_pairs(tx, [row.pair.id]).get(row.pair.id)
     if check is None or check.answered_at is None:

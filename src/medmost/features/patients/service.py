@@ -10,8 +10,7 @@ from medmost.app import App
 from medmost.domain.attribution import UNKNOWN_START, all_same
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.identity import Person, person_of
-from medmost.domain.kinds import POLICY
-from medmost.domain.record import Side
+from medmost.domain.record import POLICY, Side
 from medmost.domain.visibility import Consent
 from medmost.features.common.service import available_fields
 from medmost.features.links.evidence import differing_attributes

@@ -75,7 +75,7 @@ def start_round(
 ) -> Trial:
     """Start a new trial round with the current thresholds, and record their hash in the journal first."""
     previous, now = trials.all_trials(tx).get(kind), context.clock.now()
-    thresholds = msgspec.to_builtins(profile_of(gate, context.mappings[kind].kind))
+    thresholds = msgspec.to_builtins(profile_of(gate, context.declared_kind(kind)))
     profile = orjson.dumps(thresholds, option=orjson.OPT_SORT_KEYS)
     trial = Trial(
         kind=kind,
@@ -163,7 +163,7 @@ def evaluate(tx: Transaction, context: Context, gate: GateSettings, kind: str) -
         compared=statistics.whole.of,
         ours=statistics.whole.ours,
         people=statistics.whole.people,
-        settings_changed=profile != profile_of(gate, context.mappings[kind].kind),
+        settings_changed=profile != profile_of(gate, context.declared_kind(kind)),
     )
     return result
 

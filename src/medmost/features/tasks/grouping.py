@@ -10,8 +10,7 @@ from typing import Final, NamedTuple
 from msgspec import structs
 
 from medmost.domain.consent import Suspension
-from medmost.domain.kinds import POLICY
-from medmost.domain.record import Side
+from medmost.domain.record import POLICY, Side
 from medmost.features.tasks import store
 from medmost.features.tasks.causes import CAUSES, CRITICAL, MINOR, SERIOUS, SEVERITIES, Party, is_group_visit
 from medmost.features.tasks.schemas import CauseCount, Task, TaskCounts

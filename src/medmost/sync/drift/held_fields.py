@@ -104,7 +104,7 @@ def apply_field_holds(context: Context, mapped: MappedObservation, row: PairRow)
     )
     if adjusted is mapped.reading:
         return
-    kind = context.mappings[observation.kind].kind
+    kind = context.declared_kind(observation.kind)
     mapped.reading = adjusted
     mapped.key_index = context.key_index(kind, adjusted.fields)
     mapped.patient_index = context.patient_index(kind, adjusted.fields) or row.patient_index
@@ -135,7 +135,7 @@ def must_wait(context: Context, kind: str, side: Side, op: str) -> bool:
     A create would be incomplete. If the patient field is held, the patient cannot be verified for any write.
     """
     held = context.schema_watch.held.get((side, kind))
-    return held is not None and (op == "create" or context.mappings[kind].kind.patient in held)
+    return held is not None and (op == "create" or context.declared_kind(kind).patient in held)
 
 
 def release_fields(work: UnitOfWork, findings: Sequence[DriftRow], by: str) -> None:

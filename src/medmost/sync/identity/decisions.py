@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from medmost.domain.attribution import INHERITED, Assignment, is_same, may_be_same, shown
 from medmost.domain.identity import Person
-from medmost.domain.kinds import POLICY
 from medmost.domain.record import Side
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.working_set import WorkingSet
@@ -16,7 +15,7 @@ from medmost.sync.pairs.working_set import WorkingSet
 
 def recipient_of(work: WorkingSet, row: PairRow) -> Person | None:
     """Return the person who receives a record if an operator accepts it, or a policy's current holder."""
-    link = None if row.pair.kind == POLICY else work.link(row.patient_index)
+    link = None if row.pair.is_policy else work.link(row.patient_index)
     holders = shown(work.numbers.history(row.patient_index), Side.EMIAS)
     return (link.holder if link else None) or (holders[0] if len(holders) == 1 else None)
 

@@ -12,8 +12,7 @@ from msgspec.structs import replace
 
 from medmost.domain.attribution import UNKNOWN_START, Assignment, is_same, may_be_same
 from medmost.domain.identity import Person, completed, name_key
-from medmost.domain.kinds import POLICY
-from medmost.domain.record import Side
+from medmost.domain.record import POLICY, Side
 from medmost.domain.states import Presence
 from medmost.store.records import number_history, patients
 from medmost.store.records.links import StoredLink, patient_index

@@ -22,8 +22,7 @@ from medmost.domain.identity import (
     completed,
     shares_snils_with_consenter,
 )
-from medmost.domain.kinds import POLICY
-from medmost.domain.record import Side
+from medmost.domain.record import POLICY, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import links, pairs, patients
 from medmost.store.records.links import StoredLink

@@ -13,8 +13,7 @@ from medmost.domain.identity import (
     same_holder,
     shares_snils_with_consenter,
 )
-from medmost.domain.kinds import POLICY
-from medmost.domain.record import BOTH, Fields, Side
+from medmost.domain.record import BOTH, POLICY, Fields, Side
 from medmost.domain.states import PairState
 from medmost.store.records import counterparts, links, pairs, patients
 from medmost.store.records.pairs import PairRow

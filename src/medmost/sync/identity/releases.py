@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from medmost.domain.errors import Fatal
-from medmost.domain.kinds import POLICY
 from medmost.domain.pairing import confirm_delete
 from medmost.domain.reasons import Reason, review_reason
 from medmost.domain.record import BOTH, Pair, Rejection, Side
@@ -20,7 +19,7 @@ from medmost.translation import gettext as _
 
 def can_accept(pair: Pair) -> bool:
     """Return whether an acceptance can release the pair. A policy that would expose records never is."""
-    return pair.kind != POLICY or bool(pair.holds & {Hold.QUARANTINED, Hold.IDENTITY})
+    return not pair.is_policy or bool(pair.holds & {Hold.QUARANTINED, Hold.IDENTITY})
 
 
 def end_first_reason(
@@ -46,7 +45,7 @@ def end_first_reason(
         pair.holds.discard(Hold.IDENTITY)
         if same_person:
             decisions.merge_card_holders(work, row)
-        elif pair.kind != POLICY:
+        elif not pair.is_policy:
             decisions.assign_to_recipient(work, row)
         work.add_journal_note("reason", "same_person" if same_person else "identity")
 

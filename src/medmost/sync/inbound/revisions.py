@@ -26,7 +26,7 @@ def is_revised(work: WorkingSet, row: PairRow, record: MappedObservation) -> boo
         return False
     if reading is None or reading.restricted != state.restricted:
         return True
-    kind = work.context.mappings[observation.kind].kind
+    kind = work.context.declared_kind(observation.kind)
     if state.current is not None:
         changed = {name for name, value in reading.fields.items() if value != state.current.get(name)}
         if kind.patient in changed and is_renumbered(work, row, record):
@@ -52,7 +52,7 @@ def is_renumbered(work: WorkingSet, row: PairRow, record: MappedObservation) -> 
     The policy's own pair decides whose number that is (rule: record-has-owner).
     """
     observation, state = record.observation, row.pair.side(record.observation.side)
-    if not record.requested_at or not work.context.mappings[observation.kind].kind.patient:
+    if not record.requested_at or not work.context.declared_kind(observation.kind).patient:
         return False
     if (
         row.patient_index

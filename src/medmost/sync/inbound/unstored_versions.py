@@ -25,7 +25,7 @@ MAX_AGE_AT_FIRST_READ_SECONDS: Final = 3600.0
 def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *, readable: bool) -> None:
     """Set or clear the summary of a side before a version is applied to it."""
     observation, reading = record.observation, record.reading
-    kind, state = work.context.mappings[row.pair.kind].kind, row.pair.side(observation.side)
+    kind, state = work.context.declared_kind(row.pair.kind), row.pair.side(observation.side)
     if not kind.personal or observation.version < state.version:
         return
     if reading is None or (readable and not reading.problems):
@@ -39,13 +39,13 @@ def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *,
 
 def lacks_summary(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
     """Return whether a known version of an appointment has no summary, although a decision needs one."""
-    kind, state = work.context.mappings[row.pair.kind].kind, row.pair.side(record.observation.side)
+    kind, state = work.context.declared_kind(row.pair.kind), row.pair.side(record.observation.side)
     return kind.is_appointment and summary_of(kind, state) is None and _is_answered_booking(work, row, record)
 
 
 def _is_answered_booking(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
     """Return whether a record belongs to an appointment that medmost keeps true without storing it."""
-    kind, number = work.context.mappings[record.observation.kind].kind, record.patient_index
+    kind, number = work.context.declared_kind(record.observation.kind), record.patient_index
     if not kind.is_appointment or record.reading is None:
         return False
     if row.pair.gosuslugi.summary is not None or row.pair.emias.summary is not None:

@@ -22,7 +22,7 @@ def is_blocked_by_erasure(work: UnitOfWork, record: MappedObservation) -> bool:
     if not cipher.has_erasures or patient is None or record.requested or work.linked(patient):
         return False
     observation, number_erased = record.observation, cipher.was_erased(patient)
-    if record.reading is not None and work.context.is_person(work.context.kind(observation.kind)):
+    if record.reading is not None and work.context.kind(observation.kind).is_policy:
         holder_index = erasure.holder_index(cipher, record.reading.fields)
         if not number_erased and (holder_index is None or not cipher.was_erased(holder_index)):
             return False

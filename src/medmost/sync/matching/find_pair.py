@@ -67,7 +67,7 @@ def _hold_if_orphaned(work: UnitOfWork, row: PairRow, observation: Observation) 
     kind, origin = work.context.kind(row.pair.kind), work.context.cipher.parse_origin_id(observation.origin)
     if row.pair.side(observation.side.other).ref is not None:
         row.pair.holds.discard(Hold.ORPHANED)
-    elif origin and origin[0] not in work.rows and (kind.personal or work.context.is_person(kind)):
+    elif origin and origin[0] not in work.rows and (kind.personal or kind.is_policy):
         row.pair.holds.add(Hold.ORPHANED)
 
 
@@ -276,7 +276,7 @@ def _by_previous_key(work: UnitOfWork, record: MappedObservation) -> PairRow | N
         return None
     state = row.pair.side(observation.side)
     free = state.presence == Presence.NEVER or (
-        state.presence == Presence.GONE and work.context.is_person(work.context.kind(observation.kind))
+        state.presence == Presence.GONE and work.context.kind(observation.kind).is_policy
     )
     if not free or state.sent is not None:
         return None
@@ -296,11 +296,7 @@ def _is_number_of_other_policy(work: UnitOfWork, record: MappedObservation, read
     This happens if a merge of two policies was undone, or if the patient has two policies.
     """
     observation = record.observation
-    row = (
-        _previous_key_owner(work, record)
-        if work.context.is_person(work.context.kind(observation.kind))
-        else None
-    )
+    row = _previous_key_owner(work, record) if work.context.kind(observation.kind).is_policy else None
     if row is None or reading.problems:
         return False
     stored_fields = row.pair.side(observation.side).current

@@ -11,7 +11,7 @@ from typing import Final
 from medmost.domain.identity import (
     person_of,
 )
-from medmost.domain.kinds import POLICY
+from medmost.domain.record import POLICY
 from medmost.store import settings
 from medmost.store.records import links, pairs, patients
 from medmost.store.records.pairs import PairRow

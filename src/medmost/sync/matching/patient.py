@@ -44,12 +44,7 @@ def refers_to_other_patient(work: UnitOfWork, row: PairRow, mapped: MappedObserv
             and row.patient_index is not None
             and not work.same_patient(row.patient_index, observed_patient)
         )
-    if (
-        not work.context.is_person(kind)
-        or mapped.identity_confirmed
-        or mapped.reading is None
-        or mapped.reading.problems
-    ):
+    if not kind.is_policy or mapped.identity_confirmed or mapped.reading is None or mapped.reading.problems:
         return False
     stored_fields = row.pair.side(mapped.observation.side).current
     # The patient's identity is already in question, and a corrected record resolves it.
@@ -103,7 +98,7 @@ def check_same_person(work: UnitOfWork, row: PairRow, mapped: MappedObservation)
     new_fields = mapped.reading.fields if mapped.reading is not None and not mapped.reading.problems else None
     other = row.pair.side(mapped.observation.side.other)
     if other.presence == Presence.HERE and may_be_different_patients(
-        work.context.is_person(kind), other.current, new_fields
+        kind.is_policy, other.current, new_fields
     ):
         row.pair.holds.add(Hold.IDENTITY)
         work.emit_event("ambiguous", mapped.observation.side.value, kind.name, "MM-IDENTITY")
@@ -128,7 +123,7 @@ def release_identity_hold(row: PairRow) -> None:
     gosuslugi_fields, emias_fields = row.pair.gosuslugi.current, row.pair.emias.current
     if (
         row.pair.hold == Hold.IDENTITY
-        and row.pair.kind == "policy"
+        and row.pair.is_policy
         and gosuslugi_fields is not None
         and emias_fields is not None
         and not may_be_different_patients(True, gosuslugi_fields, emias_fields)
@@ -166,7 +161,7 @@ def is_for_this_patient(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, 
     patient_indexes = [context.patient_index(kind, fields) for fields in field_sets if fields is not None]
     if kind.personal:
         return all(work.same_patient(row.patient_index, index) for index in patient_indexes)
-    if context.is_person(kind) and doc is not None:
+    if kind.is_policy and doc is not None:
         return patient_indexes[-1] in patient_indexes[:-1] or work.same_patient(
             row.patient_index, patient_indexes[-1]
         )
@@ -178,7 +173,7 @@ def quarantine(work: UnitOfWork, row: PairRow, side: Side) -> None:
 
     Unconfirmed writes remain unconfirmed.
     """
-    row.pair.side(side).mismatched = work.context.is_person(work.context.kind(row.pair.kind))
+    row.pair.side(side).mismatched = row.pair.is_policy
     row.pair.side(side).reread = "suspect"
     if row.pair.hold != Hold.QUARANTINED:
         row.pair.holds.add(Hold.QUARANTINED)
@@ -192,7 +187,7 @@ def quarantine(work: UnitOfWork, row: PairRow, side: Side) -> None:
 def quarantine_observed(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> bool:
     """Quarantine the pair because of this version of its record. Return False if that changes nothing."""
     side = mapped.observation.side
-    is_policy = work.context.is_person(work.context.kind(row.pair.kind))
+    is_policy = row.pair.is_policy
     state, version = row.pair.side(side), mapped.observation.version
     # A version that is not newer comes from a faulty cache, so it says nothing about the policy's holder.
     if is_policy and version > max(state.version, state.unstored_version):

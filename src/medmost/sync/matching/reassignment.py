@@ -10,9 +10,8 @@ from __future__ import annotations
 import msgspec
 
 from medmost.domain.identity import shares_snils_with_consenter
-from medmost.domain.kinds import POLICY
 from medmost.domain.reassignment import detach_record, recreate_copy, same_key_except_patient
-from medmost.domain.record import Side, SideState
+from medmost.domain.record import POLICY, Side, SideState
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import cursors, links, pairs, patients, rechecks
 from medmost.store.records.pairs import PairRow

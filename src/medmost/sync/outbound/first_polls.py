@@ -9,9 +9,8 @@ from __future__ import annotations
 
 from functools import cached_property
 
-from medmost.domain.kinds import POLICY
 from medmost.domain.reassignment import side_to_delete
-from medmost.domain.record import BOTH, Pair, Side
+from medmost.domain.record import BOTH, POLICY, Pair, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import cursors, pending_reads
 from medmost.store.records.pairs import PairRow

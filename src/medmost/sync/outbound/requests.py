@@ -354,7 +354,7 @@ def _must_read_first(context: Context, kind: Kind, side: Side, ref: str | None) 
     if (side, kind.name) in context.schema_watch.held:  # the schema is known to have changed
         return True
     # A sequential ID can be given to another patient's policy after a restore.
-    return kind.personal or (context.is_person(kind) and (ref or "").isdigit())
+    return kind.personal or (kind.is_policy and (ref or "").isdigit())
 
 
 def _patient_check(work: UnitOfWork, row: PairRow, side: Side, op: str) -> Callable[[Doc], bool] | None:

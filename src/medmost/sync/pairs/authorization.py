@@ -47,12 +47,12 @@ def authorize(
         viewer: The person for whom a citizen has logged in. It must be the person who consented,
             and a policy must describe this person.
     """
-    if pair is not None and viewer is not None and pair.kind == "policy":
+    if pair is not None and viewer is not None and pair.is_policy:
         return Access.ALLOWED if _is_policy_of(pair, viewer) else Access.HELD
     consent = consent_of(work, patient, pair, requested=requested, viewer=viewer)
     if consent is not Consent.GIVEN:
         return Access.SUSPENDED if consent is Consent.SUSPENDED else Access.NO_CONSENT
-    if pair is None or not (kind := work.context.mappings[pair.kind].kind).personal:
+    if pair is None or not (kind := work.context.declared_kind(pair.kind)).personal:
         return Access.ALLOWED
     return Access.HELD if visibility(pair, kind, consent).is_withheld else Access.ALLOWED
 
@@ -62,7 +62,7 @@ def visibility_of(work: WorkingSet, row: PairRow, *, viewer: Person | None = Non
     pair, context = row.pair, work.context
     is_old = pair.kind in context.horizons and context.is_past(pair.kind, pair.emias.current or {}, work.now)
     consent = consent_of(work, row.patient_index, pair, viewer=viewer)
-    return visibility(pair, context.mappings[pair.kind].kind, consent, beyond_horizon=is_old)
+    return visibility(pair, context.declared_kind(pair.kind), consent, beyond_horizon=is_old)
 
 
 def consent_of(
@@ -74,7 +74,7 @@ def consent_of(
     viewer: Person | None = None,
 ) -> Consent:
     """Return whether a patient's record may be stored and planned. The arguments are those of `authorize`."""
-    if pair is not None and not work.context.mappings[pair.kind].kind.personal:
+    if pair is not None and not work.context.declared_kind(pair.kind).personal:
         return Consent.GIVEN
     if viewer is None and (requested or (pair is not None and pair.requested)):
         numbers = () if patient is None else work.group(patient)

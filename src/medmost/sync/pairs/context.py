@@ -184,14 +184,18 @@ class Context:
         """Return a new ID that connects the journal entries of one polling cycle or command."""
         return f"{self.random.getrandbits(48):012x}"
 
+    def declared_kind(self, name: str) -> Kind:
+        """Return a kind as its mapping defines it, including any fields that are held."""
+        return self.mappings[name].kind
+
     def kind(self, name: str) -> Kind:
         """Return the effective definition of a kind, in which held fields are not propagated."""
-        kind = self.mappings[name].kind
+        kind = self.declared_kind(name)
         return self.schema_watch.without_held_fields(kind) if self.schema_watch.held else kind
 
     def is_past(self, kind: str, fields: Fields, now: float) -> bool:
         """Return whether a record has expired, as a past slot has, or has passed the history horizon."""
-        ends_at = end_of_life(self.mappings[kind].kind, self.horizons.get(kind), fields)
+        ends_at = end_of_life(self.declared_kind(kind), self.horizons.get(kind), fields)
         return ends_at is not None and ends_at <= now
 
     def compared_fields(self, kind: str) -> list[str]:
@@ -233,13 +237,9 @@ class Context:
         key = kind.key_of(fields)
         return None if key is None else self.cipher.blind(f"key {kind.name}", key)
 
-    def is_person(self, kind: Kind) -> bool:
-        """Return whether records of this kind identify the patients that other records refer to."""
-        return kind.name == "policy"
-
     def patient_field(self, kind: Kind) -> str | None:
         """Return the name of the field that identifies the patient. For a policy, this is its number."""
-        return kind.patient or ("policy_number" if self.is_person(kind) else None)
+        return kind.patient or ("policy_number" if kind.is_policy else None)
 
     def patient_index(self, kind: Kind, fields: Fields) -> bytes | None:
         """Return the blind index of the record's patient, or None if it has no patient."""
@@ -267,7 +267,7 @@ class Context:
         """Recompute blind indexes that are missing or were computed before a key rotation."""
         for mapped in observations:
             if mapped.key_version != self.cipher.version and mapped.reading is not None:
-                kind, fields = self.mappings[mapped.observation.kind].kind, mapped.reading.fields
+                kind, fields = self.declared_kind(mapped.observation.kind), mapped.reading.fields
                 mapped.key_index = self.key_index(kind, fields)
                 mapped.patient_index = self.patient_index(kind, fields)
                 mapped.key_version = self.cipher.version
@@ -294,7 +294,7 @@ class Context:
     def moved_from(self, observation: Observation) -> str | None:
         """Return the ref of the record that this record replaces, if any."""
         doc = observation.doc
-        return None if doc is None else _ref(doc, self.mappings[observation.kind].kind.moved_from)
+        return None if doc is None else _ref(doc, self.declared_kind(observation.kind).moved_from)
 
     def _correct_clock_skew(self, observation: Observation, kind: Kind) -> Observation:
         """Adjust the modification time for the clock skew of its system.

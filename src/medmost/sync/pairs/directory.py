@@ -24,7 +24,7 @@ _STORED: Final[WeakKeyDictionary[Cipher, set[str]]] = WeakKeyDictionary()
 
 def record_reference(work: WorkingSet, record: MappedObservation) -> None:
     """Store the organization that a patient's record refers to. An OID alone is not personal data."""
-    kind = work.context.mappings[record.observation.kind].kind
+    kind = work.context.declared_kind(record.observation.kind)
     if not kind.personal or record.reading is None:
         return
     for name, parent in kind.parents.items():

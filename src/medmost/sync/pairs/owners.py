@@ -6,9 +6,8 @@ from msgspec.structs import replace
 
 from medmost.domain.attribution import INHERITED, all_same, candidates, is_contested, is_same, shown
 from medmost.domain.identity import ATTRIBUTES, Person
-from medmost.domain.kinds import POLICY
 from medmost.domain.merge import merge
-from medmost.domain.record import Fields, Side
+from medmost.domain.record import POLICY, Fields, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import patients
 from medmost.store.records.pairs import PairRow

@@ -7,8 +7,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from medmost.domain.identity import ATTRIBUTES, Person, person_of
-from medmost.domain.kinds import POLICY
-from medmost.domain.record import BOTH, Fields, Observation, Side, SideState
+from medmost.domain.record import BOTH, POLICY, Fields, Observation, Side, SideState
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context

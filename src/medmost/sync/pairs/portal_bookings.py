@@ -27,7 +27,7 @@ def may_answer(work: WorkingSet, row: PairRow, visible: Visibility) -> bool:
     status = work.link_status(row.patient_index)
     if status is not None and status.suspension == Suspension.UNCHECKED:
         return False  # the check after an upgrade resumes most links within minutes
-    kind = work.context.mappings[pair.kind].kind
+    kind = work.context.declared_kind(pair.kind)
     booking = value_of(kind, pair.gosuslugi)
     work.preload_keys(pair.kind, [row.key_index] if row.key_index else [])
     rivals = [

@@ -64,9 +64,7 @@ def _close_gaps(work: UnitOfWork, row: PairRow) -> bool:
 
 def _is_directory(context: Context, name: str) -> bool:
     """Return whether a kind's keys are not personal data, so that the index of gaps may contain them."""
-    return name in context.mappings and not (
-        context.kind(name).personal or context.is_person(context.kind(name))
-    )
+    return name in context.mappings and not (context.kind(name).personal or context.kind(name).is_policy)
 
 
 def _parents(work: UnitOfWork, row: PairRow, field: str, target: Side) -> list[PairRow]:

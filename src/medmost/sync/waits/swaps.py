@@ -93,7 +93,7 @@ def release_handed_over_keys(work: UnitOfWork) -> None:
     `slot_waits` does the same for kinds that occupy time slots.
     """
     for row in [work.rows[id_] for id_ in sorted(work.dirty)]:
-        kind = work.context.mappings[row.pair.kind].kind
+        kind = work.context.declared_kind(row.pair.kind)
         if not kind.personal or kind.releases_key or row.stored is None:
             continue
         previous_key = work.key_at_load(row.pair.id)

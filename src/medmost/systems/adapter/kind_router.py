@@ -10,7 +10,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from medmost.domain.errors import Refused
-from medmost.domain.record import Doc, Observation
+from medmost.domain.record import POLICY, Doc, Observation
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.dependencies import Embedded, EmbeddedChanges, definition_of_rows
 from medmost.systems.adapter.patients import DIRECTORY, PATIENT, FixedPatients, Patient, PatientDirectory
@@ -53,7 +53,7 @@ class KindRouter(DeclarativeSystem):
             key=lambda kind: (
                 definitions[kind].lists_per_patient,
                 not definitions[kind].lists_changes,
-                kind != "policy",
+                kind != POLICY,
             ),
         )
         own_settings = replace(settings, collections={checked: settings.collections[checked]})

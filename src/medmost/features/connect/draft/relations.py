@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any, Final, NamedTuple
 
+from medmost.domain.record import POLICY
 from medmost.features.connect.draft import vocabulary as names
 from medmost.features.connect.draft.api_description import Api, sampled_members
 from medmost.features.connect.draft.marked_yaml import UNKNOWN
@@ -92,7 +93,7 @@ def draft_ids(
             fields |= {"doctor_snils": "medmost.doctor"} | ({} if through else {"schedule_id": path})
         else:
             entry["shows"] = target.matches.get("oid", UNKNOWN)
-            fields["clinic_oid" if kind == "policy" else "organization_oid"] = "medmost.clinic"
+            fields["clinic_oid" if kind == POLICY else "organization_oid"] = "medmost.clinic"
         ids[name] = entry
     if kind == "slot" and (doctor := reference_in(resource, "doctor")):
         fields["schedule_id"] = doctor

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
+from medmost.domain.record import POLICY
 from medmost.features.connect.draft import vocabulary as names
 from medmost.features.connect.draft.api_description import Api, Endpoint, Scalar, sampled_members
 from medmost.features.connect.draft.marked_yaml import UNKNOWN, Guess
@@ -292,7 +293,7 @@ def find_resource(api: Api, kind: str, *, personal: bool) -> Resource | None:
         if kind_named(collection_of(path) or "") != kind or "{" in path.rpartition("/")[2]:
             return False
         under_patient = (
-            path.count("{") == 1 and kind_named(collection_of(path.partition("{")[0]) or "") == "policy"
+            path.count("{") == 1 and kind_named(collection_of(path.partition("{")[0]) or "") == POLICY
         )
         is_search = endpoint.method == "POST" and bool(named(names.LIST_VERBS, re.split("[/:]", path)[-1:]))
         return (endpoint.method == "GET" or is_search) and ("{" not in path or (personal and under_patient))

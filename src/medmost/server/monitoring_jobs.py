@@ -108,6 +108,12 @@ class ThroughputRecorder:
             await app.database.write(partial(activity.purge, now=now))
 
 
+async def probe_systems(app: App) -> None:
+    """Probe both systems, so that a process without the `poll` role can report their health."""
+    for side, system in app.systems.items():
+        app.engine.reachable[side] = (await system.probe()).reachable
+
+
 async def check_certificate_and_disk(app: App) -> None:
     """Check certificate expiry and free disk space, because no request reveals them."""
     now = datetime.fromtimestamp(app.context.clock.now(), UTC)

@@ -26,8 +26,6 @@ from medmost.server.run import (
     stop_on_signals,
 )
 from medmost.server.worker_metrics import serve_console, serve_metrics
-from medmost.sleep import sleep_unless_stopped
-from medmost.sync.engine.outages import PROBE_SECONDS
 from medmost.translation import gettext as _
 
 log = structlog.get_logger()
@@ -56,30 +54,19 @@ async def work(config: Config, roles: frozenset[str]) -> None:
     )
 
 
-async def probe_systems(app: App, stop: asyncio.Event) -> None:
-    """Probe both systems periodically, so that a process without the `poll` role can report their health."""
-    while not stop.is_set():
-        for side, system in app.systems.items():
-            app.engine.reachable[side] = (await system.probe()).reachable
-        await sleep_unless_stopped(stop, PROBE_SECONDS)
-
-
 async def _perform(app: App, stop: asyncio.Event, roles: frozenset[str]) -> None:
     control = operation_runner(app)
     async with contextlib.AsyncExitStack() as stack:
         if roles & COMMANDS:
             await stack.enter_async_context(serve_control(app.config.folder, control))
-        works = jobs(app, control, stop, roles)
+        booking = BookingRunner(app) if roles & SERVES and app.context.booking_enabled else None
+        works = jobs(app, control, stop, roles, booking)
         if roles & SERVES:
             linking = citizens_page(app)
             stack.push_async_callback(linking.close)
-            booking = BookingRunner(app) if app.context.booking_enabled else None
             if booking is not None:
                 stack.push_async_callback(booking.close)
-                works.append(booking.run(stop))
             works.append(serve_console(make_console(console_ports(app, linking, booking)), app, stop))
-            if "poll" not in roles:
-                works.append(probe_systems(app, stop))
         else:
             works.append(serve_metrics(app, stop))
             supervisor.report_ready()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Final
 
 from medmost.app import TEMPLATES_DIR, App, soap_client
@@ -13,7 +12,6 @@ from medmost.features.booking.codes import load_codes
 from medmost.features.booking.directory import Directory, load_posts
 from medmost.features.booking.endpoint import FerEndpoint
 from medmost.features.booking.protocol import ResponseRenderer
-from medmost.sleep import sleep_unless_stopped
 from medmost.systems.soap.envelope import Templates
 
 SWEEP_SECONDS: Final = 2.0
@@ -24,7 +22,9 @@ class BookingRunner:
 
     def __init__(self, app: App) -> None:
         """Create the components. Raise Fatal if a code table cannot be read."""
-        self._app, self.settings = app, app.config.systems.gosuslugi.fer
+        self._app = app
+        self._has_swept = False
+        self.settings = app.config.systems.gosuslugi.fer
         config_dir = app.config.folder
         deliverer, templates_dir = app.engine.deliverers[Side.EMIAS], config_dir / TEMPLATES_DIR
         self.directory = Directory(app.context, load_posts(config_dir / "kinds"))
@@ -48,12 +48,11 @@ class BookingRunner:
             forward=self._forward,
         )
 
-    async def run(self, stop: asyncio.Event) -> None:
-        """Mark the calls of dead processes as lost, at startup and then periodically."""
-        await self.bookings.sweep(only_process=not self._app.database.shared)
-        while not stop.is_set():
-            await sleep_unless_stopped(stop, SWEEP_SECONDS)
-            await self.bookings.sweep()
+    async def sweep(self) -> None:
+        """Mark the calls of dead processes as lost. When the only process starts, these are all calls."""
+        only_process = not self._has_swept and not self._app.database.shared
+        self._has_swept = True
+        await self.bookings.sweep(only_process=only_process)
 
     async def close(self) -> None:
         """Wait for background work to finish. The endpoint must no longer receive requests."""

@@ -20,8 +20,9 @@ from medmost.mapping import load_mappings
 from medmost.metrics import Metrics
 from medmost.server.http import serve
 from medmost.server.jobs import job_table
+from medmost.server.monitoring_jobs import probe_systems
 from medmost.server.run import operation_runner
-from medmost.server.worker import probe_systems, work
+from medmost.server.worker import work
 from medmost.server.worker_metrics import serve_console, serve_metrics
 from medmost.store.history.throughput import Throughput
 from medmost.sync.engine.roles import ALL, ROLES, parse
@@ -70,7 +71,8 @@ async def test_roles_together_run_all_jobs(tmp_path: Path) -> None:
             return {job.name for job in job_table(env.app, operation_runner(env.app), asyncio.Event(), roles)}
 
         by_role = {role: job_names(frozenset({role})) for role in ROLES}
-        assert set().union(*by_role.values()) == job_names(ALL)
+        assert set().union(*by_role.values()) == job_names(ALL) | {"probe_systems"}
+        assert "probe_systems" in by_role["console"] - job_names(ALL)  # polling probes the systems itself
         assert {"link_consents", "TrialMonitor.step"} <= by_role["schedule"] - by_role["deliver"]
 
 
@@ -113,13 +115,8 @@ async def test_standalone_console_detects_outage(tmp_path: Path) -> None:
     """The console process does not poll, so it needs its own health check to detect an outage."""
     async with console_env(tmp_path) as env:
         env.backend.emias.start_outage()
-        stop = asyncio.Event()
-        probing = asyncio.create_task(probe_systems(env.app, stop))
-        async with asyncio.timeout(20):
-            while env.backend.engine.reachable[Side.EMIAS]:
-                await asyncio.sleep(0.02)
-        stop.set()
-        await probing
+        await probe_systems(env.app)
+        assert not env.backend.engine.reachable[Side.EMIAS]
         assert env.backend.engine.reachable[Side.GOSUSLUGI]
 
 

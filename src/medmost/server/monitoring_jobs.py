@@ -15,10 +15,8 @@ from medmost.config import Config
 from medmost.domain.record import Side
 from medmost.features.notifications.self_checks import certificate_events, disk_event, send_heartbeat_request
 from medmost.features.patients.coverage import measure_coverage
-from medmost.features.status.collect import LISTED_STATES, status
+from medmost.features.status.collect import status
 from medmost.features.status.conditions import end_outage_from_last_run, save_activity
-from medmost.features.status.schemas import Status
-from medmost.features.tasks.schemas import TaskCounts
 from medmost.store.controls import stages
 from medmost.store.history import activity, counters, throughput
 from medmost.store.records import overdue
@@ -27,8 +25,6 @@ from medmost.store.transaction import Transaction
 
 log = structlog.get_logger()
 SIZES_SECONDS: Final = 60.0
-HELD_RECORDS_PER_SECOND = 1000
-MAX_RECOUNT_SECONDS: Final = 600
 DOWNSAMPLE_SECONDS: Final = 3600.0
 
 
@@ -39,8 +35,6 @@ class MetricsRefresher:
         self._app = app
         self._previous: dict[tuple[str, str, str], int] | None = None
         self._sized_at = 0.0
-        self._task_counts: TaskCounts | None = None
-        self._counted_at = self._recount_at = 0.0
 
     async def refresh(self) -> None:
         app = self._app
@@ -51,7 +45,7 @@ class MetricsRefresher:
                 increase = number - previous.get((system, kind, account), 0)
                 app.metrics.observed(system, kind, account, max(0, increase))  # a rollback lowers counters
         self._previous = current
-        app.metrics.set_status(await self._status())
+        app.metrics.set_status(await status(app.engine))
         for age in await app.verification.ages():
             app.metrics.set_unverified(age.kind, age.group, age.seconds, age.limit_seconds)
         app.metrics.set_oldest_due(await app.database.read(partial(_oldest_due, app=app)))
@@ -60,17 +54,6 @@ class MetricsRefresher:
             coverage = await measure_coverage(app)
             app.metrics.set_coverage(coverage.visible, coverage.total)
             app.metrics.set_sizes(await app.database.read(size_metrics))
-
-    async def _status(self) -> Status:
-        """Return the status. The more records are held, the less often their tasks are counted."""
-        now = self._app.context.clock.now()
-        if self._counted_at <= now < self._recount_at:
-            return await status(self._app.engine, self._task_counts)
-        current = await status(self._app.engine)
-        held = sum(getattr(kind, state) for kind in current.kinds.values() for state in LISTED_STATES)
-        self._task_counts, self._counted_at = current.tasks, now
-        self._recount_at = now + min(held // HELD_RECORDS_PER_SECOND, MAX_RECOUNT_SECONDS)
-        return current
 
 
 def _oldest_due(tx: Transaction, app: App) -> dict[str, float]:

@@ -12,15 +12,19 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Pair, Side, SideState
+from medmost.features.status.collect import status
 from medmost.store.records import conflicts, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from support.console.server import ConsoleEnv, console_env
 
-PAIRS, CONFLICTS = 20_000, 100
+PAIRS, CONFLICTS = 20_000, 500
 MAX_INSTRUCTIONS = 2 * PAIRS
 """The limit for one page. A scan executes at least three SQLite instructions for each row."""
 INSTRUCTIONS_PER_CALL = 10
+TASK_LISTS = ("/conflicts", "/conflicts?kind=policy", "/waiting", "/dead")
+MAX_INSTRUCTIONS_PER_ITEM = 200
+"""The additional limit for a list of tasks, which groups the current items."""
 PAGES = (
     "/",
     "/conflicts",
@@ -173,9 +177,11 @@ async def test_tallies_match_row_counts(env: ConsoleEnv) -> None:
 
 
 @pytest.mark.full
-async def test_no_page_does_work_for_every_pair(env: ConsoleEnv) -> None:
+async def test_no_page_does_work_for_every_pair(env: ConsoleEnv, monkeypatch) -> None:
     """Count SQLite's instructions. Unlike time, the count does not depend on the machine."""
     await env.backend.database.write(lambda tx: add_pairs(tx, env, PAIRS, CONFLICTS))
+    monkeypatch.setattr("medmost.features.tasks.snapshot.ITEMS_PER_SECOND", 1)
+    await status(env.app.engine)  # as the metrics job does
     counter = itertools.count()
 
     def count_instructions(tx: Any) -> None:
@@ -190,4 +196,6 @@ async def test_no_page_does_work_for_every_pair(env: ConsoleEnv) -> None:
             assert (await client.request("GET", path))[0] == 200, path
             instructions[path] = (next(counter) - before - 1) * INSTRUCTIONS_PER_CALL
     assert instructions["/conflicts"] > 0
+    for path in TASK_LISTS:
+        instructions[path] -= MAX_INSTRUCTIONS_PER_ITEM * CONFLICTS
     assert {path: count for path, count in instructions.items() if count > MAX_INSTRUCTIONS} == {}

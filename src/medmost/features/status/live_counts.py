@@ -20,7 +20,7 @@ from medmost.features.status.schemas import (
     SystemTraffic,
     Traffic,
 )
-from medmost.features.tasks import grouping
+from medmost.features.tasks import grouping, snapshot
 from medmost.features.tasks.causes import is_for
 from medmost.store.channels import documents
 from medmost.store.controls import brakes, bulk_proposals, comparisons, mapping_versions, trials
@@ -50,7 +50,7 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
     kinds, open_incidents = list(app.context.mappings), await app.notifier.open_incidents()
 
     def query(tx: Transaction) -> dict[str, int]:
-        tasks = grouping.current(tx, kinds, app.context.clock.now())
+        tasks = snapshot.recent(tx, app.engine).tasks
         open_items = Counter[str]()
         for group in (group for task in tasks for group in task.groups):
             open_items[group.problem.cause] += group.size - group.waiting

@@ -193,9 +193,9 @@ def rank(task: Task) -> tuple[bool, int, int, int, float, str]:
     return not task.exposed, SEVERITIES.index(task.severity), first, second, task.since or 0, task.id
 
 
-def counts(tx: Transaction, kinds: Collection[str], now: float) -> TaskCounts:
+def counts(tx: Transaction, tasks: Collection[TaskGroups], now: float) -> TaskCounts:
     """Return the counts that the menu, the overview and `medmost status` display."""
-    tasks, causes = current(tx, kinds, now), dict[tuple[str, str], CauseCount]()
+    causes: dict[tuple[str, str], CauseCount] = {}
     groups = [group for task in tasks for group in task.groups]
     for group in sorted(groups, key=lambda group: (not group.exposed, _ORDER[group.problem.cause])):
         if group.waiting < group.size or group.exposed:
@@ -214,16 +214,12 @@ def counts(tx: Transaction, kinds: Collection[str], now: float) -> TaskCounts:
     )
 
 
-def ids_of_held(
-    tx: Transaction, kinds: Collection[str], now: float, held: Collection[PairCause]
-) -> dict[int, str]:
+def ids_of_held(tx: Transaction, tasks: Iterable[TaskGroups], held: Collection[PairCause]) -> dict[int, str]:
     """Return the task of each held pair that has one."""
-    tasks = {
-        group[:2]: task.id for task in (current(tx, kinds, now) if held else ()) for group in task.groups
-    }
+    ids = {group[:2]: task.id for task in tasks for group in task.groups}
     clinics = store.clinics_of(tx, [row.pair for row in held])
     keys = {row.pair: (Problem(row.cause, row.kind, row.detail), clinics.get(row.pair, "")) for row in held}
-    return {pair: tasks[key] for pair, key in keys.items() if key in tasks}
+    return {pair: ids[key] for pair, key in keys.items() if key in ids}
 
 
 def with_owned_tasks(tx: Transaction, chosen: RecordFilter) -> RecordFilter:

@@ -15,7 +15,7 @@ from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.links.evidence import differing_attributes
 from medmost.features.pairs.clinics import clinic_names
 from medmost.features.pairs.service import pair_line
-from medmost.features.tasks import grouping, letters, store, titles
+from medmost.features.tasks import grouping, letters, snapshot, store, titles
 from medmost.features.tasks.grouping import TaskGroups
 from medmost.features.tasks.schemas import (
     LETTER_WAIT_DAYS,
@@ -61,7 +61,7 @@ async def list_tasks(app: App, request: ListTasks) -> list[Task]:
     def read(tx: Transaction) -> list[Task]:
         parts = (
             task.only(clinic=request.clinic or None, kind=kind, cause=request.cause)
-            for task in grouping.current(tx, app.context.mappings, app.context.clock.now())
+            for task in snapshot.take(tx, app.engine).tasks
         )
         return _describe(tx, app, [task for task in parts if task.groups])
 
@@ -246,7 +246,7 @@ async def list_accepted(app: App, request: ListAccepted) -> list[AcceptedRecord]
 
 def _get_task(tx: Transaction, app: App, id_: str) -> TaskGroups:
     """Return a task by its ID, or by the ID that one of its problems had as a separate task."""
-    tasks = grouping.current(tx, app.context.mappings, app.context.clock.now())
+    tasks = snapshot.take(tx, app.engine).tasks
     for task in sorted(tasks, key=lambda task: task.id != id_):
         if id_ in task.ids:
             return task

@@ -13,6 +13,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.reasons import UNDER_REVIEW
 from medmost.features.citizen.schemas import DecideReport
 from medmost.features.pairs.schemas import ListCauses, ListPairs, ShowCard
+from medmost.features.patients.schemas import ShowPatient
 from medmost.features.stages.schemas import SetPause
 from medmost.features.status.collect import current_status, status
 from medmost.features.status.schemas import ShowCounts
@@ -29,6 +30,7 @@ from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
 from support.memory.patients import result
 
+LAST_HELD_PAIR = "SELECT MAX(pair) FROM pair_cause"
 NEXT_WEEK = "2026-11-25"
 
 
@@ -226,14 +228,40 @@ async def test_pages_and_metrics_read_no_held_pairs(clinic: Clinic, count: int) 
 
 
 @pytest.mark.parametrize("count", [3, 30])
-async def test_metrics_count_tasks_less_often_if_more_records_are_held(
-    clinic: Clinic, monkeypatch, count: int
-) -> None:
-    monkeypatch.setattr("medmost.server.monitoring_jobs.HELD_RECORDS_PER_SECOND", 1)
+async def test_routine_work_does_not_grow_with_held_records(clinic: Clinic, monkeypatch, count: int) -> None:
+    monkeypatch.setattr("medmost.features.tasks.snapshot.ITEMS_PER_SECOND", 1)
     await add_invalid(clinic, count)
-    refresher, statements = MetricsRefresher(clinic.app), []
+    pair = await clinic.env.database.read(lambda tx: tx.execute(LAST_HELD_PAIR).fetchone()[0])
+    refresher = MetricsRefresher(clinic.app)
+    statements = []
     await clinic.env.database.read(lambda tx: tx.set_trace_callback(statements.append))
     for _ in range(60):
-        assert (await refresher._status()).tasks.causes[-1].count == count
         clinic.clock.at += 1
+        await refresher.refresh()
+        assert (await status(clinic.env.engine)).tasks.causes[-1].count == count
+        assert (await run(clinic.app, ShowCounts()))["waiting"] == count
+        assert (await run(clinic.app, ShowPatient(pair=pair))).records[0].task
     assert count * sum("SUM(exposed)" in statement for statement in statements) == 60
+
+
+async def test_task_pages_and_the_status_command_are_always_current(clinic: Clinic, monkeypatch) -> None:
+    monkeypatch.setattr("medmost.features.tasks.snapshot.ITEMS_PER_SECOND", 1)
+    await add_invalid(clinic, 4)
+
+    async def end_one_cause() -> None:
+        query = f"DELETE FROM pair_cause WHERE pair = ({LAST_HELD_PAIR})"  # noqa: S608  # a constant
+        await clinic.env.database.write(lambda tx: tx.execute(query).rowcount)
+
+    async def displayed() -> int:
+        return (await status(clinic.env.engine)).tasks.causes[-1].count
+
+    assert await displayed() == 4
+    await end_one_cause()
+    assert await displayed() == 4
+    assert [task.count for task in await run(clinic.app, ListTasks())] == [3]
+    assert await displayed() == 3
+    await end_one_cause()
+    assert (await current_status(clinic.env.engine)).tasks.causes[-1].count == 2
+    await end_one_cause()
+    clinic.clock.at -= 3600  # a clock that is set back must not prolong the reuse
+    assert await displayed() == 1

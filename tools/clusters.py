@@ -42,10 +42,11 @@ def _start_rabbitmq(folder: Path, entry: Entry) -> None:
     names = [f"medmost{node['port']}@localhost" for node in nodes]
     password = secrets.token_hex(16)
     entry["url"] = f"amqp://{USER}:{password}@{_hosts(entry)}/"
+    # With `pause_minority`, a frozen node never sees that it is alone, so it stays partitioned.
     shared = (
         f"default_user = {USER}\ndefault_pass = {password}\nloopback_users = none\n"
         "log.console = true\nlog.file = false\ndisk_free_limit.absolute = 50MB\n"
-        "distribution.listener.interface = 127.0.0.1\ncluster_partition_handling = pause_minority\n"
+        "distribution.listener.interface = 127.0.0.1\ncluster_partition_handling = autoheal\n"
         "cluster_formation.peer_discovery_backend = classic_config\n"
     )
     shared += "".join(f"cluster_formation.classic_config.nodes.{i} = {n}\n" for i, n in enumerate(names, 1))

@@ -15,6 +15,7 @@ import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from itertools import count, cycle
+from pathlib import Path
 
 from aiokafka.admin import AIOKafkaAdminClient
 from aiokafka.errors import KafkaError
@@ -32,6 +33,22 @@ MIN_DOWN_SECONDS = 20.0
 RECOVERY_SECONDS = 180.0
 
 
+async def _sees_whole_cluster(node: dict, size: int) -> bool:
+    """Return whether a RabbitMQ node runs, shares its metadata with all nodes and knows of no partition."""
+    launch = node["again"]
+    process = await asyncio.create_subprocess_exec(
+        Path(launch["command"][0]).with_name("rabbitmqctl"),
+        "eval",
+        "{rabbit:is_running(), length(mnesia:system_info(running_db_nodes)), "
+        "rabbit_node_monitor:partitions()}.",
+        env=os.environ | launch["environ"],
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.DEVNULL,
+    )
+    output, __ = await process.communicate()
+    return output.decode().strip() == f"{{true,{size},[]}}"
+
+
 class NodeFaults:
     """Kills and freezes of each node in turn. `probe` is medmost's own client, with queues of its own."""
 
@@ -47,7 +64,7 @@ class NodeFaults:
 
     async def inject(self, workers: Workers, _rng: random.Random, stats: FaultCounts) -> None:
         await self._require(
-            "all nodes are up", stats, self._relay_works, self._passes_message, self._is_in_sync
+            "all nodes are up", stats, self._is_in_sync, self._relay_works, self._passes_message
         )
         if stats.errors:
             return
@@ -100,9 +117,10 @@ class NodeFaults:
         return status["queue"]["code"] is None
 
     async def _is_in_sync(self) -> bool:
-        """Return whether all Kafka replicas are in sync. A RabbitMQ node listens only after it joins."""
-        if self._engines.broker != "kafka":
-            return True
+        """Return whether the cluster has recovered, so that the next fault affects only one node."""
+        if self._engines.broker == "rabbitmq":
+            nodes = self._engines.nodes()
+            return all([await _sees_whole_cluster(node, len(nodes)) for node in nodes])
         admin = AIOKafkaAdminClient(
             bootstrap_servers=self._engines.broker_url.removeprefix("kafka://").split(",")
         )

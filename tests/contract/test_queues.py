@@ -197,6 +197,25 @@ def make_queue(name: str, prefix: str, size: int = 3) -> RabbitMQ | Kafka:
     return Kafka(url, prefix=prefix, partitions=size)
 
 
+async def test_channel_that_rejected_a_message_is_not_used_again() -> None:
+    """After a leader election, such a channel can keep rejecting although the queue has room."""
+    queue = make_queue("rabbitmq", f"t{secrets.token_hex(4)}", 1)
+
+    async def overfill() -> None:
+        for ref in range(1, 100):
+            await queue.publish(TOPIC, [ref])
+
+    try:
+        await queue.prepare()
+        first = queue._connection
+        with pytest.raises(Transient, match="MM-QUEUE-FULL"):
+            await overfill()
+        await queue.publish("deliver.emias" if TOPIC == "deliver.gosuslugi" else "deliver.gosuslugi", [1])
+        assert first.is_closed
+    finally:
+        await queue.close()
+
+
 async def test_mismatched_topology_is_rejected_with_queue_name() -> None:
     prefix = f"t{secrets.token_hex(4)}"
     first, other = make_queue("rabbitmq", prefix), make_queue("rabbitmq", prefix, 5)

@@ -121,11 +121,14 @@ class RabbitMQ:
         if not failed:
             return
         error = failed[0]
-        if isinstance(error, DeliveryError) and not isinstance(error, PublishError):
-            raise queue_full(NAME) from error
         if not isinstance(error, _CONNECTION_ERRORS):
             raise error
-        await self._close_publisher()  # the next call reconnects and declares any missing queue again
+        # The next call reconnects and declares any missing queue again. This includes a rejection, because a
+        # channel that was opened while the queue had no leader can keep rejecting after the election.
+        if self._exchange is exchange:  # otherwise, another publisher has already reconnected
+            await self._close_publisher()
+        if isinstance(error, DeliveryError) and not isinstance(error, PublishError):
+            raise queue_full(NAME) from error
         raise _translate(error) from error
 
     async def consume(self, topic: str) -> RabbitConsumer:

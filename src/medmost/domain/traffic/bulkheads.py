@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Mapping
 
+from medmost.domain.traffic.priorities import Lane
+
 BASE_SHARE_DIVISOR = 5
 PREFETCH_PER_SLOT = 8
 """Requests to claim per slot, so that sending continues while responses are being committed.
@@ -52,6 +54,13 @@ class Bulkheads:
     def free_slots(self, key: Hashable, other_key_count: int, now: float) -> int:
         """Return how many more requests `key` may start now."""
         return self.limit(key, other_key_count, now) - self.used_slots(key)
+
+    def express_slots(self, key: Hashable, now: float) -> int:
+        """Return how many current changes of `key` may be in flight even if history fills its limit.
+
+        They use a quarter of the reserved fifth, and only while the responses are fast.
+        """
+        return self.base_limit // 4 if self.limit(key, 0, now) > self.base_limit else 0
 
     def used_slots(self, key: Hashable) -> int:
         return len(self._in_flight.get(key, ()))
@@ -102,6 +111,7 @@ class SlotsSnapshot:
         ready: Mapping[str, int],
         patients: Mapping[bytes, int],
         turns: Mapping[bytes, int] | None = None,
+        current: Mapping[str, int] | None = None,
     ) -> None:
         """Initialize the snapshot.
 
@@ -110,9 +120,11 @@ class SlotsSnapshot:
             ready: The number of claimed requests that have not been sent, by kind.
             patients: The number of claimed requests, by patient.
             turns: The number of deliveries that wait for their turn, by patient.
+            current: The number of claimed requests that are not history, by kind.
         """
         self._kinds, self._ready, self._patients = kinds, ready, patients
         self._turns = turns or {}
+        self._current = current or {}
 
     def claim_capacity(self, kind: str, waiting: Iterable[str], now: float) -> int:
         """Return how many more requests of a kind to claim, or 0 if too few to justify a claim.
@@ -129,6 +141,13 @@ class SlotsSnapshot:
             claim_limit = max(claim_limit, PREFETCH_PER_SLOT * share)
         free = claim_limit - self._kinds.used_slots(kind) - self._ready.get(kind, 0)
         return free if free * 4 >= self._kinds.base_limit else 0
+
+    def lane_capacity(self, lane: Lane, waiting: Iterable[str], now: float) -> int:
+        """Return how many requests to claim from a lane. Claimed history leaves room for current changes."""
+        capacity = self.claim_capacity(lane.kind, waiting, now)
+        if lane.priority.is_history:
+            return capacity
+        return max(capacity, self._kinds.express_slots(lane.kind, now) - self._current.get(lane.kind, 0))
 
     def admits_patient(self, patient: bytes, just_claimed: int) -> bool:
         """Return whether another request may be claimed for a patient, in addition to `just_claimed`.

@@ -30,6 +30,10 @@ class Priority(IntEnum):
     RECENT_HISTORY = 2
     OLD_HISTORY = 3
 
+    @property
+    def is_history(self) -> bool:
+        return self > Priority.CURRENT
+
 
 def history_rank(at: float) -> int:
     """Return the rank of history from a Unix time. Each earlier day has a higher rank."""
@@ -92,12 +96,12 @@ class Rotation:
 
     def record(self, claimed: Lane, lanes: Iterable[Lane]) -> None:
         """Record a committed claim, and the lanes that were due."""
-        history = {key: since for key, since in self._waiting_since.items() if key[0] > Priority.CURRENT}
+        history = {key: since for key, since in self._waiting_since.items() if key[0].is_history}
         self._waiting_since = history | {(lane.priority, lane.kind): self._since(lane) for lane in lanes}
         self._claim_count += 1
         self._waiting_since[claimed.priority, claimed.kind] = self._claim_count
 
     def _since(self, lane: Lane) -> int:
         """Return since when a lane has waited. History may have been hidden behind its kind's other lanes."""
-        default = 0 if lane.priority > Priority.CURRENT else self._claim_count
+        default = 0 if lane.priority.is_history else self._claim_count
         return self._waiting_since.get((lane.priority, lane.kind), default)

@@ -239,7 +239,10 @@ class Poller:
                 requested_at=requested_at,
             )
             try:
-                ingested = await self._write(leadership, partial(commit, page=page.observations, mapped={}))
+                async with self.context.page_gate.page(len(page.observations)):
+                    ingested = await self._write(
+                        leadership, partial(commit, page=page.observations, mapped={})
+                    )
             except (MedmostError, PollLeaseLost):
                 raise
             except Exception:  # find the records that fail, and move the cursor after all others are stored

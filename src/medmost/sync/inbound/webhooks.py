@@ -107,7 +107,8 @@ class Receiver:
             return "malformed"
         webhook_id = headers["webhook-id"]
         try:
-            verdict = await self._ingest(webhook_id, kind, payload)
+            with self.context.page_gate.webhook():
+                verdict = await self._ingest(webhook_id, kind, payload)
         except Exception as raised:
             error = failures.contained(raised, "a webhook failed", system=self.system.side.value, kind=kind)
             # A one-minute outage can fail hundreds of webhooks, so log only the first failure and the

@@ -8,6 +8,7 @@ from typing import Any
 
 from medmost.domain.record import Side
 from medmost.domain.traffic.bulkheads import PREFETCH_PER_SLOT, SLOW_RESPONSE_SECONDS
+from medmost.domain.traffic.priorities import LAST_RANK, Priority, lane_of
 from medmost.mapping import load_mappings
 from medmost.store.records import deliveries
 from medmost.sync.outbound.send import OutboundRequest
@@ -164,3 +165,33 @@ async def test_one_slow_response_leaves_its_kind_a_fifth_of_slots(tmp_path: Path
         assert calls == 2
         respond.set()
         assert await deliverer.run_until_idle(1.0)
+
+
+def slots_full_of_history(now: float) -> SendSlots:
+    slots = fast_slots(40)
+    history = [put_request(pair) for pair in range(32 * PREFETCH_PER_SLOT)]
+    for request in history:
+        request.priority = Priority.OLD_HISTORY
+    slots.enqueue(history)
+    assert len(list(slots.start_ready(now))) == 32
+    return slots
+
+
+def test_current_change_does_not_wait_for_a_slot_that_history_occupies() -> None:
+    now = 0.8
+    slots = slots_full_of_history(now)
+    current = lane_of(0, "policy", now)
+    assert slots.snapshot().lane_capacity(lane_of(LAST_RANK, "policy", now), [], now) == 0
+    assert slots.snapshot().lane_capacity(current, [], now) == 2
+    slots.enqueue(put_request(pair) for pair in (1001, 1002, 1003))
+    first, second = slots.start_ready(now)
+    assert (first.pair, second.pair) == (1001, 1002)  # most of the last fifth stays reserved
+    assert slots.snapshot().lane_capacity(current, [], now) == 0
+    slots.finish(first, now)
+    assert [request.pair for request in slots.start_ready(now)] == [1003]
+
+
+def test_slow_kind_has_no_express_slots() -> None:
+    slots = slots_full_of_history(0.8)
+    slots.enqueue([put_request(1001)])
+    assert list(slots.start_ready(0.9 + SLOW_RESPONSE_SECONDS)) == []

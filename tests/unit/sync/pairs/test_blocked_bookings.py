@@ -187,3 +187,18 @@ async def test_duplicate_is_released_when_the_canceled_rival_gets_its_own_counte
     await resolve_conflicts(env, G)
     await clinic.wait_minutes(2)
     assert visits(env, G) == [(FIRST, 9, "booked"), (FIRST, 9, "cancelled")]
+
+
+async def test_canceled_duplicate_is_released_while_its_rival_has_no_copy(clinic, card):
+    """The clinic moves a visit to a time that its patient then books on the portal and cancels again."""
+    env = clinic.env
+    env.emias.put("visit", visit(E, FIRST, 9), await book(clinic, E, 10))
+    await env.engine.poll_once(["visit"])
+    booking = env.gosuslugi.put("visit", visit(G, FIRST, 9))
+    env.gosuslugi.reject_writes("visit", "slot_taken", when=lambda _: (FIRST, 9, "booked") in visits(env, G))
+    await clinic.wait_minutes(1)
+    assert visits(env, G) == [(FIRST, 9, "booked")]  # the copy at the old time is withdrawn
+    env.gosuslugi.put("visit", visit(G, FIRST, 9, "cancelled"), booking)
+    await clinic.wait_minutes(2)
+    assert await env.states("visit") == {"level": 2}
+    assert visits(env, G) == visits(env, E) == [(FIRST, 9, "booked"), (FIRST, 9, "cancelled")]

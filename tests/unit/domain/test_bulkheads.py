@@ -13,6 +13,7 @@ from medmost.domain.traffic.bulkheads import (
     Bulkheads,
     SlotsSnapshot,
 )
+from medmost.domain.traffic.priorities import LAST_RANK, lane_of
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Write
 from support.memory.app import MemoryEnv, memory_env
@@ -148,3 +149,12 @@ async def test_hanging_kind_does_not_block_others(tmp_path: Path) -> None:
 def test_turns_of_a_long_history_are_spread_over_at_most_an_hour() -> None:
     slots = SlotsSnapshot(Bulkheads(30), {}, {b"patient": 6}, {b"patient": 12})
     assert [slots.max_turn_seconds(b"patient", count) for count in (0, 6, 10**6)] == [3, 4, 3600]
+
+
+def test_claimed_history_leaves_room_only_for_current_changes() -> None:
+    kinds = Bulkheads(40)
+    kinds.start_request("result", 0.0)
+    kinds.finish_request("result", 0.0, 0.1)
+    slots = SlotsSnapshot(kinds, {"result": 1000}, {}, current={"result": 1})
+    assert slots.lane_capacity(lane_of(LAST_RANK, "result", 0.1), [], 0.1) == 0
+    assert slots.lane_capacity(lane_of(0, "result", 0.1), [], 0.1) == 1

@@ -15,9 +15,10 @@ from pathlib import Path
 
 ROOT = Path(__file__).parent.parent
 SOURCE, WORK = ROOT / "src/medmost", ROOT / "build/mutants"
-DEFAULT_MODULES = ("merge", "pairing", "decisions", "identity", "brakes", "history")
+DEFAULT_MODULES = ("merge", "pairing", "decisions", "identity", "safety_stops", "history")
 ALIASES = {
-    "guard": "domain/brakes",
+    "brakes": "domain/safety_stops",
+    "guard": "domain/safety_stops",
     "patient_guard": "sync/matching/patient",
     "policy_changes": "sync/matching/link_extension",
     "reassignment": "sync/matching/reassignment",

@@ -32,7 +32,7 @@ MODULES: Final = (
     "audit.finding_values",
     "audit.service",
     "booking.service",
-    "brakes.service",
+    "safety_stops.service",
     "bulk.service",
     "checks.service",
     "checks.unnoticed",

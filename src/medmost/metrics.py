@@ -20,7 +20,7 @@ from prometheus_client import (
 )
 
 from medmost.domain.states import DeliveryState, PairState, SendResult
-from medmost.i18n.brakes import REASONS
+from medmost.i18n.safety_stops import REASONS
 
 if TYPE_CHECKING:
     from medmost.features.status.schemas import Status, SystemStatus
@@ -92,7 +92,7 @@ class Metrics:
         self._token = self._gauge("token_seconds", "Seconds until the access token expires", system)
         self._certificate = self._gauge("certificate_days", "Days until the certificate expires", system)
         self._calls = self._gauge("calls_per_minute", "Requests in the last minute", system)
-        self._brakes = self._gauge("brakes", "Active safety stops, by code", ["code"])
+        self._safety_stops = self._gauge("brakes", "Active safety stops, by code", ["code"])
         self._state = self._gauge(
             "state_bytes", "Size of the state database, by table; `all` on SQLite", ["table"]
         )
@@ -135,9 +135,9 @@ class Metrics:
             _set(self._freshness, (kind,), values.freshness_seconds)
         for state in sorted(LABELS["delivery"].intersection(status.deliveries.__struct_fields__)):
             self._deliveries.labels(state).set(getattr(status.deliveries, state))
-        self._brakes.clear()
-        for brake in status.brakes:
-            self._brakes.labels(label("brake", brake.code)).inc()
+        self._safety_stops.clear()
+        for safety_stop in status.brakes:
+            self._safety_stops.labels(label("brake", safety_stop.code)).inc()
         self._outdated.set(status.tasks.outdated_copies)
         self._decided.set(status.decided_conflicts)
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from playwright.async_api import Page, expect
 
 from browser.chromium import MARKS, MonitoredBrowser, axe_violations, has_no_overflow
-from medmost.store.controls import brakes
+from medmost.store.controls import safety_stops
 from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
 
@@ -29,7 +29,7 @@ async def test_safety_stop_is_reviewed_and_released(tmp_path: Path, browser: Mon
         refs = [env.emias.put("policy", policy(number)) for number in range(3)]
         await env.synchronize()
         now = env.context.clock.now()
-        await env.database.write(lambda tx: brakes.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=now))
+        await env.database.write(lambda tx: safety_stops.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=now))
         for ref in refs[:2]:
             env.emias.edit("policy", ref, phone="+79161112233")
         env.emias.remove("policy", refs[2])

@@ -22,8 +22,8 @@ STEP_PROBABILITY = 0.4
 
 
 class CardProcess(IdentityProcess, RecoveringProcess):
-    def review_brakes(self):
-        super().review_brakes()
+    def review_safety_stops(self):
+        super().review_safety_stops()
         self.start_task(self._release_policies())
 
     async def _release_policies(self):

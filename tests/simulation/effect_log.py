@@ -59,7 +59,7 @@ class EnteredValue:
 
 @dataclass
 class MassDeletion:
-    """A mass deletion in one system. Most of it must not propagate until an operator releases the brake."""
+    """A mass deletion in one system. Most of it must wait until an operator releases the safety stop."""
 
     side: str
     collection: str
@@ -177,8 +177,8 @@ class EffectLog:
         if self.links[patient]:
             self.links[patient][-1][1] = min(self.links[patient][-1][1], at)
 
-    def brakes_released(self, collections: set[str]) -> None:
-        """Record that an operator released the brakes of these collections. An empty string means all."""
+    def safety_stops_released(self, collections: set[str]) -> None:
+        """Record that an operator released the safety stops of these collections, or of all if empty."""
         for deletion in self.mass_deletions:
             deletion.reviewed |= bool({"", deletion.collection} & collections)
 
@@ -440,7 +440,7 @@ class EffectLog:
             self.problems.append(
                 f"deleted: {collection} {effect.ref} deleted at {side} although no user deleted it"
             )
-        self._check_brake(effect, keys)
+        self._check_safety_stop(effect, keys)
         edited_at = max((at for at, _ in self.statuses[side, effect.ref]), default=0.0)
         is_history = collection != "visits" or status_of(side, effect.before or {}) in TOOK_PLACE
         if side == "emias" and is_history and not self.is_resolved(effect.ref, "*", edited_at):
@@ -509,7 +509,7 @@ class EffectLog:
             or sum(history.versions[policy][0].by == "person" for policy in policies) > 1
         )
 
-    def _check_brake(self, effect: Effect, keys: set[Any]) -> None:
+    def _check_safety_stop(self, effect: Effect, keys: set[Any]) -> None:
         """Check that a mass deletion stops for review.
 
         The limit is doubled because the count can reset once.

@@ -85,8 +85,8 @@ class IdentityProcess(Process):
         """Pause or resume the delivery of policies. Polling and all other deliveries continue."""
         self.start_task(self.database.write(lambda tx: stages.set_paused(tx, "policy", paused)))
 
-    def review_brakes(self) -> None:
-        super().review_brakes()
+    def review_safety_stops(self) -> None:
+        super().review_safety_stops()
         self.pause_policies(paused=self.simulation.loop.now < self.simulation.policies_paused_until)
 
     def page_of(self, person: TruePerson) -> list[str]:

@@ -51,7 +51,7 @@ from medmost.queue.embedded import Wakeup
 from medmost.store import key_ring, settings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import StoreClock
-from medmost.store.controls import brakes, drift, stages
+from medmost.store.controls import drift, safety_stops, stages
 from medmost.store.database import Work
 from medmost.store.history import counters, journal
 from medmost.store.records import deliveries, links, pairs
@@ -64,7 +64,7 @@ from medmost.sync.matching.link_extension import compare_linked, record_holder_d
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.patient_links import close_link, read_backlog
-from medmost.sync.stops import brakes as brake_checks
+from medmost.sync.stops import safety_stops as safety_stop_checks
 from medmost.systems.connect import connect
 from medmost.systems.contract import System
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
@@ -410,20 +410,22 @@ class Process:
     async def choose_winner(self, app: Any, conflict_id: int, drawn: Side) -> Side:
         return drawn
 
-    def review_brakes(self) -> None:
-        """Act as an operator: release all brakes, confirm new policies and clear resolved schema drift."""
+    def review_safety_stops(self) -> None:
+        """Act as an operator: release safety stops, confirm new policies and clear resolved drift."""
 
-        def release_brakes(tx: sqlite3.Connection) -> None:
-            held = brakes.active(tx)
-            for brake in held:
-                self.simulation.faults.record(f"brake {brake.code}", ("level",))
+        def release_safety_stops(tx: sqlite3.Connection) -> None:
+            held = safety_stops.active(tx)
+            for safety_stop in held:
+                self.simulation.faults.record(f"brake {safety_stop.code}", ("level",))
             if held:
-                brake_checks.release(tx, self.context, held, "operator")
-                self.simulation.log.brakes_released({PLURALS.get(brake.kind, "") for brake in held})
+                safety_stop_checks.release(tx, self.context, held, "operator")
+                self.simulation.log.safety_stops_released(
+                    {PLURALS.get(safety_stop.kind, "") for safety_stop in held}
+                )
 
         async def run() -> None:
-            if await self.database.read(brakes.active):
-                await self.database.write(release_brakes)
+            if await self.database.read(safety_stops.active):
+                await self.database.write(release_safety_stops)
                 self.wakeup.notify("deliver.gosuslugi", "deliver.emias")
             if "new policy" in self.simulation.faults.rates:
                 await self._confirm_policy_holders()
@@ -635,7 +637,7 @@ def dump_state(database: SimDatabase) -> dict[str, Any]:
             "misbound_bodies": _misbound_bodies(tx),
             "entries": tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0],
             "cursors": tx.execute("SELECT system, kind, position FROM cursor").fetchall(),
-            "brakes": [entry.code for entry in brakes.active(tx)],
+            "brakes": [entry.code for entry in safety_stops.active(tx)],
             "events": tx.execute("SELECT event, system, kind, code FROM event").fetchall(),
             "links": tx.execute(
                 "SELECT COUNT(*), COUNT(DISTINCT policy_index), COUNT(DISTINCT account_index) FROM link "

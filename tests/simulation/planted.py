@@ -15,7 +15,7 @@ from typing import Any
 import structlog
 from msgspec.structs import replace
 
-from medmost.domain import appointment_plans, appointment_values, brakes, merge
+from medmost.domain import appointment_plans, appointment_values, merge, safety_stops
 from medmost.domain.appointments import Action, Gate, Phase
 from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Observation, Side
@@ -263,7 +263,7 @@ def retry_after_ignored(patch: Patch) -> None:
     in_sync_share=1.0,
 )
 def mass_deletion_propagated(patch: Patch) -> None:
-    patch(brakes, "deletes", lambda *_: brakes.PASSED)
+    patch(safety_stops, "deletes", lambda *_: safety_stops.PASSED)
 
 
 # ---------------------------------------------------------------- reading

@@ -124,7 +124,7 @@ MASS_DELETION_PLAN: dict[str, Any] = {
     "collections": ("policies", "visits"),
     "forced_faults": ("mass deletion",),
 }
-"""Plan overrides that create enough records to trigger the mass deletion brake."""
+"""Plan overrides that create enough records to trigger the mass deletion safety stop."""
 
 
 def campaign_plan(seed: int) -> Plan:
@@ -415,7 +415,7 @@ class Simulation:
             return
         if self.process is not None and self.process.ready:
             draw, side = self.rng.random(), self.rng.choice(BOTH)
-            self.process.review_brakes()
+            self.process.review_safety_stops()
             self.process.resolve_conflict(draw, side)
             if self.faults.triggers("two operators decide", 0.5):
                 self.record_fault("two operators decide", "emias", "", "", None)
@@ -459,7 +459,7 @@ class Simulation:
             pause = min(1.1 * pause, 300.0)  # back off if convergence is slow
             if self.process is None or not self.process.ready or self.pending_webhooks:
                 continue
-            self.process.review_brakes()
+            self.process.review_safety_stops()
             # The operator's decisions can release records, so apply them before the check.
             self.run_for(0.1)
             if not self.process.ready or not is_drained(pending_deliveries(self.process.database)):

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain import brakes
+from medmost.domain import safety_stops
 from simulation import documents
 from simulation.planted_runner import ALL_FAULTS
 from simulation.runner import run_plan
@@ -20,7 +20,7 @@ from simulation.runner import run_plan
 def test_mass_deletion_is_stopped(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, clinics: int, held: list[str]
 ) -> None:
-    build, suspect_clinics, scopes = documents._BUILDERS["results"], brakes.suspect_clinics, []
+    build, suspect_clinics, scopes = documents._BUILDERS["results"], safety_stops.suspect_clinics, []
 
     def result_of_a_clinic(is_gosuslugi: bool, patient: str, key: str) -> dict[str, object]:
         clinic = f"{documents.CLINIC}{int(key.removeprefix('d-')) % clinics}"
@@ -31,7 +31,7 @@ def test_mass_deletion_is_stopped(
         return scopes[-1]
 
     monkeypatch.setitem(documents._BUILDERS, "results", result_of_a_clinic)
-    monkeypatch.setattr(brakes, "suspect_clinics", record_scope)
+    monkeypatch.setattr(safety_stops, "suspect_clinics", record_scope)
     for seed in range(3):
         plan = replace(PLANTED.plan, seed=seed, collections=("policies", "results"))
         assert run_plan(plan, tmp_path).problems == []

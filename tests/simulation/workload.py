@@ -697,7 +697,7 @@ class Users:
             self._record_fault("remove_history", portal, "visits", ref)
 
     def remove_many(self) -> None:
-        """Delete most records of a collection in one operation (rule: brakes-count-others)."""
+        """Delete most records of a collection in one operation (rule: stops-count-others)."""
         collection = self.rng.choice([c for c in self.simulation.collections if c in REMOVABLE] or [""])
         side = SOURCE_SYSTEM.get(collection) or self.rng.choice(BOTH)
         system, other = self.simulation.systems[side], self.simulation.systems[OTHER[side]]

@@ -74,7 +74,7 @@ GROUPS: Final[dict[str, typer.Typer]] = {
     "documents": LazyGroup(
         "medmost.features.documents.cli", help="Manage documents for REMD and their signatures"
     ),
-    "safety-stops": LazyGroup("medmost.features.brakes.cli", help="Review and release safety stops"),
+    "safety-stops": LazyGroup("medmost.features.safety_stops.cli", help="Review and release safety stops"),
     "user": LazyGroup("medmost.features.users.cli", help="Manage web console users"),
     "notifications": LazyGroup(
         "medmost.features.notifications.cli",

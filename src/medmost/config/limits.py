@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from medmost.config.settings import BrakeSettings, Config
+from medmost.config.settings import Config, SafetyStopSettings
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.domain.values.maintenance_windows import Window, parse
@@ -48,7 +48,7 @@ class SystemRateLimits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 LIMIT_GROUPS: Final[dict[str, type[msgspec.Struct]]] = {
     "poll": PollLimits,
-    "brakes": BrakeSettings,
+    "brakes": SafetyStopSettings,
     "gosuslugi": SystemRateLimits,
     "emias": SystemRateLimits,
 }
@@ -75,8 +75,8 @@ def validate_limits(config: Config, group: str, values: Mapping[str, Any]) -> ms
         ) from error
     if isinstance(limits, PollLimits):
         _check_poll(limits)
-    elif isinstance(limits, BrakeSettings):
-        _check_brakes(limits)
+    elif isinstance(limits, SafetyStopSettings):
+        _check_safety_stops(limits)
     elif isinstance(limits, SystemRateLimits):
         _check_system(limits, getattr(config.systems, group).per_minute)
     return limits
@@ -92,14 +92,14 @@ def _check_poll(poll: PollLimits) -> None:
         )
 
 
-def _check_brakes(brakes: BrakeSettings) -> None:
-    for name in brakes.__struct_fields__:
+def _check_safety_stops(safety_stops: SafetyStopSettings) -> None:
+    for name in safety_stops.__struct_fields__:
         maximum = 100 if name.endswith("percent") else MAX_RECORDS
-        if not 0 <= getattr(brakes, name) <= maximum:
+        if not 0 <= getattr(safety_stops, name) <= maximum:
             raise _invalid_limit(
                 _("brakes.{name} must be between 0 and {maximum}").format(name=name, maximum=maximum)
             )
-    if brakes.deletes_most < brakes.deletes_least:
+    if safety_stops.deletes_most < safety_stops.deletes_least:
         raise _invalid_limit(_("the upper limit for deletions is below the lower limit"))
 
 

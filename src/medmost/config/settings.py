@@ -336,7 +336,7 @@ class JournalSettings(_Section, frozen=True, kw_only=True):
     every: float = 3600
 
 
-class BrakeSettings(_Section, frozen=True, kw_only=True):
+class SafetyStopSettings(_Section, frozen=True, kw_only=True):
     """The number of deletions and changes in one polling cycle that triggers a safety stop.
 
     Percentages are relative to the known records of the kind. A count up to `*_least` never triggers a stop,
@@ -428,7 +428,7 @@ class Config(_Section, frozen=True, kw_only=True):
     legal: LegalSettings = LegalSettings()
     notices: NotificationSettings = NotificationSettings()
     deliver: DeliverySettings = DeliverySettings()
-    brakes: BrakeSettings = BrakeSettings()
+    brakes: SafetyStopSettings = SafetyStopSettings()
     keep: RetentionSettings = RetentionSettings()
     horizon: dict[str, Annotated[int, msgspec.Meta(ge=0)]] = {}
     """The history horizon of each data type in days, such as ``visit = 365``.

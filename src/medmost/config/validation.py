@@ -183,10 +183,10 @@ class ConfigValidator:
         if not config.deliver.deadline > 0:
             self._report(("deliver", "deadline"), _("must be a positive number of seconds"))
 
-        brakes = self.config.brakes
-        for name in brakes.__struct_fields__:
+        safety_stops = self.config.brakes
+        for name in safety_stops.__struct_fields__:
             maximum = 100 if name.endswith("percent") else 1_000_000
-            if not 0 <= getattr(brakes, name) <= maximum:
+            if not 0 <= getattr(safety_stops, name) <= maximum:
                 self._report(
                     ("brakes", name), _("must be an integer from 0 to {maximum}").format(maximum=maximum)
                 )

@@ -13,7 +13,6 @@ from litestar.params import QueryParameter
 from medmost.auth.roles import Right
 from medmost.features.assignments import schemas as assignments
 from medmost.features.booking import schemas as booking
-from medmost.features.brakes import schemas as brakes
 from medmost.features.bulk import schemas as bulk
 from medmost.features.checks import schemas as checks
 from medmost.features.citizen import schemas as citizen
@@ -27,6 +26,7 @@ from medmost.features.mappings import schemas as mappings
 from medmost.features.notifications import schemas as notifications
 from medmost.features.pairs import schemas as pairs
 from medmost.features.patients import schemas as patients
+from medmost.features.safety_stops import schemas as safety_stops
 from medmost.features.schedule import schemas as schedule
 from medmost.features.stages import schemas as stages
 from medmost.features.status import schemas as status
@@ -172,8 +172,8 @@ ROUTES: Final = (
     route("POST /api/v1/mappings/{kind:str}/amend", mappings.AmendMapping, "mappings",
           body=("field", "side", "value", "means", "after", "format")),
     route("POST /api/v1/mappings/{kind:str}/reject", mappings.RejectMapping, "mappings"),
-    route("GET /api/v1/brakes", brakes.ListBrakes, "work"),
-    route("GET /api/v1/brakes/{id_:int}", brakes.ShowBrake, "work",
+    route("GET /api/v1/brakes", safety_stops.ListSafetyStops, "work"),
+    route("GET /api/v1/brakes/{id_:int}", safety_stops.ShowSafetyStop, "work",
           query={"only": Only, "kind": OneKind, "after": After}, by_user=VALUES),
     route("GET /api/v1/pairs/{pair:int}", pairs.ShowCard, "work", by_user=VALUES),
     route("POST /api/v1/pairs/{pair:int}/release", pairs.ReleasePair, "work"),

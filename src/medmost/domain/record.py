@@ -7,7 +7,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from medmost.domain.brakes import FieldFlip
+from medmost.domain.safety_stops import FieldFlip
 from medmost.domain.states import FastStrEnum, Hold, Presence
 from medmost.translation import Message
 from medmost.translation import gettext as _

@@ -31,7 +31,7 @@ DATE_FORMATS: Final[Mapping[Lang, str]] = {"ru": "%d.%m.%Y", "en": "%Y-%m-%d"}
 _DATE: Final = re.compile(r"(\d{4})-(\d\d)-(\d\d)(?:T(\d\d:\d\d)(?::00|(:\d\d(?:\.\d+)?))?(?:\+03:00)?)?")
 
 
-_BRAKE: Final = re.compile(r"(\w+):(\w+)(?:/(\d+))?")
+_SAFETY_STOP: Final = re.compile(r"(\w+):(\w+)(?:/(\d+))?")
 
 
 _LATIN: Final = re.compile("[A-Za-z]+")
@@ -81,7 +81,7 @@ CODE_LABELS: Final = Choices(
 )
 """The codes of the built-in kinds."""
 
-BRAKE_REASON_LABELS: Final = Choices(
+SAFETY_STOP_REASON_LABELS: Final = Choices(
     {
         "changes": Label("Changes in one cycle: {seen}; limit without review: {allowed}."),
         "deletes": Label("Deletions in one cycle: {seen}; limit without review: {allowed}."),
@@ -182,10 +182,10 @@ def format_number(value: float, lang: Lang) -> str:
     return text.replace(",", "\u00a0") if lang == "ru" else text
 
 
-def describe_brake(reason: str, lang: Lang) -> str:
-    """Format the reason for a brake (`domain.brakes.BrakeVerdict.why`) as a message with its counts."""
-    match = _BRAKE.fullmatch(reason)
-    text = BRAKE_REASON_LABELS[lang].get(match[1]) if match else None
+def describe_safety_stop(reason: str, lang: Lang) -> str:
+    """Format the reason for a safety stop (`SafetyStopVerdict.why`) as a message with its counts."""
+    match = _SAFETY_STOP.fullmatch(reason)
+    text = SAFETY_STOP_REASON_LABELS[lang].get(match[1]) if match else None
     return text.format(seen=match[2], allowed=match[3]) if match and text else reason
 
 

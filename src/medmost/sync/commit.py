@@ -20,7 +20,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.owners import related_numbers
 from medmost.sync.pairs.policy_identity import snapshot
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.stops import brakes
+from medmost.sync.stops import safety_stops
 from medmost.sync.waits import postpone, slot_waits, swaps
 
 
@@ -31,7 +31,7 @@ def finish(work: UnitOfWork, **entry: object) -> None:
     """
     # Responses to medmost's own writes and operators' actions never count toward a safety stop.
     if work.received is not None:
-        brakes.check_brakes(work)
+        safety_stops.check_safety_stops(work)
     slot_waits.release_waiting_visits(work, work.received or ())
     swaps.release_handed_over_keys(work)
     slot_waits.refresh_stale_slots(work, work.received or ())

@@ -7,10 +7,10 @@ from datetime import UTC, datetime
 import msgspec
 
 from medmost.auth.roles import SignedInUser
-from medmost.i18n.brakes import REASONS
 from medmost.i18n.formatting import format_number, pause_note, short_time
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, Titles, iso, kind_name, system_name
+from medmost.i18n.safety_stops import REASONS
 from medmost.operations.conditions import Conditions, Disruption
 
 

@@ -23,7 +23,7 @@ from medmost.i18n.formatting import (
     advice_for_console,
     at,
     decider,
-    describe_brake,
+    describe_safety_stop,
     format_number,
     pause_note,
     short_duration,
@@ -98,7 +98,7 @@ def _environment(titles: tuple[tuple[str, Message], ...] = ()) -> jinja2.Environ
     helpers = (
         asset,
         may_open,
-        describe_brake,
+        describe_safety_stop,
         subtle_differences,
         translate_value_class,
         decider,

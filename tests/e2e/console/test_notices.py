@@ -257,7 +257,7 @@ async def test_many_rejections_are_saved_once() -> None:
     assert harness.saves == 1
 
 
-async def test_brake_and_page_error_send_one_notification_each() -> None:
+async def test_safety_stop_and_page_error_send_one_notification_each() -> None:
     harness = NotifierHarness()
     for _ in range(5):
         await harness.emit("brake", object_kind="policy", code="MM-BRK-DELETE")
@@ -679,10 +679,10 @@ async def test_invalid_mailbox_causes_no_delay_or_duplicates() -> None:
         await harness.advance(120, step=60)
         await harness.emit("reachable")
         await harness.advance(120, step=60)
-    brake, outage, recovery = dict.fromkeys(title for _, title in mailboxes.messages)
+    safety_stop, outage, recovery = dict.fromkeys(title for _, title in mailboxes.messages)
     valid = ("chief", "copy", "duty")
     assert sorted(mailboxes.messages) == sorted(
-        (recipient, title) for recipient in valid for title in (brake, outage, recovery)
+        (recipient, title) for recipient in valid for title in (safety_stop, outage, recovery)
     )
 
 

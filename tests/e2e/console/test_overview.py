@@ -16,7 +16,7 @@ from medmost.features.patients.coverage import explain_coverage
 from medmost.features.status.conditions import current_conditions, end_outage_from_last_run, save_activity
 from medmost.features.status.live_counts import show_traffic
 from medmost.features.status.schemas import ShowTraffic
-from medmost.store.controls import brakes, stages
+from medmost.store.controls import safety_stops, stages
 from medmost.store.history import activity, incidents
 from support.console.server import CONFIG, Client, ConsoleEnv, app_of, console_env, policy
 from support.memory.app import ManualClock
@@ -71,7 +71,9 @@ async def test_outage_is_described_on_every_page_until_it_ends(env: ConsoleEnv) 
 
 
 async def test_safety_stop_and_pause_have_different_banners(env: ConsoleEnv) -> None:
-    hold = partial(brakes.hold, code="MM-BRAKE-DELETES", system="emias", kind="visit", detail="", at=0.0)
+    hold = partial(
+        safety_stops.hold, code="MM-BRAKE-DELETES", system="emias", kind="visit", detail="", at=0.0
+    )
     await env.backend.database.write(hold)
     await env.operate("pause", paused=True, actor="anna", reason="<b>работы</b>")
     async with env.browser("viewer") as client:

@@ -14,7 +14,7 @@ import pytest
 from medmost.domain.record import Side
 from medmost.features.mappings.diff import count_effects, rule_differences
 from medmost.mapping import load_mappings
-from medmost.store.controls import brakes, stages
+from medmost.store.controls import safety_stops, stages
 from medmost.sync.remapping.mapping_versions import CODE, approve, check_mapping_versions
 from support.memory.app import MemoryEnv, memory_env
 
@@ -57,14 +57,14 @@ async def journal_entries(env: MemoryEnv, action: str) -> list[dict[str, Any]]:
     return [entry for entry in (json.loads(row[0]) for row in rows) if entry["act"] == action]
 
 
-async def test_first_start_records_versions_without_brake(tmp_path: Path) -> None:
+async def test_first_start_records_versions_without_safety_stop(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         assert await check_mapping_versions(env.context, env.database) == []
         (entry,) = await journal_entries(env, "mapping.first")
         assert set(entry["versions"]) == set(env.context.mappings)
         assert await check_mapping_versions(env.context, env.database) == []
         assert len(await journal_entries(env, "mapping.first")) == 1
-        assert await env.database.read(brakes.active) == []
+        assert await env.database.read(safety_stops.active) == []
 
 
 async def test_changed_mapping_waits_for_approval(tmp_path: Path, overlay: Path) -> None:
@@ -76,8 +76,8 @@ async def test_changed_mapping_waits_for_approval(tmp_path: Path, overlay: Path)
         sent = len(env.gosuslugi.written())
         assert await check_mapping_versions(env.context, env.database) == ["policy"]
         assert await check_mapping_versions(env.context, env.database) == ["policy"]
-        (brake,) = await env.database.read(brakes.active)
-        assert (brake.code, brake.kind) == (CODE, "policy")
+        (safety_stop,) = await env.database.read(safety_stops.active)
+        assert (safety_stop.code, safety_stop.kind) == (CODE, "policy")
         assert len(await journal_entries(env, "mapping.changed")) == 1
         assert await env.states("policy") == {"behind": 3}
         await env.synchronize()
@@ -90,7 +90,7 @@ async def test_changed_mapping_waits_for_approval(tmp_path: Path, overlay: Path)
             env.gosuslugi.doc("policy", ref)["Группа крови"] for ref in env.gosuslugi.refs("policy")
         ]
         assert portal_values == ["0(I)"] * 3
-        assert await env.database.read(brakes.active) == []
+        assert await env.database.read(safety_stops.active) == []
         assert (await journal_entries(env, "mapping.apply"))[0]["actor"] == "ivanov"
         assert await check_mapping_versions(env.context, env.database) == []
 
@@ -120,7 +120,7 @@ async def test_reverted_mapping_needs_no_approval(tmp_path: Path, overlay: Path)
     async with memory_env(tmp_path, overlay=overlay, systems=systems) as env:
         sent = len(env.gosuslugi.written()) + len(env.emias.written())
         assert await check_mapping_versions(env.context, env.database) == []
-        assert await env.database.read(brakes.active) == []
+        assert await env.database.read(safety_stops.active) == []
         await env.synchronize()
         assert await env.states("policy") == {"level": 3}
         assert len(env.gosuslugi.written()) + len(env.emias.written()) == sent
@@ -199,7 +199,7 @@ async def test_more_permissive_mapping_needs_no_approval(tmp_path: Path, overlay
         systems, sent = env.systems, len(env.gosuslugi.written())
     async with memory_env(tmp_path, systems=systems) as env:
         assert await check_mapping_versions(env.context, env.database) == []
-        assert await env.database.read(brakes.active) == []
+        assert await env.database.read(safety_stops.active) == []
         await env.synchronize()
         assert await env.states("policy") == {"level": 4}
         assert len(env.gosuslugi.written()) - sent == 1

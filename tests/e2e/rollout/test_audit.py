@@ -313,7 +313,7 @@ async def _simulate_activity(env: MemoryEnv, stop: asyncio.Event, rng: random.Ra
         await asyncio.sleep(0.05)
 
 
-# ---------------------------------------------------------------- outages, brakes
+# ---------------------------------------------------------------- outages, safety stops
 async def test_audit_survives_short_outage(env: MemoryEnv, monkeypatch: pytest.MonkeyPatch):
     await add_synced_policy(env)
     monkeypatch.setattr("medmost.features.audit.scan.RETRY_SECONDS", 0.0)

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.brakes import Limit
 from medmost.domain.record import BOTH, Side
+from medmost.domain.safety_stops import Limit
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.queue.embedded import Wakeup
@@ -29,7 +29,7 @@ from support.databases import FreshDatabase
 from support.memory.app import MASTER_KEY, mappings
 from support.memory.systems import MemorySystem
 
-BRAKES = {
+SAFETY_STOPS = {
     "deletes_percent": 10,
     "deletes_least": 5,
     "deletes_most": 50,
@@ -56,7 +56,7 @@ async def test_changed_limits_apply_immediately_and_persist(harness: ConsoleEnv)
     async with harness.browser("senior") as client:
         assert (await sends(client, "poll", min="6", max="7,5"))[0] == 303
         assert (await sends(client, "emias", per_minute="900", reason="просит ЕМИАС"))[0] == 303
-        assert (await client.request("PUT", "/api/v1/limits/brakes", {"values": BRAKES}))[0] == 200
+        assert (await client.request("PUT", "/api/v1/limits/brakes", {"values": SAFETY_STOPS}))[0] == 200
         _, response = await client.request("GET", "/api/v1/schedule")
     assert (engine.schedule.poll_interval, engine.freshness.poll_interval) == (
         PollInterval(360, 450),
@@ -141,7 +141,7 @@ async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) 
         ("poll", {"min": "часто", "max": "10"}, "нужны числа"),
         ("emias", {"per_minute": "70000"}, "от 60 до 60000"),
         ("emias", {"per_minute": "900", "window": "ночью"}, "окно работ пишется так"),
-        ("brakes", BRAKES | {"deletes_percent": 101}, "от 0 до 100"),
+        ("brakes", SAFETY_STOPS | {"deletes_percent": 101}, "от 0 до 100"),
     ],
 )
 async def test_out_of_range_limit_is_rejected(

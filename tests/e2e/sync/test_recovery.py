@@ -279,7 +279,7 @@ async def test_pair_is_released_after_duplicate_is_removed(systems: Systems) -> 
     assert (await systems.record("emias", "vaccinations", ref) or {}).get("deletedAt") is None
 
 
-async def test_tripped_brake_is_released(systems: Systems) -> None:
+async def test_tripped_safety_stop_is_released(systems: Systems) -> None:
     rows = await systems.export("emias", "vaccinations")
     refs_to_delete = [ref for ref, row in rows.items() if "deletedAt" not in row][:25]
     for ref in refs_to_delete:

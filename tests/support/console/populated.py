@@ -10,7 +10,7 @@ from medmost.domain.record import Side
 from medmost.domain.states import PairState
 from medmost.features.notifications.state import Event
 from medmost.store.channels import citizen_reports
-from medmost.store.controls import brakes, comparisons, drift, mapping_versions, trials
+from medmost.store.controls import comparisons, drift, mapping_versions, safety_stops, trials
 from medmost.store.controls.comparisons import EntryComparison
 from medmost.store.controls.drift import DriftRow
 from medmost.store.controls.trials import Proposal
@@ -133,7 +133,7 @@ def _add_review_items(tx: Transaction, env: ConsoleEnv, pair: int) -> int:
     Return the ID of the mismatch that has no verdict yet.
     """
     now = env.backend.context.clock.now()
-    brakes.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="visit", detail="deletes:41/20", at=now)
+    safety_stops.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="visit", detail="deletes:41/20", at=now)
     drift.find(
         tx,
         DriftRow(

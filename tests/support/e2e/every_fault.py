@@ -194,10 +194,10 @@ async def release_holds(systems: Systems, reviewed: list[str], *, audits: bool) 
         [(0, {"kind": "policy"}), (FULL_AUDIT_SECONDS, {})] if audits else []
     )
     while True:
-        _, brakes = await try_operation(systems, "brakes.list")
-        if brakes:
-            reviewed += [str(item["code"]) for item in brakes]
-            await operate_if_current(systems, "brakes.release", ids=[item["id"] for item in brakes])
+        _, safety_stops = await try_operation(systems, "brakes.list")
+        if safety_stops:
+            reviewed += [str(item["code"]) for item in safety_stops]
+            await operate_if_current(systems, "brakes.release", ids=[item["id"] for item in safety_stops])
         _, drifted = await try_operation(systems, "mapping.drift")
         breaking = [item for item in drifted["findings"] if item["risk"] == "breaking"]
         if breaking:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from medmost.domain.record import Side
-from medmost.store.controls import brakes
-from medmost.sync.stops.brakes import release
+from medmost.store.controls import safety_stops
+from medmost.sync.stops.safety_stops import release
 from support.memory.app import MemoryEnv, mappings
 
 ANNA, BORIS, VERA = PATIENTS = "7756410834123459", "7752410895000045", "7754240826000015"
@@ -59,8 +59,8 @@ def results(env: MemoryEnv, side: Side) -> list[tuple[str, str]]:
 
 
 async def stops(env: MemoryEnv) -> list[tuple[str, str]]:
-    return [(stop.code, stop.detail) for stop in await env.database.read(brakes.active)]
+    return [(stop.code, stop.detail) for stop in await env.database.read(safety_stops.active)]
 
 
 async def release_stops(env: MemoryEnv) -> None:
-    await env.database.write(lambda tx: release(tx, env.context, brakes.active(tx), "operator"))
+    await env.database.write(lambda tx: release(tx, env.context, safety_stops.active(tx), "operator"))

@@ -5,8 +5,6 @@ from __future__ import annotations
 import pytest
 
 from medmost.domain.errors import Fatal
-from medmost.features.brakes import cli as brakes
-from medmost.features.brakes.schemas import Brake
 from medmost.features.checks.cli import print_findings
 from medmost.features.checks.schemas import CheckedSystems, CheckFinding
 from medmost.features.links.cli import print_links
@@ -15,6 +13,8 @@ from medmost.features.mappings import diff_cli
 from medmost.features.mappings.schemas import DriftReport
 from medmost.features.notifications import cli as notices
 from medmost.features.notifications.schemas import Taken
+from medmost.features.safety_stops import cli as safety_stops
+from medmost.features.safety_stops.schemas import SafetyStop
 from medmost.features.status import cli as show
 from medmost.features.status.cli import print_status, print_synced
 from medmost.features.status.schemas import KindStatus, Status, SyncResult
@@ -47,7 +47,7 @@ def test_error_is_printed_verbatim(
 
 @pytest.mark.parametrize("text", TEXTS)
 def test_results_are_printed_verbatim(text: str, capsys: pytest.CaptureFixture[str]) -> None:
-    brake = response(Brake, code=next(iter(brakes.REASONS)), system="emias", why=text)
+    safety_stop = response(SafetyStop, code=next(iter(safety_stops.REASONS)), system="emias", why=text)
     finding = response(CheckFinding, severity="problem", ru=text, en=text)
     printers = [
         lambda: print_findings(response(CheckedSystems, findings=[finding])),
@@ -55,7 +55,7 @@ def test_results_are_printed_verbatim(text: str, capsys: pytest.CaptureFixture[s
         lambda: print_links([response(Link, state="active", oid=text)]),
         lambda: notices.print_test_results([response(Taken, name=text)]),
         lambda: diff_cli.show_drift(response(DriftReport, patches={"policy": text})),
-        lambda: brakes.print_brakes([brake]),
+        lambda: safety_stops.print_safety_stops([safety_stop]),
     ]
     for printer in printers:
         printer()

@@ -9,12 +9,12 @@ import msgspec
 import pytest
 import typer
 
-from medmost.features.brakes.cli import print_brakes
-from medmost.features.brakes.schemas import Brake
 from medmost.features.checks.cli import print_findings
 from medmost.features.checks.schemas import CheckedSystems, CheckFinding
 from medmost.features.pairs.cli import print_review_list
 from medmost.features.pairs.schemas import InvalidField, PairSummary
+from medmost.features.safety_stops.cli import print_safety_stops
+from medmost.features.safety_stops.schemas import SafetyStop
 from medmost.features.stages.cli import print_stage_change
 from medmost.features.status import cli as show
 from medmost.features.status.cli import print_status
@@ -76,7 +76,7 @@ def test_narrow_terminal_does_not_truncate_numbers(
 def test_status_lists_pauses_and_safety_stops(capsys: pytest.CaptureFixture[str]) -> None:
     systems = {name: response(SystemStatus, paused=name == "emias") for name in ("gosuslugi", "emias")}
     kinds = {name: response(KindStatus, stage="full", paused=name == "visit") for name in ("policy", "visit")}
-    stop = response(Brake, code="MM-BRAKE-DELETE", system="emias", kind="policy")
+    stop = response(SafetyStop, code="MM-BRAKE-DELETE", system="emias", kind="policy")
     print_status(response(Status, systems=systems, kinds=kinds, brakes=[stop]))
     printed = capsys.readouterr().out
     assert "в очереди: ЕМИАС, Записи на приём." in printed
@@ -96,7 +96,7 @@ def test_possibly_truncated_list_prints_a_warning(
 
 def test_safety_stop_is_printed_in_words_and_moscow_time(capsys: pytest.CaptureFixture[str]) -> None:
     stop = {"id": 1, "code": "MM-BRAKE-DELETES", "system": "emias", "kind": "policy"}
-    print_brakes([Brake(**stop, since="2026-12-25T18:47:14Z", why="deletes:45/20")])
+    print_safety_stops([SafetyStop(**stop, since="2026-12-25T18:47:14Z", why="deletes:45/20")])
     printed = capsys.readouterr().out
     assert "25.12.2026 21:47" in printed
     assert "45 при пороге 20" in printed
@@ -122,5 +122,5 @@ def test_proposed_stage_names_the_next_command(capsys: pytest.CaptureFixture[str
 
 
 def test_response_with_another_schema_is_printed_as_json(capsys: pytest.CaptureFixture[str]) -> None:
-    typed(list[Brake], print_brakes)([{"id": 1}])
+    typed(list[SafetyStop], print_safety_stops)([{"id": 1}])
     assert msgspec.json.decode(capsys.readouterr().out) == [{"id": 1}]

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.domain import brakes
-from medmost.domain.brakes import CHURN_WINDOW_SECONDS, PASSED, BrakeVerdict, FieldFlip
+from medmost.domain import safety_stops
+from medmost.domain.safety_stops import CHURN_WINDOW_SECONDS, PASSED, FieldFlip, SafetyStopVerdict
 
 DAY = 24 * 3600.0
 
@@ -27,15 +27,15 @@ DAY = 24 * 3600.0
     ],
 )
 def test_mass_delete_triggers_stop(observed: int, known: int, stops: bool) -> None:
-    verdict = brakes.deletes(observed, known)
+    verdict = safety_stops.deletes(observed, known)
     assert verdict.stops is stops
     assert verdict.code == ("MM-BRAKE-DELETES" if stops else "")
 
 
 def test_verdict_reports_count_and_threshold() -> None:
-    assert brakes.deletes(51, 1000) == BrakeVerdict("MM-BRAKE-DELETES", "deletes:51/50")
-    assert brakes.mass_change(301, 1000) == BrakeVerdict("MM-BRAKE-CHANGES", "changes:301/300")
-    assert brakes.emptied(0, 7) == BrakeVerdict("MM-BRAKE-EMPTY", "listed:0/7")
+    assert safety_stops.deletes(51, 1000) == SafetyStopVerdict("MM-BRAKE-DELETES", "deletes:51/50")
+    assert safety_stops.mass_change(301, 1000) == SafetyStopVerdict("MM-BRAKE-CHANGES", "changes:301/300")
+    assert safety_stops.emptied(0, 7) == SafetyStopVerdict("MM-BRAKE-EMPTY", "listed:0/7")
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,7 @@ def test_verdict_reports_count_and_threshold() -> None:
     [(200, 10, False), (201, 10, True), (300, 1000, False), (301, 1000, True), (600_000, 2_000_000, False)],
 )
 def test_mass_change_triggers_stop(changed: int, known: int, stops: bool) -> None:
-    assert brakes.mass_change(changed, known).stops is stops
+    assert safety_stops.mass_change(changed, known).stops is stops
 
 
 @pytest.mark.parametrize(
@@ -59,20 +59,20 @@ def test_mass_change_triggers_stop(changed: int, known: int, stops: bool) -> Non
     ],
 )
 def test_emptied_list_triggers_stop(listed: int, known: int, stops: bool) -> None:
-    assert brakes.emptied(listed, known).stops is stops
+    assert safety_stops.emptied(listed, known).stops is stops
 
 
 def test_missing_or_changed_canary_triggers_stop() -> None:
-    assert brakes.canary(b"song", b"song") is PASSED
-    assert brakes.canary(b"song", None) == BrakeVerdict("MM-BRAKE-CANARY", "canary:gone")
-    assert brakes.canary(b"song", b"other") == BrakeVerdict("MM-BRAKE-CANARY", "canary:changed")
+    assert safety_stops.canary(b"song", b"song") is PASSED
+    assert safety_stops.canary(b"song", None) == SafetyStopVerdict("MM-BRAKE-CANARY", "canary:gone")
+    assert safety_stops.canary(b"song", b"other") == SafetyStopVerdict("MM-BRAKE-CANARY", "canary:changed")
 
 
 # ---------------------------------------------------------------- alternating values
 def flip_history(values: str, interval: float = 60.0) -> tuple[FieldFlip, ...]:
     flips: tuple[FieldFlip, ...] = ()
     for number, value in enumerate(values):
-        flips = brakes.add_flip(flips, value.encode(), number * interval)
+        flips = safety_stops.add_flip(flips, value.encode(), number * interval)
     return flips
 
 
@@ -96,14 +96,14 @@ def flip_history(values: str, interval: float = 60.0) -> tuple[FieldFlip, ...]:
     ],
 )
 def test_three_flips_between_two_values_trigger_stop(values: str, stops: bool) -> None:
-    assert brakes.too_many_flips(flip_history(values)).stops is stops
+    assert safety_stops.too_many_flips(flip_history(values)).stops is stops
 
 
 def test_flips_are_counted_within_one_day() -> None:
-    assert brakes.too_many_flips(flip_history("abab", CHURN_WINDOW_SECONDS / 3)) == BrakeVerdict(
+    assert safety_stops.too_many_flips(flip_history("abab", CHURN_WINDOW_SECONDS / 3)) == SafetyStopVerdict(
         "MM-BRAKE-CHURN", "flips:3"
     )
-    assert brakes.too_many_flips(flip_history("abab", CHURN_WINDOW_SECONDS / 3 + 1)) is PASSED
+    assert safety_stops.too_many_flips(flip_history("abab", CHURN_WINDOW_SECONDS / 3 + 1)) is PASSED
 
 
 def test_flip_history_is_bounded() -> None:
@@ -128,28 +128,28 @@ def test_flip_history_is_bounded() -> None:
 def test_environment_mismatch_triggers_stop(
     configured: str, stored: str | None, gosuslugi: str | None, emias: str | None, reason: str
 ) -> None:
-    verdict = brakes.environment(configured, stored, {"gosuslugi": gosuslugi, "emias": emias})
-    assert verdict == (BrakeVerdict("MM-BRAKE-ENVIRONMENT", reason) if reason else PASSED)
+    verdict = safety_stops.environment(configured, stored, {"gosuslugi": gosuslugi, "emias": emias})
+    assert verdict == (SafetyStopVerdict("MM-BRAKE-ENVIRONMENT", reason) if reason else PASSED)
 
 
 def test_unapproved_rule_changes_are_listed() -> None:
     current = {
-        "visit.yaml": brakes.fingerprint("kind: visit\n"),
-        "policy.yaml": brakes.fingerprint(b"kind: policy\n"),
+        "visit.yaml": safety_stops.fingerprint("kind: visit\n"),
+        "policy.yaml": safety_stops.fingerprint(b"kind: policy\n"),
     }
-    assert brakes.changed_rules({}, current) is PASSED
-    assert brakes.changed_rules(current, dict(current)) is PASSED
-    edited = {**current, "visit.yaml": brakes.fingerprint("kind: visit # edited\n"), "slot.yaml": "new"}
-    assert brakes.changed_rules(current, edited) == BrakeVerdict(
+    assert safety_stops.changed_rules({}, current) is PASSED
+    assert safety_stops.changed_rules(current, dict(current)) is PASSED
+    edited = {**current, "visit.yaml": safety_stops.fingerprint("kind: visit # edited\n"), "slot.yaml": "new"}
+    assert safety_stops.changed_rules(current, edited) == SafetyStopVerdict(
         "MM-BRAKE-RULES", "changed:slot.yaml,visit.yaml"
     )
-    assert brakes.changed_rules(current, {}).stops
+    assert safety_stops.changed_rules(current, {}).stops
 
 
 def test_fingerprint_ignores_only_line_ending_style() -> None:
-    assert brakes.fingerprint("a\r\nb\n") == brakes.fingerprint(b"a\nb\n")
-    assert brakes.fingerprint("a\nb\n") != brakes.fingerprint("a\nb")
-    assert len(brakes.fingerprint("")) == 32
+    assert safety_stops.fingerprint("a\r\nb\n") == safety_stops.fingerprint(b"a\nb\n")
+    assert safety_stops.fingerprint("a\nb\n") != safety_stops.fingerprint("a\nb")
+    assert len(safety_stops.fingerprint("")) == 32
 
 
 @pytest.mark.parametrize(
@@ -167,8 +167,8 @@ def test_fingerprint_ignores_only_line_ending_style() -> None:
     ],
 )
 def test_only_a_concentrated_excess_has_suspect_clinics(counts, held, suspects) -> None:
-    assert brakes.suspect_clinics(counts, 20, held) == suspects
+    assert safety_stops.suspect_clinics(counts, 20, held) == suspects
 
 
 def test_trigger_names_the_system_and_the_change() -> None:
-    assert brakes.Suspect.DELETES.at("emias") == "emias:deletes"
+    assert safety_stops.Suspect.DELETES.at("emias") == "emias:deletes"

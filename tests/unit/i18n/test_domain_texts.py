@@ -12,7 +12,7 @@ from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import Observation, Pair, Side
 from medmost.domain.traffic.rate_limits import Breaker
 from medmost.domain.values import normalize
-from medmost.i18n import brakes
+from medmost.i18n import safety_stops
 
 
 # ---------------------------------------------------------------- errors
@@ -108,7 +108,7 @@ def test_tombstone_has_no_body(doc: Any, deleted: bool) -> None:
 
 # ---------------------------------------------------------------- safety stops
 def test_every_safety_stop_has_a_reason_and_advice_in_both_languages() -> None:
-    for reason in brakes.REASONS.values():
+    for reason in safety_stops.REASONS.values():
         texts = {reason.text(), reason.text("en"), reason.advice(), reason.advice("en")}
         assert len(texts) == 4
         assert all(texts)

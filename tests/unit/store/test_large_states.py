@@ -17,7 +17,7 @@ from medmost.domain.record import Doc, Side
 from medmost.domain.states import DeliveryState
 from medmost.features.audit.known_state import paired_refs
 from medmost.mapping import load_mappings
-from medmost.store.controls import brakes
+from medmost.store.controls import safety_stops
 from medmost.store.records import broker_marks, deliveries, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.claim import claim
@@ -89,7 +89,7 @@ async def cost_of_passes(env: MemoryEnv, refs: list[str], count: Count) -> dict[
     for number, ref in enumerate(refs):
         env.emias.edit("policy", ref, phone=f"+79160000{number:03d}")
     costs["changed"] = await count(lambda: env.engine.poll_once(["policy"]))
-    await env.database.write(lambda tx: brakes.release(tx, brakes.active(tx), "ivanov", 0.0))
+    await env.database.write(lambda tx: safety_stops.release(tx, safety_stops.active(tx), "ivanov", 0.0))
     costs["sent"] = await count(env.engine.run_until_idle)
     assert await env.database.read(deliveries.pending) == dict.fromkeys(map(str, DeliveryState), 0)
     env.emias.put("policy", document("7756410834999999"))
@@ -145,7 +145,7 @@ async def steps_of_claim(directory: Path, waiting: int, held: bool) -> tuple[int
 
         def crowd(tx: Transaction) -> None:
             if held:
-                brakes.hold(tx, "MM-BRAKE-CHANGES", kind="policy", detail="", at=0.0)
+                safety_stops.hold(tx, "MM-BRAKE-CHANGES", kind="policy", detail="", at=0.0)
                 tx.execute("UPDATE delivery SET let_through = ' 1 '")
             before_or_after = -waiting - 1 if held else tx.execute("SELECT MAX(id) FROM pair").fetchone()[0]
             names = [row[1] for row in tx.execute("PRAGMA table_info(delivery)")]

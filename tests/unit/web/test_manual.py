@@ -8,8 +8,8 @@ import pytest
 
 from medmost.console import manual
 from medmost.features.tasks.causes import CAUSES
-from medmost.i18n.brakes import DRIFTS, REASONS
 from medmost.i18n.names import Lang
+from medmost.i18n.safety_stops import DRIFTS, REASONS
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])

@@ -15,7 +15,6 @@ from msgspec import UNSET, convert, structs, to_builtins
 from medmost.app import App
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import Side
-from medmost.features.brakes import service as brakes
 from medmost.features.bulk.schemas import (
     ApproveBulk,
     Bulk,
@@ -42,6 +41,7 @@ from medmost.features.dead_letters.service import retry_or_drop
 from medmost.features.pairs.release import release_pair
 from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES, ReleasePair
 from medmost.features.pairs.service import pair_line
+from medmost.features.safety_stops import service as safety_stops
 from medmost.operations.base import decode
 from medmost.store.controls import bulk_proposals
 from medmost.store.controls.bulk_proposals import BulkProposal as StoredBulk
@@ -50,7 +50,7 @@ from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
 ACTIONS: Final = ("conflicts.resolve", "dead.retry", "dead.drop", "pairs.release")
-TWO_USER_ACTIONS: Final = ("conflicts.resolve", "dead.drop", brakes.RELEASE_ACTION)
+TWO_USER_ACTIONS: Final = ("conflicts.resolve", "dead.drop", safety_stops.RELEASE_ACTION)
 """Actions that permanently discard a value or a record, so their author cannot approve them."""
 MAX_WITHOUT_APPROVAL: Final = 100
 """The maximum number of similar conflicts that one user can resolve without approval."""
@@ -143,7 +143,7 @@ async def approve_bulk(app: App, request: ApproveBulk) -> Bulk:
     Raises:
         Fatal: MM-BULK-NONE if the proposal does not exist. MM-BULK-OVER if it is already closed. MM-BULK-SAME
             if another user must approve it. MM-BULK-ERASED if its decision was erased. For MM-BULK-STALE, see
-            `brakes.check_proposal`.
+            `safety_stops.service.check_proposal`.
     """
     bulk, actor = await _get_proposal(app, request.id), request.actor
     if bulk.act in TWO_USER_ACTIONS and actor == bulk.proposed_by:
@@ -156,8 +156,8 @@ async def approve_bulk(app: App, request: ApproveBulk) -> Bulk:
                 "withdraw the proposal and create a new one"
             ),
         )
-    if bulk.act == brakes.RELEASE_ACTION:
-        await app.database.read(lambda tx: brakes.check_proposal(tx, app, bulk))
+    if bulk.act == safety_stops.RELEASE_ACTION:
+        await app.database.read(lambda tx: safety_stops.check_proposal(tx, app, bulk))
     return await execute_proposal(app, bulk.id, actor, undo=request.undo)
 
 
@@ -170,7 +170,7 @@ async def execute_proposal(app: App, id_: int, actor: str, *, undo: bool = False
     bulk = await _get_proposal(app, id_)
     await _close_proposal(app, bulk, bulk_proposals.DONE, actor)
     done_count, skipped = 0, list[dict[str, Any]]()
-    batch_size = bulk.number if bulk.act == brakes.RELEASE_ACTION else BATCH_SIZE
+    batch_size = bulk.number if bulk.act == safety_stops.RELEASE_ACTION else BATCH_SIZE
     undo = undo and bulk.act == "conflicts.resolve" and app.config.console.undo_seconds > 0
     for start in range(0, bulk.number, batch_size):
         batch = bulk.items[start : start + batch_size]
@@ -279,9 +279,9 @@ async def _execute_batch(
                 failed.append({"id": id_, "code": error.code})
         return failed
 
-    if bulk.act == brakes.RELEASE_ACTION:
+    if bulk.act == safety_stops.RELEASE_ACTION:
         try:
-            await app.database.write(lambda tx: brakes.release_proposed(tx, app, bulk, actor))
+            await app.database.write(lambda tx: safety_stops.release_proposed(tx, app, bulk, actor))
         except Fatal as error:
             return [{"id": id_, "code": error.code} for id_ in items]
         return []

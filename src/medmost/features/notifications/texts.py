@@ -11,9 +11,9 @@ from typing import Final
 
 from medmost.features.notifications.catalog import NOTIFICATIONS
 from medmost.features.notifications.state import Event, Notification
-from medmost.i18n.brakes import DRIFTS, REASONS
 from medmost.i18n.labels import NotificationText
 from medmost.i18n.names import Lang, Titles, duration, format_moment, kind_name, system_name
+from medmost.i18n.safety_stops import DRIFTS, REASONS
 from medmost.logging import mask
 
 _CERTIFICATE_EXPIRY: Final = {

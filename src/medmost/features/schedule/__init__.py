@@ -1,4 +1,4 @@
-"""The polling schedule, rate limits, brake thresholds and maintenance windows.
+"""The polling schedule, rate limits, safety stop thresholds and maintenance windows.
 
 Users can view them, override them at runtime and request an immediate poll.
 

@@ -25,7 +25,7 @@ async def show_stages(app: App, request: ShowStages) -> dict[str, KindState]:
         return {
             kind: KindState(
                 stage=stage,
-                brake=brake,
+                brake=safety_stop,
                 paused=paused,
                 pause=pause_details(pauses[kind]) if kind in pauses else None,
                 proposal=proposals.get(kind),
@@ -33,7 +33,7 @@ async def show_stages(app: App, request: ShowStages) -> dict[str, KindState]:
                 if request.possible
                 else UNSET,
             )
-            for kind, (stage, brake, paused) in stages.stages(tx).items()
+            for kind, (stage, safety_stop, paused) in stages.stages(tx).items()
         }
 
     return await app.database.read(query)

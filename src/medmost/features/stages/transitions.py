@@ -17,14 +17,14 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.features.stages import gate as stage_gate
 from medmost.mapping.version import kind_hash
 from medmost.operations.results import Proposal
-from medmost.store.controls import brakes, comparisons, held_changes, trials
+from medmost.store.controls import comparisons, held_changes, safety_stops, trials
 from medmost.store.controls import stages as kind_stages
 from medmost.store.history import events, journal
 from medmost.store.records import wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.stops import brakes as brake_checks
-from medmost.sync.stops.brakes import THRESHOLD_CODES
+from medmost.sync.stops import safety_stops as safety_stop_checks
+from medmost.sync.stops.safety_stops import THRESHOLD_CODES
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -165,11 +165,13 @@ def _change_stage(
     kind_stages.set_stage(tx, kind, stage)
     trials.withdraw(tx, kind)
     releasable = [
-        brake for brake in brakes.active(tx) if brake.kind == kind and brake.code in THRESHOLD_CODES
+        safety_stop
+        for safety_stop in safety_stops.active(tx)
+        if safety_stop.kind == kind and safety_stop.code in THRESHOLD_CODES
     ]
     if not deletes and held_changes.count(tx, held_changes.Selection([kind], "deletes")):
         releasable = []
-    brake_checks.release(tx, context, releasable, actor)
+    safety_stop_checks.release(tx, context, releasable, actor)
     for side in BOTH:
         wakeups.release(tx, side.value, [WaitReason.STAGE])
     events.add_event(tx, now, "brake-ok", system="", kind=kind, code=ROLLBACK_CODE)

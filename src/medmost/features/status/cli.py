@@ -107,12 +107,12 @@ def _print_blockers(result: Status) -> None:
             print_localized(
                 message.format(kind=display_name(name), system=display_name(system), refs=", ".join(refs))
             )
-    for brake in result.brakes:
-        scope = " → ".join(display_name(name) for name in (brake.kind, brake.system) if name)
+    for safety_stop in result.brakes:
+        scope = " → ".join(display_name(name) for name in (safety_stop.kind, safety_stop.system) if name)
         scope = scope or localized(_("all data types"))
         print_localized(
             _("Safety stop {code}: {scope}. Details: medmost safety-stops list").format(
-                code=brake.code, scope=scope
+                code=safety_stop.code, scope=scope
             ),
             style="red",
         )

@@ -14,7 +14,7 @@ from medmost.features.double_entry import review
 from medmost.features.stages import pause_store
 from medmost.operations.conditions import Conditions, Disruption
 from medmost.store.channels import documents
-from medmost.store.controls import brakes, comparisons, stages
+from medmost.store.controls import comparisons, safety_stops, stages
 from medmost.store.history import activity, incidents
 from medmost.store.transaction import Transaction
 
@@ -45,8 +45,10 @@ async def current_conditions(app: App) -> Conditions:
             for side in down
         ]
         disruptions += [
-            Disruption(what="brake", kind=brake.kind, code=brake.code, since=brake.opened_at)
-            for brake in brakes.active(tx)
+            Disruption(
+                what="brake", kind=safety_stop.kind, code=safety_stop.code, since=safety_stop.opened_at
+            )
+            for safety_stop in safety_stops.active(tx)
         ]
         disruptions += [
             Disruption(

@@ -23,7 +23,7 @@ from medmost.features.status.schemas import (
 from medmost.features.tasks import grouping, snapshot
 from medmost.features.tasks.causes import is_for
 from medmost.store.channels import documents
-from medmost.store.controls import brakes, bulk_proposals, comparisons, mapping_versions, trials
+from medmost.store.controls import bulk_proposals, comparisons, mapping_versions, safety_stops, trials
 from medmost.store.history import activity, incidents, journal, throughput
 from medmost.store.records import conflicts, deliveries
 from medmost.store.records import counts as state_counts
@@ -73,7 +73,7 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
                 if request.doctor
                 else {}
             ),
-            "brakes": len(brakes.active(tx)),
+            "brakes": len(safety_stops.active(tx)),
             "bulk": len(bulk_proposals.waiting(tx)),
             "stages": len(trials.proposals(tx)),
             "mappings": len(mapping_versions.in_state(tx, "waiting"))

@@ -7,7 +7,7 @@ from typing import Annotated
 from msgspec import Meta, Struct, field, structs
 
 from medmost.domain.states import PairState
-from medmost.features.brakes.schemas import Brake
+from medmost.features.safety_stops.schemas import SafetyStop
 from medmost.features.tasks.schemas import TaskCounts
 from medmost.operations.base import LocalizedText, Request, operation
 from medmost.operations.rights import Right
@@ -96,7 +96,7 @@ class Status(Struct, kw_only=True):
     healthy: bool
     systems: dict[str, SystemStatus]
     kinds: dict[str, KindStatus]
-    brakes: list[Brake]
+    brakes: list[SafetyStop]
     drift: list[Drift]
     deliveries: Deliveries
     decided_conflicts: int

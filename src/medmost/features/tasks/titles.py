@@ -11,10 +11,10 @@ from medmost.features.common.service import field_title, kind_title
 from medmost.features.tasks.causes import CAUSES, PARTY_LABELS, Party
 from medmost.features.tasks.grouping import IDENTITY_REVIEW, TaskGroups
 from medmost.features.tasks.store import Problem
-from medmost.i18n.brakes import REASONS
 from medmost.i18n.field_errors import invalid_reason
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, system_name
+from medmost.i18n.safety_stops import REASONS
 from medmost.translation import Message
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 
-from medmost.store.controls.brakes import BrakeRow
+from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.transaction import Transaction, query_in
 
 DELETES: Final = "deletes"
@@ -36,11 +36,11 @@ class HeldDelivery(NamedTuple):
 
 
 class Selection(NamedTuple):
-    """The pending deliveries of some kinds. `brake` limits them to those that this stop holds."""
+    """The pending deliveries of some kinds. `safety_stop` limits them to those that this stop holds."""
 
     kinds: Sequence[str]
     which: Which = "all"
-    brake: BrakeRow | None = None
+    safety_stop: SafetyStopRow | None = None
 
     def sql(self) -> tuple[str, list[str]]:
         """Return the FROM and WHERE clauses, and their parameters."""
@@ -48,17 +48,17 @@ class Selection(NamedTuple):
             "FROM delivery JOIN pair ON pair.id = delivery.pair WHERE delivery.state IN ('due', 'waiting') "
             f"AND delivery.kind IN ({','.join('?' * len(self.kinds)) or 'NULL'}){_FILTERS[self.which]}"
         )
-        if self.brake is None or not self.brake.suspect:
+        if self.safety_stop is None or not self.safety_stop.suspect:
             return query, [*self.kinds]
-        clinics = self.brake.held_clinics
+        clinics = self.safety_stop.held_clinics
         query += " AND delivery.triggers LIKE ?"
         query += f" AND delivery.clinic IN ({','.join('?' * len(clinics))})" if clinics else ""
-        return query, [*self.kinds, f"%{self.brake.trigger}%", *clinics]
+        return query, [*self.kinds, f"%{self.safety_stop.trigger}%", *clinics]
 
 
-def held_by(brake: BrakeRow, kinds: Iterable[str], which: Which = "all") -> Selection:
+def held_by(safety_stop: SafetyStopRow, kinds: Iterable[str], which: Which = "all") -> Selection:
     """Select the deliveries of `kinds` that a stop blocks."""
-    return Selection([kind for kind in kinds if brake.holds(kind)], which, brake)
+    return Selection([kind for kind in kinds if safety_stop.holds(kind)], which, safety_stop)
 
 
 def count(tx: Transaction, selection: Selection) -> dict[str, int]:
@@ -93,9 +93,9 @@ def among(tx: Transaction, selection: Selection, pairs: Sequence[int]) -> dict[s
     return {f"{pair}.{side}": kind for pair, side, kind in query_in(tx, query, values, pairs)}
 
 
-def let_through(tx: Transaction, brake: BrakeRow, ids: Iterable[str], *, deletes: bool) -> int:
+def let_through(tx: Transaction, safety_stop: SafetyStopRow, ids: Iterable[str], *, deletes: bool) -> int:
     """Exempt the deliveries with these ``pair.side`` IDs from a stop. Return how many were still pending."""
-    exemption, exempted = f" {brake.id}{' ' + DELETES if deletes else ''}", 0
+    exemption, exempted = f" {safety_stop.id}{' ' + DELETES if deletes else ''}", 0
     for pair, _, side in (id_.partition(".") for id_ in ids):
         updated = tx.execute(
             "UPDATE delivery SET let_through = let_through || ?, state = 'due' "

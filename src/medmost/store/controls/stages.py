@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from medmost.domain.rollout.stages import Stage
-from medmost.store.controls import brakes, mapping_versions
+from medmost.store.controls import mapping_versions, safety_stops
 from medmost.store.transaction import Deferred, Transaction
 
 
@@ -14,14 +14,14 @@ class KindStage(NamedTuple):
     """The status of a kind. By default, a kind is read but never written."""
 
     stage: Stage = Stage.OBSERVE
-    brake: str = ""  # the reasons of the active safety stops, if any
+    safety_stop: str = ""  # the reasons of the active safety stops, if any
     paused: bool = False  # paused by an operator
 
 
 class Stages(dict[str, KindStage]):
     """The status of each kind that has a stored stage. Any other kind defaults to `KindStage()`."""
 
-    stops: Sequence[brakes.BrakeRow] = ()
+    stops: Sequence[safety_stops.SafetyStopRow] = ()
     """The active safety stops."""
     read_again: frozenset[str] = frozenset()
     """Kinds whose stored records are being remapped after a mapping change. They are not written meanwhile.
@@ -51,7 +51,7 @@ class Stages(dict[str, KindStage]):
 
 
 def defer_stages(tx: Transaction) -> Deferred[Stages]:
-    rows, fetch_stops = tx.execute("SELECT kind, stage, paused FROM stage"), brakes.defer_active(tx)
+    rows, fetch_stops = tx.execute("SELECT kind, stage, paused FROM stage"), safety_stops.defer_active(tx)
     fetch_remapping = mapping_versions.defer_remapping_kinds(tx)
 
     def read() -> Stages:
@@ -66,11 +66,11 @@ def defer_stages(tx: Transaction) -> Deferred[Stages]:
     return read
 
 
-def _stop_reasons(stops: Sequence[brakes.BrakeRow], kind: str) -> str:
+def _stop_reasons(stops: Sequence[safety_stops.SafetyStopRow], kind: str) -> str:
     """Return the reasons why a kind is blocked, listing its own stops before those for all kinds."""
     blocking = [stop for stop in stops if stop.holds(kind)]
     return ", ".join(
-        stop.detail or stop.code for stop in sorted(blocking, key=lambda stop: stop.kind == brakes.ALL)
+        stop.detail or stop.code for stop in sorted(blocking, key=lambda stop: stop.kind == safety_stops.ALL)
     )
 
 

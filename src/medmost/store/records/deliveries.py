@@ -41,7 +41,7 @@ class Delivery(msgspec.Struct):
     lease_until: float | None  # lease expiry if in flight; time the wait was stored if waiting
     reason: str
     correlation: str
-    let_through: str = ""  # IDs of the brakes that this delivery may bypass
+    let_through: str = ""  # IDs of the safety stops that this delivery may bypass
     triggers: str = ""  # see `sync.pairs.delivery_labels`
     clinic: str = ""
 
@@ -252,8 +252,8 @@ def claim(
 ) -> list[Delivery]:
     """Claim up to `limit` due deliveries to `side` from a lane. See `claim_where`.
 
-    `stops` contains the IDs of the brakes that apply to the kind. A delivery is claimed only if an operator
-    has allowed it to bypass all of them, and it may then be in any lane of the kind.
+    `stops` contains the IDs of the safety stops that apply to the kind. A delivery is claimed only if an
+    operator has allowed it to bypass all of them, and it may then be in any lane of the kind.
     """
     values: Sequence[object] = (lane.first_rank, lane.last_rank)
     selection = "AND owed.rank BETWEEN ? AND ? "

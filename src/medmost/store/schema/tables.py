@@ -300,11 +300,11 @@ stage = Table(
     Column("paused", INT64, nullable=False, default=0),
 )
 
-brake = Table(
+safety_stop = Table(
     "brake",
     metadata,
     Column("id", INT64, primary_key=True, autoincrement=True),
-    Column("code", String, nullable=False),  # a key of i18n.brakes.REASONS
+    Column("code", String, nullable=False),  # a key of i18n.safety_stops.REASONS
     Column("system", String, nullable=False, default=""),
     Column("kind", String, nullable=False, default=""),  # empty: all kinds
     Column("detail", String, nullable=False, default=""),  # numbers and codes

@@ -14,9 +14,9 @@ import structlog
 
 from medmost.config import Config, limits
 from medmost.config.system_files import systems_of
-from medmost.domain.brakes import Limit, fingerprint
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
+from medmost.domain.safety_stops import Limit, fingerprint
 from medmost.sleep import sleep_unless_stopped
 from medmost.store import settings
 from medmost.store.transaction import Transaction
@@ -68,10 +68,10 @@ def store_override(tx: Transaction, place: str, change: Override | None) -> bool
 
 def limits_of(config: Config) -> Limits:
     """Return the safety stop limits and maintenance windows that `config` defines."""
-    brakes = config.brakes
+    safety_stops = config.brakes
     return Limits(
-        deletes=Limit(brakes.deletes_percent, brakes.deletes_least, brakes.deletes_most),
-        changes=Limit(brakes.changes_percent, brakes.changes_least),
+        deletes=Limit(safety_stops.deletes_percent, safety_stops.deletes_least, safety_stops.deletes_most),
+        changes=Limit(safety_stops.changes_percent, safety_stops.changes_least),
         windows=limits.windows_of(config),
     )
 

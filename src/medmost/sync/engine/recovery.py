@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 import structlog
 
-from medmost.domain.brakes import BrakeVerdict
+from medmost.domain.safety_stops import SafetyStopVerdict
 from medmost.store import erasure, key_ring, rollback, settings, switchover
 from medmost.store.database import Database
 from medmost.store.history import journal
@@ -32,7 +32,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.patient_links import close_link
-from medmost.sync.stops.brakes import ROLLBACK, trigger_brake
+from medmost.sync.stops.safety_stops import ROLLBACK, trigger_safety_stop
 
 log = structlog.get_logger()
 CONFIRMATION_SECONDS = 90.0
@@ -67,7 +67,7 @@ def _check(tx: Transaction, context: Context, files: RecoveryFiles, server: str)
     lock_exclusive(tx)
     if evidence := find_evidence(tx, files, server):
         recover(tx, context, files, server=server)
-        trigger_brake(tx, context, BrakeVerdict(ROLLBACK, evidence), None)
+        trigger_safety_stop(tx, context, SafetyStopVerdict(ROLLBACK, evidence), None)
     elif any(position.generation < rollback.generation(tx) for position in files.positions()):
         # The recovery may have run on another host, which does not have this host's log.
         _replay(tx, context, files.entries())

@@ -12,8 +12,8 @@ read from the system. Webhooks only reduce latency: if a webhook is lost, the ne
 transaction. It skips records that are in sync at their stored version, apart from a sample that it checks for
 schema drift, and maps the others to canonical fields. For each of those, it finds the pair, validates the
 patient, stores the version and calls `replan`, which merges the pair and creates or deletes its deliveries.
-The same transaction evaluates the brakes and updates the counters and the journal. After the commit, the
-caller wakes the delivery workers.
+The same transaction evaluates the safety stops and updates the counters and the journal. After the commit,
+the caller wakes the delivery workers.
 
 **Cursors.** Each system and kind has a cursor that stores the position in the list of changes. The cursor is
 committed together with its page, and a webhook ID is committed together with its record

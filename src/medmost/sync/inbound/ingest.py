@@ -344,7 +344,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
             and _observed_before_cycle(work, row, observation)
         ):
             # The version is older than the one stored before this polling cycle started. The system has been
-            # rolled back, which counts toward the brakes.
+            # rolled back, which counts toward the safety stops.
             work.older_versions[observation.side, observation.kind] += 1
         work.count(observation.side, observation.kind, "unchanged")
         return False
@@ -403,7 +403,7 @@ def _store_version(
         state.unstored_version = -1
     if observation.gone and row.pair.hold == Hold.QUARANTINED and not state.must_recreate:
         end_quarantine(row.pair, observation.side, known=was_known)
-    _count_for_brakes(
+    _count_for_safety_stops(
         work,
         row,
         observation,
@@ -435,7 +435,7 @@ def _observed_before_cycle(work: UnitOfWork, row: PairRow, observation: Observat
     )
 
 
-def _count_for_brakes(
+def _count_for_safety_stops(
     work: UnitOfWork,
     row: PairRow,
     observation: Observation,
@@ -444,7 +444,7 @@ def _count_for_brakes(
     old_presence: Presence,
     pending_write: Sent | None,
 ) -> None:
-    """Count deletes and updates not made by medmost toward the brakes (rule: brakes-count-others)."""
+    """Count deletes and updates not made by medmost toward the safety stops (rule: stops-count-others)."""
     if row.pair.side(observation.side).presence != Presence.GONE:
         _count_update(work, row, observation, None if pending_write else old_fields)
     elif (

@@ -32,7 +32,7 @@ from medmost.sync.inbound.ingest import (
 )
 from medmost.sync.matching.patient import quarantine_ref
 from medmost.sync.pairs.context import Context
-from medmost.sync.stops.brakes import check_emptied
+from medmost.sync.stops.safety_stops import check_emptied
 from medmost.systems.adapter.dependencies import STORED
 from medmost.systems.adapter.kind_router import lists_per_patient
 from medmost.systems.adapter.paging.guards import EmptyPages

@@ -14,7 +14,7 @@ from medmost.sync.matching.lost_deletes import review_pending_deletes
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import merge_halves, release_key_duplicates, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.stops import brakes
+from medmost.sync.stops import safety_stops
 from medmost.sync.waits import swaps
 
 
@@ -106,7 +106,7 @@ def _by_origin(work: UnitOfWork, observation: Observation) -> PairRow | None:
         return None
     work.load([origin[0]])
     row = work.rows.get(origin[0])
-    if row is None and brakes.check_unknown_origin(work, origin[0]):
+    if row is None and safety_stops.check_unknown_origin(work, origin[0]):
         review_pending_deletes(work)
     if row is None or row.pair.kind != observation.kind or row.pair.closed:
         return None

@@ -1,8 +1,8 @@
 """Move a record to the correct patient after its system has corrected it (rule: patient-stays).
 
 The old pair loses the record as if it had been deleted, so a separate write deletes the copy in the other
-system. The record continues in a pair of the correct patient. Stages, brakes, links and conflicts apply to
-both pairs as usual.
+system. The record continues in a pair of the correct patient. Stages, safety stops, links and conflicts apply
+to both pairs as usual.
 """
 
 from __future__ import annotations

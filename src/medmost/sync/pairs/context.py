@@ -12,7 +12,7 @@ from random import Random
 import msgspec
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain import brakes
+from medmost.domain import safety_stops
 from medmost.domain.appointments import UnlinkedBookings
 from medmost.domain.consent import AgeLimits
 from medmost.domain.horizon import Horizon, end_of_life
@@ -78,8 +78,8 @@ DEFAULT_RETENTION = RetentionPeriods()
 class Limits(msgspec.Struct):
     """Limits that operators can change at runtime. `sync.engine.live_settings` reloads them."""
 
-    deletes: brakes.Limit = brakes.DELETES  # maximum per polling cycle without operator approval
-    changes: brakes.Limit = brakes.CHANGES
+    deletes: safety_stops.Limit = safety_stops.DELETES  # maximum per polling cycle without operator approval
+    changes: safety_stops.Limit = safety_stops.CHANGES
     windows: Mapped[Side, tuple[Window, ...]] = {}  # scheduled maintenance windows
 
 

@@ -6,11 +6,11 @@ counts and holds only the deliveries with its trigger (rule: stops-hold-suspects
 
 from __future__ import annotations
 
-from medmost.domain.brakes import Suspect
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import changed
 from medmost.domain.reasons import FORBIDDING, Reason
 from medmost.domain.record import BOTH, Pair, Side
+from medmost.domain.safety_stops import Suspect
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records.pairs import PairRow

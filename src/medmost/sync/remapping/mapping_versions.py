@@ -8,7 +8,7 @@ effect that the change would have.
 from __future__ import annotations
 
 from medmost.mapping.version import encoded, kind_hash
-from medmost.store.controls import brakes, mapping_versions
+from medmost.store.controls import mapping_versions, safety_stops
 from medmost.store.controls.mapping_versions import MappingVersion
 from medmost.store.database import Database
 from medmost.store.history import events, journal
@@ -86,7 +86,7 @@ def _hold_for_approval(
 ) -> None:
     mapping_versions.save(tx, MappingVersion(current.kind, current.hash, current.rule, "waiting", now, ""))
     transition = f"{approved_version.hash[:12]} → {current.hash[:12]}"
-    if brakes.hold(tx, CODE, kind=current.kind, detail=f"mapping {transition}", at=now):
+    if safety_stops.hold(tx, CODE, kind=current.kind, detail=f"mapping {transition}", at=now):
         events.add_event(tx, now, "brake", system="", kind=current.kind, code=CODE)
     journal.append(
         tx, context.writer, now, {"act": "mapping.changed", "kind": current.kind, "step": transition}, []
@@ -96,14 +96,14 @@ def _hold_for_approval(
 def _release_reverted(tx: Transaction, context: Context) -> None:
     """Release the safety stop of each mapping that was reverted to its approved version."""
     approved, now = mapping_versions.in_state(tx, "approved"), context.clock.now()
-    for brake in brakes.active(tx):
-        approved_version = approved.get(brake.kind)
-        if brake.code != CODE or brake.kind not in context.mappings or approved_version is None:
+    for safety_stop in safety_stops.active(tx):
+        approved_version = approved.get(safety_stop.kind)
+        if safety_stop.code != CODE or safety_stop.kind not in context.mappings or approved_version is None:
             continue
-        if approved_version.hash == kind_hash(context.mappings[brake.kind].rule):
-            brakes.release(tx, [brake], "", now)
-            events.add_event(tx, now, "brake-ok", system="", kind=brake.kind, code=CODE)
-            journal.append(tx, context.writer, now, {"act": "mapping.returned", "kind": brake.kind}, [])
+        if approved_version.hash == kind_hash(context.mappings[safety_stop.kind].rule):
+            safety_stops.release(tx, [safety_stop], "", now)
+            events.add_event(tx, now, "brake-ok", system="", kind=safety_stop.kind, code=CODE)
+            journal.append(tx, context.writer, now, {"act": "mapping.returned", "kind": safety_stop.kind}, [])
 
 
 def approve(tx: Transaction, context: Context, kinds: list[str], actor: str) -> list[str]:
@@ -116,10 +116,12 @@ def approve(tx: Transaction, context: Context, kinds: list[str], actor: str) -> 
     for kind in approved_kinds:
         mapping_versions.retire(tx, kind, "approved")
         mapping_versions.save(tx, _current_version(context, kind, "approved", now, actor))
-    active_brakes = [
-        brake for brake in brakes.active(tx) if brake.code == CODE and brake.kind in approved_kinds
+    active_safety_stops = [
+        safety_stop
+        for safety_stop in safety_stops.active(tx)
+        if safety_stop.code == CODE and safety_stop.kind in approved_kinds
     ]
-    brakes.release(tx, active_brakes, actor, now)
+    safety_stops.release(tx, active_safety_stops, actor, now)
     for kind in approved_kinds:
         events.add_event(tx, now, "brake-ok", system="", kind=kind, code=CODE)
         entry = {"act": "mapping.apply", "kind": kind, "to": waiting[kind].hash[:12], "actor": actor}

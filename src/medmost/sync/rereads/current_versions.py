@@ -20,7 +20,7 @@ from medmost.sync.inbound.poll import Poller
 from medmost.sync.inbound.revisions import is_revised
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.working_set import WorkingSet
-from medmost.sync.stops.brakes import count_pairs
+from medmost.sync.stops.safety_stops import count_pairs
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.translation import gettext as _
 

@@ -28,7 +28,7 @@ from medmost.sync.rereads import promises
 from medmost.sync.rereads.current_versions import CurrentVersions
 from medmost.sync.rereads.list_ranges import read_range
 from medmost.sync.rereads.promises import DAY, Age, Group, Passes, Promise
-from medmost.sync.stops.brakes import count_pairs
+from medmost.sync.stops.safety_stops import count_pairs
 from medmost.systems.adapter.definition.capabilities import is_sorted, reports_deletes
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.id_lookups import FRESH_SINCE

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 import msgspec
 import orjson
 
-from medmost.domain import brakes
+from medmost.domain import safety_stops
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import BOTH, Observation, Side
 from medmost.store import settings
@@ -22,11 +22,11 @@ from medmost.store.database import Database
 from medmost.store.records import cursors, pair_queries
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.stops.brakes import (
+from medmost.sync.stops.safety_stops import (
     CURRENT_RULES_SETTING,
     REVIEWED_RULES_SETTING,
     accept_rules,
-    trigger_brake,
+    trigger_safety_stop,
 )
 from medmost.systems.contract import System
 from medmost.translation import gettext as _
@@ -73,7 +73,7 @@ class EnvironmentGuard:
         simulator is expected, the systems are probed first, so that a system without the marker is detected
         before any data is sent to it.
         """
-        if self._environment == brakes.STAND:
+        if self._environment == safety_stops.STAND:
             for system in self.systems.values():
                 if system.health().last_ok is None:
                     await system.probe()
@@ -81,9 +81,9 @@ class EnvironmentGuard:
         reported = {
             side.value: health.environment for side, health in healths.items() if health.last_ok is not None
         }
-        verdict = brakes.environment(self._environment, None, reported)
+        verdict = safety_stops.environment(self._environment, None, reported)
         if verdict.stops:
-            await self.database.write(lambda tx: trigger_brake(tx, self.context, verdict, None))
+            await self.database.write(lambda tx: trigger_safety_stop(tx, self.context, verdict, None))
 
     async def _check_canary(self, side: Side, canary: Canary) -> None:
         try:
@@ -99,9 +99,9 @@ class EnvironmentGuard:
         if stored_digest is None and digest is not None:
             settings.set_setting(tx, name, digest.hex())
             return
-        verdict = brakes.canary(bytes.fromhex(stored_digest) if stored_digest else b"", digest)
+        verdict = safety_stops.canary(bytes.fromhex(stored_digest) if stored_digest else b"", digest)
         if verdict.stops:
-            trigger_brake(tx, self.context, verdict, side)
+            trigger_safety_stop(tx, self.context, verdict, side)
 
     def _digest(self, observation: Observation | None, canary: Canary) -> bytes | None:
         if observation is None or observation.doc is None or observation.ref != canary.ref:
@@ -118,7 +118,7 @@ def verify_environment(tx: Transaction, configured: str) -> None:
         Fatal: The database belongs to another environment, so its records must not reach these systems.
     """
     stored = settings.setting(tx, ENVIRONMENT)
-    if brakes.environment(configured, stored, {}).stops:
+    if safety_stops.environment(configured, stored, {}).stops:
         raise Fatal(
             "MM-STATE-ENVIRONMENT",
             _(
@@ -144,9 +144,9 @@ def verify_rules(tx: Transaction, context: Context, present: Mapping[str, str]) 
     settings.set_setting(tx, CURRENT_RULES_SETTING, orjson.dumps(dict(present)).decode())
     if not pair_queries.any_exist(tx) and not cursors.any_exist(tx):
         reviewed = {}  # nothing has been read with the previous settings, so this is still the first start
-    verdict = brakes.changed_rules(reviewed, present)
+    verdict = safety_stops.changed_rules(reviewed, present)
     if verdict.stops:
-        return trigger_brake(tx, context, verdict, None)
+        return trigger_safety_stop(tx, context, verdict, None)
     if not reviewed:
         accept_rules(tx)
     return False

@@ -7,7 +7,7 @@ from typing import Any
 
 import orjson
 
-from medmost.domain import brakes
+from medmost.domain import safety_stops
 from medmost.domain.kinds import Kind, Style
 from medmost.domain.merge import PlannedWrite, changed
 from medmost.domain.record import BOTH, Pair, Side, SideState
@@ -36,9 +36,9 @@ def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, 
             history = ()  # no write has been applied yet, although the winner may have changed
         # Skip this flip if the write is only a retry of a value that never arrived.
         if not history or _changed_since_baseline(pair.side(side), name):
-            history = brakes.add_flip(history, current_digest, now)
-        turns = brakes.add_flip(history, _digest(value), now, side.value)
-        if brakes.too_many_flips(turns).stops:
+            history = safety_stops.add_flip(history, current_digest, now)
+        turns = safety_stops.add_flip(history, _digest(value), now, side.value)
+        if safety_stops.too_many_flips(turns).stops:
             pair.recent_flips.pop(name, None)
             if name not in pair.review_fields:
                 pair.review_fields.append(name)

@@ -15,7 +15,7 @@ from medmost.domain.merge import merge
 from medmost.domain.reassignment import detach_record
 from medmost.domain.record import BOTH, Observation, Pair, Reading, Side
 from medmost.store import rollback, settings
-from medmost.store.controls import brakes
+from medmost.store.controls import safety_stops
 from medmost.store.records.links import patient_index
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.matching.find_pair import _is_same_occurrence, is_for_other_patient
@@ -80,7 +80,7 @@ def test_origin_id_of_a_lost_pair_stops_sending(bench: Bench) -> None:
     """rule: rollback-stops-sending"""
     bench.database.write_sync(lambda tx: settings.set_setting(tx, rollback.SKIPPED_IDS, "[[99, 99]]"))
     bench.receive(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.origin_id(99, 0)))
-    assert [stop.detail for stop in bench.database.read_sync(brakes.active)] == ["origin:unknown"]
+    assert [stop.detail for stop in bench.database.read_sync(safety_stops.active)] == ["origin:unknown"]
 
 
 def test_copy_edited_before_it_is_read_is_matched_by_origin_id(bench: Bench) -> None:

@@ -477,7 +477,7 @@ def test_only_reverted_system_counts_as_restored(
 def test_only_changes_to_synchronized_records_are_counted(
     bench: Bench, known: str, edits: list[dict[str, str]], changes: int
 ) -> None:
-    """rule: brakes-count-others"""
+    """rule: stops-count-others"""
     if known == "level":
         g, _ = bench.synced_policy()
     else:
@@ -491,7 +491,7 @@ def test_only_changes_to_synchronized_records_are_counted(
 
 
 def test_own_writes_are_not_counted(bench: Bench) -> None:
-    """A poll may return a write before its response arrives (rule: brakes-count-others)."""
+    """A poll may return a write before its response arrives (rule: stops-count-others)."""
     g, e = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.poll_policies(G)
@@ -509,7 +509,7 @@ def test_own_writes_are_not_counted(bench: Bench) -> None:
 def test_only_external_deletes_are_counted_once(
     bench: Bench, own_operation: str | None, deletes: int
 ) -> None:
-    """A delete that conflicts with an update in flight causes no write (rule: brakes-count-others)."""
+    """A delete that conflicts with an update in flight causes no write (rule: stops-count-others)."""
     g, e = bench.synced_policy()
     if own_operation == "put":
         bench.edit(G, g, "phone", "+7(910)1111111")

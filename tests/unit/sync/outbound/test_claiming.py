@@ -18,8 +18,8 @@ from medmost.domain.traffic.bulkheads import Bulkheads, SlotsSnapshot
 from medmost.domain.wait_reasons import WaitReason
 from medmost.mapping import load_mappings
 from medmost.store import rollback, settings
-from medmost.store.controls import brakes, held_changes, stages
-from medmost.store.controls.brakes import BrakeRow
+from medmost.store.controls import held_changes, safety_stops, stages
+from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.history import journal
 from medmost.store.history.journal import JournalPosition
 from medmost.store.records import cursors
@@ -201,12 +201,14 @@ def test_field_changed_alternately_by_both_systems_causes_conflict(bench: Bench)
 
 
 # ---------------------------------------------------------------- changes approved during a safety stop
-def stopped(bench: Bench, kind: str = "policy") -> BrakeRow:
-    bench.database.write_sync(lambda tx: brakes.hold(tx, "MM-BRAKE-RULES", kind=kind, at=bench.clock.at))
-    return bench.database.read_sync(brakes.active)[-1]
+def stopped(bench: Bench, kind: str = "policy") -> SafetyStopRow:
+    bench.database.write_sync(
+        lambda tx: safety_stops.hold(tx, "MM-BRAKE-RULES", kind=kind, at=bench.clock.at)
+    )
+    return bench.database.read_sync(safety_stops.active)[-1]
 
 
-def let_through(bench: Bench, stop: BrakeRow, delivery: str, *, deletes: bool = False) -> None:
+def let_through(bench: Bench, stop: SafetyStopRow, delivery: str, *, deletes: bool = False) -> None:
     bench.database.write_sync(lambda tx: held_changes.let_through(tx, stop, [delivery], deletes=deletes))
 
 
@@ -226,7 +228,7 @@ def test_stop_of_one_kind_does_not_block_others(due: Bench) -> None:
     """The visit was approved during a stop that has since ended."""
     visits(due, 1)
     let_through(due, stopped(due, "visit"), "2.emias")
-    due.database.write_sync(lambda tx: brakes.release(tx, brakes.active(tx), "", due.clock.at))
+    due.database.write_sync(lambda tx: safety_stops.release(tx, safety_stops.active(tx), "", due.clock.at))
     stopped(due)
     assert [claimed.kind for claimed in claims(due)] == ["visit"]
 
@@ -234,7 +236,9 @@ def test_stop_of_one_kind_does_not_block_others(due: Bench) -> None:
 def test_record_held_by_another_stop_does_not_block_others(due: Bench) -> None:
     visits(due, 1)
     let_through(due, stopped(due), "1.emias")
-    due.database.write_sync(lambda tx: brakes.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=due.clock.at))
+    due.database.write_sync(
+        lambda tx: safety_stops.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=due.clock.at)
+    )
     let_through(due, stopped(due, "visit"), "2.emias")
     assert [claimed.kind for claimed in claims(due)] == ["visit"]
 

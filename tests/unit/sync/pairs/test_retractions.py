@@ -10,7 +10,7 @@ from medmost.features.citizen.schemas import DecideReport
 from medmost.features.pairs.schemas import ListPairs
 from medmost.features.pairs.service import list_pairs
 from medmost.store.channels.citizen_reports import Topic
-from medmost.store.controls import brakes, stages
+from medmost.store.controls import safety_stops, stages
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link
 from support.corrections import without_correction_mark
@@ -101,7 +101,7 @@ async def test_format_change_that_would_withdraw_many_copies_stops_sending(clini
     for ref in refs:
         env.emias.edit("result", ref, conclusion="исправлено", labRemark="новое поле")
     await clinic.wait_minutes(1)
-    assert [stop.code for stop in await env.database.read(brakes.active)] == ["MM-BRAKE-DELETES"]
+    assert [stop.code for stop in await env.database.read(safety_stops.active)] == ["MM-BRAKE-DELETES"]
     assert len(shown(clinic)) == len(refs) + 1
 
 

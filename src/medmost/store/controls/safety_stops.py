@@ -1,4 +1,4 @@
-"""Safety stops (brakes), which block writes until an operator has reviewed them.
+"""Safety stops, which block writes until an operator has reviewed them.
 
 A stop applies to one kind or to all kinds. At most one stop is active for each combination of code, system
 and kind. A threshold stop holds only the suspect deliveries of its kind. Every other stop is complete.
@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from medmost.domain.brakes import Suspect
+from medmost.domain.safety_stops import Suspect
 from medmost.store.records.deliveries import Delivery
 from medmost.store.rows import defer_rows
 from medmost.store.transaction import Deferred, Transaction
@@ -19,11 +19,11 @@ ALL = ""
 """As a kind, this means all kinds. As a system, it means that the stop concerns both systems or neither."""
 
 
-class BrakeRow(msgspec.Struct, frozen=True, kw_only=True):
+class SafetyStopRow(msgspec.Struct, frozen=True, kw_only=True):
     """A safety stop.
 
     Attributes:
-        code: The reason for the stop, a key of `i18n.brakes.REASONS`.
+        code: The reason for the stop, a key of `i18n.safety_stops.REASONS`.
         detail: Numbers and codes only. It never contains field values.
         suspect: The `Suspect` change in `system` whose writes are held. Empty if the stop is complete.
         clinics: A JSON list of the clinics whose writes are held. An empty list means all clinics.
@@ -79,10 +79,10 @@ def hold(
 
 
 def set_scope(
-    tx: Transaction, brake: BrakeRow, suspect: Suspect, clinics: Sequence[str], detail: str
+    tx: Transaction, safety_stop: SafetyStopRow, suspect: Suspect, clinics: Sequence[str], detail: str
 ) -> None:
     """Set the deliveries that a threshold stop holds."""
-    values = (suspect.value, msgspec.json.encode(clinics).decode(), detail, brake.id)
+    values = (suspect.value, msgspec.json.encode(clinics).decode(), detail, safety_stop.id)
     tx.execute("UPDATE brake SET suspect = ?, clinics = ?, detail = ? WHERE id = ?", values)
 
 
@@ -105,27 +105,27 @@ def clinic_counts(tx: Transaction, counter: tuple[str, str, str]) -> dict[str, i
     return dict(tx.execute(query, counter).fetchall())
 
 
-def defer_active(tx: Transaction) -> Deferred[list[BrakeRow]]:
-    return defer_rows(tx, BrakeRow, "brake", "WHERE released_at IS NULL ORDER BY id")
+def defer_active(tx: Transaction) -> Deferred[list[SafetyStopRow]]:
+    return defer_rows(tx, SafetyStopRow, "brake", "WHERE released_at IS NULL ORDER BY id")
 
 
-def active(tx: Transaction) -> list[BrakeRow]:
+def active(tx: Transaction) -> list[SafetyStopRow]:
     return defer_active(tx)()
 
 
-def by_ids(tx: Transaction, ids: Iterable[int]) -> list[BrakeRow]:
+def by_ids(tx: Transaction, ids: Iterable[int]) -> list[SafetyStopRow]:
     wanted_ids = set(ids)
-    return [brake for brake in active(tx) if brake.id in wanted_ids]
+    return [safety_stop for safety_stop in active(tx) if safety_stop.id in wanted_ids]
 
 
-def release(tx: Transaction, brakes: Iterable[BrakeRow], by: str, at: float) -> None:
+def release(tx: Transaction, safety_stops: Iterable[SafetyStopRow], by: str, at: float) -> None:
     tx.executemany(
         "UPDATE brake SET released_at = ?, released_by = ? WHERE id = ? AND released_at IS NULL",
-        [(at, by, brake.id) for brake in brakes],
+        [(at, by, safety_stop.id) for safety_stop in safety_stops],
     )
 
 
-def exempt_kind(tx: Transaction, brake: BrakeRow, kind: str) -> None:
+def exempt_kind(tx: Transaction, safety_stop: SafetyStopRow, kind: str) -> None:
     """Exempt `kind` from a stop that applies to all kinds."""
-    kinds = " ".join(sorted({*brake.open_kinds.split(), kind}))
-    tx.execute("UPDATE brake SET open_kinds = ? WHERE id = ?", (kinds, brake.id))
+    kinds = " ".join(sorted({*safety_stop.open_kinds.split(), kind}))
+    tx.execute("UPDATE brake SET open_kinds = ? WHERE id = ?", (kinds, safety_stop.id))

@@ -1,6 +1,6 @@
-"""Inspection and release of brakes, the safety stops that pause writes until an operator has reviewed them.
+"""Inspection and release of safety stops, which pause writes until an operator has reviewed them.
 
-The checks that engage a brake are in `medmost.sync.stops.brakes`.
+The checks that engage a safety stop are in `medmost.sync.stops.safety_stops`.
 
 - Commands: `medmost safety-stops list`, `show` and `release`.
 - Pages: `/brakes` and `/brakes/{id}`.

@@ -12,7 +12,7 @@ from msgspec.structs import force_setattr
 
 from medmost.domain.errors import Fatal
 from medmost.store import settings
-from medmost.store.controls import brakes
+from medmost.store.controls import safety_stops
 from medmost.store.schema.upgrade import UPGRADED_FROM
 from support.console.server import ConsoleEnv, console_env, policy
 
@@ -32,13 +32,13 @@ async def stop_with_changes(
     refs = [env.backend.emias.put("policy", policy(number)) for number in range(changed + deleted)]
     await env.backend.synchronize()
     now = env.backend.context.clock.now()
-    await env.backend.database.write(lambda tx: brakes.hold(tx, "MM-BRAKE-RULES", kind=kind, at=now))
+    await env.backend.database.write(lambda tx: safety_stops.hold(tx, "MM-BRAKE-RULES", kind=kind, at=now))
     for number, ref in enumerate(refs[:changed]):
         env.backend.emias.edit("policy", ref, phone=f"+7916000{number:04}")
     for ref in refs[changed:]:
         env.backend.emias.remove("policy", ref)
     await env.backend.synchronize()
-    (stop,) = await env.backend.database.read(brakes.active)
+    (stop,) = await env.backend.database.read(safety_stops.active)
     return stop.id, refs
 
 
@@ -88,12 +88,16 @@ async def test_only_selected_changes_are_released(env: ConsoleEnv) -> None:
 async def test_change_is_sent_only_after_every_stop_releases_it(env: ConsoleEnv) -> None:
     stop, _ = await stop_with_changes(env, changed=1)
     now = env.backend.context.clock.now()
-    await env.backend.database.write(lambda tx: brakes.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=now))
+    await env.backend.database.write(
+        lambda tx: safety_stops.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=now)
+    )
     selected = (await show_stop(env, stop))["rows"][0]["id"]
     await env.operate("brakes.release", ids=[stop], only=[selected])
     await env.backend.synchronize()
     assert phones(env) == set()
-    (other,) = [active.id for active in await env.backend.database.read(brakes.active) if active.id != stop]
+    (other,) = [
+        active.id for active in await env.backend.database.read(safety_stops.active) if active.id != stop
+    ]
     await env.operate("brakes.release", ids=[other], only=[selected])
     await env.backend.synchronize()
     assert phones(env) == {"+79160000000"}
@@ -176,12 +180,12 @@ async def test_releasing_deletes_needs_a_second_user(env: ConsoleEnv) -> None:
         assert len(proposal["lines"]) == 2
         # Changing the stage does not release the stop either.
         await senior.request("PUT", "/api/v1/stages/policy", {"stage": "full"})
-        assert await env.backend.database.read(brakes.active)
+        assert await env.backend.database.read(safety_stops.active)
         status, result = await senior.request("POST", f"/api/v1/bulk/{response['proposal']}/approve")
         assert (status, result["result"]) == (200, {"done": 2, "skipped": []})
     await env.backend.synchronize()
     assert len(env.backend.gosuslugi.refs("policy")) == 1
-    assert await env.backend.database.read(brakes.active) == []
+    assert await env.backend.database.read(safety_stops.active) == []
     entry = (await env.operate("journal.page", act="brakes.release"))[1]["rows"][0]
     assert (entry["actor"], entry["reason"]) == ("senior", REASON)
 
@@ -203,10 +207,10 @@ async def test_release_form_requires_a_reason(env: ConsoleEnv) -> None:
         form = {"_csrf": client.csrf_token, "scope": "all", "reason": " "}
         async with client.session.post(f"/brakes/{stop}", data=form) as response:
             assert (response.status, "MM-BRAKE-WHY" in await response.text()) == (400, True)
-        assert await env.backend.database.read(brakes.active)
+        assert await env.backend.database.read(safety_stops.active)
         async with client.session.post(f"/brakes/{stop}", data=form | {"reason": REASON}) as response:
             assert response.url.path == "/brakes"
-    assert await env.backend.database.read(brakes.active) == []
+    assert await env.backend.database.read(safety_stops.active) == []
 
 
 @pytest.mark.parametrize(("role", "sees_values"), [("viewer", False), ("operator", True)])

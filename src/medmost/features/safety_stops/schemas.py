@@ -1,4 +1,4 @@
-"""Requests and responses for listing, inspecting and releasing brakes."""
+"""Requests and responses for listing, inspecting and releasing safety stops."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from medmost.operations.base import LocalizedText, Request, Short, WriteOperatio
 from medmost.operations.rights import Right
 
 
-class Brake(Struct, kw_only=True):
-    """An active brake. If `kind` or `system` is empty, the brake applies to all kinds or systems.
+class SafetyStop(Struct, kw_only=True):
+    """An active safety stop. If `kind` or `system` is empty, the safety stop applies to all kinds or systems.
 
     Attributes:
         holds: The writes that are held: all, or only those caused by deletes or changes in `system`.
@@ -29,10 +29,10 @@ class Brake(Struct, kw_only=True):
 
 
 @operation("brakes.list", Right.STATE)
-class ListBrakes(Request[list[Brake]]):
+class ListSafetyStops(Request[list[SafetyStop]]):
     """List active safety stops"""
 
-    def exit_code(self, response: list[Brake]) -> int:
+    def exit_code(self, response: list[SafetyStop]) -> int:
         return 1 if response else 0
 
 
@@ -47,12 +47,12 @@ class HeldField(Struct, kw_only=True):
 
 
 class HeldChange(Struct, kw_only=True):
-    """A change that a brake holds.
+    """A change that a safety stop holds.
 
     Attributes:
         id: The pair ID and the target system.
         does: The planned operation, or None if nothing would currently be sent.
-        let_through: Whether a user has released this change from the brake.
+        let_through: Whether a user has released this change from the safety stop.
         fields: The fields that a `put` would write. Included only if values were requested.
     """
 
@@ -67,13 +67,13 @@ class HeldChange(Struct, kw_only=True):
     fields: list[HeldField] | UnsetType = UNSET
 
 
-class HeldChanges(Brake, kw_only=True):
-    """A brake and a page of the changes that it holds.
+class HeldChanges(SafetyStop, kw_only=True):
+    """A safety stop and a page of the changes that it holds.
 
     Attributes:
         count: The number of held changes by kind.
         deletes: The number of held changes that are deletions.
-        open_kinds: The kinds that have been released from this brake.
+        open_kinds: The kinds that have been released from this safety stop.
         more: The value to pass as `after` to fetch the next page.
     """
 
@@ -85,7 +85,7 @@ class HeldChanges(Brake, kw_only=True):
 
 
 @operation("brakes.show", Right.RECORDS)
-class ShowBrake(Request[HeldChanges]):
+class ShowSafetyStop(Request[HeldChanges]):
     """Get the changes that a safety stop holds
 
     `only` filters the result to deletions or to all other changes.
@@ -99,11 +99,11 @@ class ShowBrake(Request[HeldChanges]):
     values: bool = False
 
 
-class BrakeReleased(Struct, omit_defaults=True):
+class SafetyStopReleased(Struct, omit_defaults=True):
     """The result of a release.
 
     Attributes:
-        released: The IDs of the brakes that were fully released.
+        released: The IDs of the safety stops that were fully released.
         let_through: The number of individually released changes.
         open_kind: The kind that was released, if only one was.
         proposal: The ID of the proposal, if deletions need approval. In that case, nothing was released.
@@ -117,17 +117,17 @@ class BrakeReleased(Struct, omit_defaults=True):
     pending: bool = False
 
 
-class ReleaseAccepted(BrakeReleased):
+class ReleaseAccepted(SafetyStopReleased):
     """A pending release that the API reports with the status 202."""
 
 
 @operation("brakes.release", Right.WORK)
-class ReleaseBrakes(WriteOperation[BrakeReleased]):
+class ReleaseSafetyStops(WriteOperation[SafetyStopReleased]):
     """Release a safety stop, or only some of the changes that it holds
 
     `reason` explains why it is safe to resume. `only` releases individual changes. `kind` releases one kind
-    from a brake that applies to all kinds. Deletions need approval by a second user, unless the request comes
-    from the command line, or from an API token (`by_token`) while `console.api_approval` is off.
+    from a safety stop that applies to all kinds. Deletions need approval by a second user, unless the request
+    comes from the command line, or from an API token (`by_token`) while `console.api_approval` is off.
     """
 
     ids: list[int]

@@ -1,4 +1,4 @@
-"""Pages for listing, inspecting and releasing brakes."""
+"""Pages for listing, inspecting and releasing safety stops."""
 
 from __future__ import annotations
 
@@ -9,11 +9,16 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import RECORDS, STATE, WORK, Right
 from medmost.domain.errors import Fatal, MedmostError
-from medmost.features.brakes.schemas import HeldChange, ListBrakes, ReleaseBrakes, ShowBrake
 from medmost.features.common.views import record_names
-from medmost.i18n.brakes import REASONS
+from medmost.features.safety_stops.schemas import (
+    HeldChange,
+    ListSafetyStops,
+    ReleaseSafetyStops,
+    ShowSafetyStop,
+)
 from medmost.i18n.formatting import format_value
 from medmost.i18n.labels import Choices, Label
+from medmost.i18n.safety_stops import REASONS
 from medmost.translation import gettext as _
 from medmost.web.filters import list_query
 from medmost.web.guards import WebRequest, page_language
@@ -33,26 +38,26 @@ CHANGE_FILTER_LABELS: Final = Choices(
 
 
 @get("/brakes", include_in_schema=False, opt=STATE)
-async def brakes(request: WebRequest, ports: Ports) -> Response[str]:
-    """List the active brakes with the number of changes that each one holds."""
+async def safety_stops(request: WebRequest, ports: Ports) -> Response[str]:
+    """List the active safety stops with the number of changes that each one holds."""
     rows = []
-    for active in await ports.run(ListBrakes()):
+    for active in await ports.run(ListSafetyStops()):
         try:
-            rows.append(await ports.run(ShowBrake(active.id, limit=1)))
-        except MedmostError:  # the brake was released in the meantime
+            rows.append(await ports.run(ShowSafetyStop(active.id, limit=1)))
+        except MedmostError:  # the safety stop was released in the meantime
             continue
-    return render_screen(request, "brakes.html", brakes=rows, reasons=REASONS)
+    return render_screen(request, "safety_stops.html", safety_stops=rows, reasons=REASONS)
 
 
-async def _render_brake(
+async def _render_safety_stop(
     request: WebRequest, ports: ConsolePorts, id_: int, error: MedmostError | None = None
 ) -> Response[str]:
-    """Render a brake with the changes that it holds and the affected patients."""
+    """Render a safety stop with the changes that it holds and the affected patients."""
     show_values, lang = current_user(request).may(Right.VALUES), page_language(request)
     only = request.query_params.get("state", "")
     query: dict[str, Any] = list_query(request) | {"state": only if only in CHANGE_FILTERS else "all"}
     details = await ports.run(
-        ShowBrake(
+        ShowSafetyStop(
             id_,
             only=cast(Literal["all"], query["state"]),
             kind=query.get("kind"),
@@ -62,8 +67,8 @@ async def _render_brake(
     )
     return render_screen(
         request,
-        "brake.html",
-        brake=details,
+        "safety_stop.html",
+        safety_stop=details,
         filters=query,
         changes={row.id: _format_fields(row, lang) for row in details.rows} if show_values else {},
         states=CHANGE_FILTERS,
@@ -87,8 +92,8 @@ def _format_fields(row: HeldChange, lang: Any) -> list[tuple[str, str, str]]:
 
 
 @get("/brakes/{id_:int}", include_in_schema=False, opt=RECORDS)
-async def brake(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
-    return await _render_brake(request, ports, id_)
+async def safety_stop(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
+    return await _render_safety_stop(request, ports, id_)
 
 
 @post("/brakes/{id_:int}", include_in_schema=False, opt=WORK, status_code=200)
@@ -96,7 +101,7 @@ async def release(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
     """Release all held changes, the selected changes or one kind. Deletions need a second user."""
     form = await request.form()
     scope, reason = str(form.get("scope", "all")), str(form.get("reason", "")).strip()
-    operation = ReleaseBrakes([id_], reason=reason)
+    operation = ReleaseSafetyStops([id_], reason=reason)
     if scope == "marked":
         operation.only = [str(change) for change in form.getall("id", [])]
     elif scope == "kind":
@@ -108,7 +113,7 @@ async def release(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
             raise Fatal("MM-BULK-NOTHING", _("nothing is selected"))
         result = await ports.run(operation)
     except MedmostError as error:
-        return await _render_brake(request, ports, id_, error)
+        return await _render_safety_stop(request, ports, id_, error)
     if result.proposal is not None:
         return Redirect(f"/bulk/{result.proposal}?said=brake_proposed", status_code=303)
     if result.released:

@@ -1,4 +1,4 @@
-"""The JSON API endpoint that releases a brake."""
+"""The JSON API endpoint that releases a safety stop."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from litestar import Response, post
 from litestar.params import JSONBody
 from msgspec import Meta, Struct, structs
 
-from medmost.features.brakes.schemas import BrakeReleased, ReleaseAccepted, ReleaseBrakes
+from medmost.features.safety_stops.schemas import ReleaseAccepted, ReleaseSafetyStops, SafetyStopReleased
 from medmost.operations.base import Short
 from medmost.web.guards import WebRequest
 from medmost.web.params import Id, Ports
@@ -23,16 +23,18 @@ class LetThrough(Struct, forbid_unknown_fields=True, kw_only=True):
     kind: Short | None = None
 
 
-_OPTIONS = route_options(ReleaseBrakes, "work") | {
-    "responses": response_specs(BrakeReleased, 202, "Pending approval by a second user")
+_OPTIONS = route_options(ReleaseSafetyStops, "work") | {
+    "responses": response_specs(SafetyStopReleased, 202, "Pending approval by a second user")
 }
 
 
 @post("/api/v1/brakes/{id_:int}/release", status_code=200, **_OPTIONS)
 async def release(
     request: WebRequest, ports: Ports, id_: Id, data: JSONBody[LetThrough | None] = None
-) -> Response[BrakeReleased]:
-    """Release a brake. If deletions need approval by a second user, return the ID of the proposal."""
+) -> Response[SafetyStopReleased]:
+    """Release a safety stop. If deletions need approval by a second user, return the ID of the proposal."""
     by_token = request.app.state.gate.cookie not in request.cookies
-    result = await ports.run(ReleaseBrakes([id_], **structs.asdict(data or LetThrough()), by_token=by_token))
+    result = await ports.run(
+        ReleaseSafetyStops([id_], **structs.asdict(data or LetThrough()), by_token=by_token)
+    )
     return Response(result, status_code=202 if isinstance(result, ReleaseAccepted) else 200)

@@ -1,4 +1,4 @@
-"""Operations that list brakes, return the changes that they hold, and release them fully or partially.
+"""Operations that list safety stops, return the changes that they hold, and release them fully or partially.
 
 If a release from the console includes deletions, it needs approval by a second user. It is then stored as a
 bulk proposal (see `medmost.features.bulk`).
@@ -14,21 +14,10 @@ from typing import Any, Final
 from msgspec import UNSET, structs
 
 from medmost.app import App
-from medmost.domain import brakes as brake_rules
+from medmost.domain import safety_stops as safety_stop_rules
 from medmost.domain.errors import Fatal
 from medmost.domain.merge import PlannedWrite
 from medmost.domain.record import Side
-from medmost.features.brakes.schemas import (
-    Brake,
-    BrakeReleased,
-    HeldChange,
-    HeldChanges,
-    HeldField,
-    ListBrakes,
-    ReleaseAccepted,
-    ReleaseBrakes,
-    ShowBrake,
-)
 from medmost.features.common.service import (
     append_journal_entry,
     coded_value_labels,
@@ -37,13 +26,24 @@ from medmost.features.common.service import (
     masked_key,
     resolve_kinds,
 )
-from medmost.features.status.collect import brakes_status
+from medmost.features.safety_stops.schemas import (
+    HeldChange,
+    HeldChanges,
+    HeldField,
+    ListSafetyStops,
+    ReleaseAccepted,
+    ReleaseSafetyStops,
+    SafetyStop,
+    SafetyStopReleased,
+    ShowSafetyStop,
+)
+from medmost.features.status.collect import safety_stops_status
 from medmost.logging import mask_user_text
 from medmost.store import settings
-from medmost.store.controls import brakes, bulk_proposals, held_changes
-from medmost.store.controls.brakes import BrakeRow as StoredBrake
+from medmost.store.controls import bulk_proposals, held_changes, safety_stops
 from medmost.store.controls.bulk_proposals import BulkProposal
 from medmost.store.controls.held_changes import HeldDelivery
+from medmost.store.controls.safety_stops import SafetyStopRow as StoredSafetyStop
 from medmost.store.history import journal
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
@@ -52,47 +52,47 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.remapping import mapping_versions
-from medmost.sync.stops import brakes as brake_checks
+from medmost.sync.stops import safety_stops as safety_stop_checks
 from medmost.translation import gettext as _
 
 RELEASE_ACTION: Final = "brakes.release"
-"""The action name of a proposal to release a brake."""
+"""The action name of a proposal to release a safety stop."""
 MAX_PROPOSED_DELETIONS: Final = 20_000
 """The maximum number of deletions that a proposal lists individually."""
 MAX_REASON_LENGTH: Final = 500
 MAX_PAGE_SIZE: Final = 500
 
 
-async def list_brakes(app: App, _: ListBrakes) -> list[Brake]:
-    """Return the active brakes."""
-    return await app.database.read(brakes_status)
+async def list_safety_stops(app: App, _: ListSafetyStops) -> list[SafetyStop]:
+    """Return the active safety stops."""
+    return await app.database.read(safety_stops_status)
 
 
-async def show_brake(app: App, request: ShowBrake) -> HeldChanges:
-    """Return a brake and a page of the changes that it holds, paginated by record.
+async def show_safety_stop(app: App, request: ShowSafetyStop) -> HeldChanges:
+    """Return a safety stop and a page of the changes that it holds, paginated by record.
 
     Raises:
-        Fatal: MM-CLI-BRAKE if the brake is not active. MM-CLI-KIND if the kind is unknown.
+        Fatal: MM-CLI-BRAKE if the safety stop is not active. MM-CLI-KIND if the kind is unknown.
     """
     requested_kinds = resolve_kinds(app, request.kind or None)
 
     def read(tx: Transaction) -> HeldChanges:
-        (brake,) = _get_active(tx, [request.id])
-        selection = held_changes.held_by(brake, requested_kinds, request.only)
-        all_held = held_changes.held_by(brake, app.context.mappings)
+        (safety_stop,) = _get_active(tx, [request.id])
+        selection = held_changes.held_by(safety_stop, requested_kinds, request.only)
+        all_held = held_changes.held_by(safety_stop, app.context.mappings)
         size = max(1, min(request.limit, MAX_PAGE_SIZE))
         held = held_changes.page(tx, selection, request.after or 0, size + 1)
         pair_ids = list(dict.fromkeys(delivery.pair for delivery in held))
         rows = pairs.by_ids(tx, app.context.cipher, pair_ids[:size])
         work = WorkingSet(tx, app.context)
-        (summary,) = [active for active in brakes_status(tx) if active.id == brake.id]
+        (summary,) = [active for active in safety_stops_status(tx) if active.id == safety_stop.id]
         return HeldChanges(
             **structs.asdict(summary),
             count=held_changes.count(tx, all_held),
             deletes=sum(held_changes.count(tx, all_held._replace(which="deletes")).values()),
-            open_kinds=brake.open_kinds.split(),
+            open_kinds=safety_stop.open_kinds.split(),
             rows=[
-                _describe_change(app, work, brake, delivery, rows[delivery.pair], values=request.values)
+                _describe_change(app, work, safety_stop, delivery, rows[delivery.pair], values=request.values)
                 for delivery in held
                 if delivery.pair in rows
             ],
@@ -103,7 +103,13 @@ async def show_brake(app: App, request: ShowBrake) -> HeldChanges:
 
 
 def _describe_change(
-    app: App, work: WorkingSet, brake: StoredBrake, held: HeldDelivery, row: PairRow, *, values: bool
+    app: App,
+    work: WorkingSet,
+    safety_stop: StoredSafetyStop,
+    held: HeldDelivery,
+    row: PairRow,
+    *,
+    values: bool,
 ) -> HeldChange:
     """Describe the write that would currently be sent for a held delivery."""
     pair, side = row.pair, Side(held.side)
@@ -116,7 +122,7 @@ def _describe_change(
         key=masked_key(app, row),
         since=held.first_at,
         does=planned.op if planned else None,
-        let_through=str(brake.id) in held.let_through.split(),
+        let_through=str(safety_stop.id) in held.let_through.split(),
         fields=_held_fields(app, row, side, planned) if values else UNSET,
     )
 
@@ -138,12 +144,12 @@ def _held_fields(app: App, row: PairRow, side: Side, planned: PlannedWrite | Non
     ]
 
 
-async def release_brakes(app: App, request: ReleaseBrakes) -> BrakeReleased:
-    """Release the brakes, or only the requested changes or kind, and start delivery.
+async def release_safety_stops(app: App, request: ReleaseSafetyStops) -> SafetyStopReleased:
+    """Release the safety stops, or only the requested changes or kind, and start delivery.
 
     Raises:
-        Fatal: MM-CLI-BRAKE if a brake is not active or does not hold the requested changes. MM-CLI-KIND if
-            the kind is unknown.
+        Fatal: MM-CLI-BRAKE if a safety stop is not active or does not hold the requested changes. MM-CLI-KIND
+            if the kind is unknown.
     """
     resolve_kinds(app, request.kind or None)
     released = await app.database.write(lambda tx: _release_or_propose(tx, app, request))
@@ -152,7 +158,7 @@ async def release_brakes(app: App, request: ReleaseBrakes) -> BrakeReleased:
     return released
 
 
-def _release_or_propose(tx: Transaction, app: App, request: ReleaseBrakes) -> BrakeReleased:
+def _release_or_propose(tx: Transaction, app: App, request: ReleaseSafetyStops) -> SafetyStopReleased:
     """Perform the release, or create a proposal if it includes deletions that need approval."""
     active = _get_active(tx, request.ids)
     if request.only or request.kind:
@@ -164,16 +170,16 @@ def _release_or_propose(tx: Transaction, app: App, request: ReleaseBrakes) -> Br
     previous_release = settings.setting(tx, UPGRADED_FROM) if approval is None else None
     immediate = request.from_cli or (request.by_token and (approval is False or previous_release == "0.1.0"))
     if not immediate and (deletions := _deletions(tx, app, active, request)):
-        result = BrakeReleased if previous_release == "0.2.0" else ReleaseAccepted
+        result = SafetyStopReleased if previous_release == "0.2.0" else ReleaseAccepted
         return result([], proposal=_propose(tx, app, request, deletions), pending=True)
     return _release(tx, app, active, request, deletes=immediate)
 
 
-def _get_active(tx: Transaction, ids: Collection[int]) -> list[StoredBrake]:
-    """Return the brakes with these IDs. Raise `Fatal` (MM-CLI-BRAKE) if any of them is not active."""
-    active = brakes.by_ids(tx, ids)
+def _get_active(tx: Transaction, ids: Collection[int]) -> list[StoredSafetyStop]:
+    """Return the safety stops with these IDs. Raise `Fatal` (MM-CLI-BRAKE) if any of them is not active."""
+    active = safety_stops.by_ids(tx, ids)
     for id_ in ids:
-        if id_ not in {brake.id for brake in active}:
+        if id_ not in {safety_stop.id for safety_stop in active}:
             raise Fatal(
                 "MM-CLI-BRAKE",
                 _("safety stop {id} does not exist: see medmost safety-stops list").format(id=id_),
@@ -191,11 +197,13 @@ def _not_held_error(ids: Collection[object]) -> Fatal:
     )
 
 
-def _check_held(tx: Transaction, app: App, brake: StoredBrake, request: ReleaseBrakes) -> None:
-    if request.kind and not brake.holds(request.kind):
+def _check_held(
+    tx: Transaction, app: App, safety_stop: StoredSafetyStop, request: ReleaseSafetyStops
+) -> None:
+    if request.kind and not safety_stop.holds(request.kind):
         raise _not_held_error([request.kind])
     held_ids = held_changes.among(
-        tx, held_changes.held_by(brake, app.context.mappings), _pair_ids(request.only)
+        tx, held_changes.held_by(safety_stop, app.context.mappings), _pair_ids(request.only)
     )
     if missing := [id_ for id_ in request.only if id_ not in held_ids]:
         raise _not_held_error(missing[:5])
@@ -208,13 +216,13 @@ def _pair_ids(ids: Collection[str]) -> list[int]:
 
 
 def _deletions(
-    tx: Transaction, app: App, active: Collection[StoredBrake], request: ReleaseBrakes
+    tx: Transaction, app: App, active: Collection[StoredSafetyStop], request: ReleaseSafetyStops
 ) -> dict[str, str]:
     """Return the kind of each deletion that the request would release, by change ID."""
     kinds = [request.kind] if request.kind and not request.only else app.context.mappings
     deletions: dict[str, str] = {}
-    for brake in active:
-        selection = held_changes.held_by(brake, kinds, "deletes")
+    for safety_stop in active:
+        selection = held_changes.held_by(safety_stop, kinds, "deletes")
         if request.only:
             held = held_changes.among(tx, selection, _pair_ids(request.only))
             deletions |= {id_: kind for id_, kind in held.items() if id_ in request.only}
@@ -224,34 +232,36 @@ def _deletions(
 
 
 def _release(
-    tx: Transaction, app: App, active: list[StoredBrake], request: ReleaseBrakes, *, deletes: bool
-) -> BrakeReleased:
+    tx: Transaction, app: App, active: list[StoredSafetyStop], request: ReleaseSafetyStops, *, deletes: bool
+) -> SafetyStopReleased:
     reason = mask_user_text(request.reason.strip()[:MAX_REASON_LENGTH])
     if not request.only and (not request.kind or active[0].kind == request.kind):
-        remapped_kinds = [brake.kind for brake in active if brake.code == mapping_versions.CODE]
+        remapped_kinds = [
+            safety_stop.kind for safety_stop in active if safety_stop.code == mapping_versions.CODE
+        ]
         mapping_versions.approve(tx, app.context, remapped_kinds, request.actor)
-        brake_checks.release(tx, app.context, active, request.actor, reason)
-        return BrakeReleased([brake.id for brake in active])
-    (brake,) = active
-    entry: dict[str, Any] = {"act": "brakes.let", "code": brake.code, "system": brake.system}
+        safety_stop_checks.release(tx, app.context, active, request.actor, reason)
+        return SafetyStopReleased([safety_stop.id for safety_stop in active])
+    (safety_stop,) = active
+    entry: dict[str, Any] = {"act": "brakes.let", "code": safety_stop.code, "system": safety_stop.system}
     entry |= {"actor": request.actor} | ({"reason": reason} if reason else {})
     if request.kind and not request.only:
-        brakes.exempt_kind(tx, brake, request.kind)
+        safety_stops.exempt_kind(tx, safety_stop, request.kind)
         append_journal_entry(tx, app, entry | {"kind": request.kind})
-        return BrakeReleased([], open_kind=request.kind)
-    released_count = held_changes.let_through(tx, brake, request.only, deletes=deletes)
+        return SafetyStopReleased([], open_kind=request.kind)
+    released_count = held_changes.let_through(tx, safety_stop, request.only, deletes=deletes)
     journal.append(
         tx,
         app.context.writer,
         app.context.clock.now(),
-        entry | {"kind": brake.kind, "count": released_count},
+        entry | {"kind": safety_stop.kind, "count": released_count},
         _pair_ids(request.only),
     )
-    return BrakeReleased([], let_through=released_count)
+    return SafetyStopReleased([], let_through=released_count)
 
 
 # ---------------------------------------------------------------- approval by a second user
-def _propose(tx: Transaction, app: App, request: ReleaseBrakes, deletions: dict[str, str]) -> int:
+def _propose(tx: Transaction, app: App, request: ReleaseSafetyStops, deletions: dict[str, str]) -> int:
     """Store the release as a proposal that lists the deletions for a second user, and return its ID."""
     parameters: dict[str, Any] = {
         "ids": request.ids,
@@ -283,9 +293,9 @@ def _propose(tx: Transaction, app: App, request: ReleaseBrakes, deletions: dict[
     return bulk.id
 
 
-def _request_from_proposal(bulk: BulkProposal, actor: str) -> ReleaseBrakes:
+def _request_from_proposal(bulk: BulkProposal, actor: str) -> ReleaseSafetyStops:
     parameters = bulk.how
-    return ReleaseBrakes(
+    return ReleaseSafetyStops(
         ids=parameters["ids"],
         actor=actor,
         reason=parameters.get("reason", ""),
@@ -301,11 +311,13 @@ def check_proposal(tx: Transaction, app: App, bulk: BulkProposal) -> None:
         Fatal: MM-BULK-STALE if the additional deletions exceed the limit for one polling cycle.
     """
     request = _request_from_proposal(bulk, "")
-    deletions = _deletions(tx, app, brakes.by_ids(tx, request.ids), request)
+    deletions = _deletions(tx, app, safety_stops.by_ids(tx, request.ids), request)
     proposed = set(bulk.items)
     new_deletions = Counter(kind for id_, kind in deletions.items() if id_ not in proposed)
     for kind, count in new_deletions.items():
-        if brake_rules.deletes(count, brake_checks.count_pairs(tx, kind), app.context.limits.deletes).stops:
+        if safety_stop_rules.deletes(
+            count, safety_stop_checks.count_pairs(tx, kind), app.context.limits.deletes
+        ).stops:
             raise Fatal(
                 "MM-BULK-STALE",
                 _(
@@ -319,7 +331,7 @@ def release_proposed(tx: Transaction, app: App, bulk: BulkProposal, actor: str) 
     """Execute an approved release proposal.
 
     Raises:
-        Fatal: See `release_brakes`.
+        Fatal: See `release_safety_stops`.
     """
     request = _request_from_proposal(bulk, actor)
     _release(tx, app, _get_active(tx, request.ids), request, deletes=True)

@@ -1,20 +1,20 @@
-"""Safety stops for polling cycles with too many changes (rule: brakes-count-others).
+"""Safety stops for polling cycles with too many changes (rule: stops-count-others).
 
-`domain.brakes` evaluates the thresholds, and this module supplies the counts. A safety stop is committed in
-the same transaction as the page that triggered it, so the deliveries planned for that page wait in the
-outbox.
+`domain.safety_stops` evaluates the thresholds, and this module supplies the counts. A safety stop is
+committed in the same transaction as the page that triggered it, so the deliveries planned for that page wait
+in the outbox.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
 
-from medmost.domain import brakes as brake_rules
-from medmost.domain.brakes import BrakeVerdict, Suspect
+from medmost.domain import safety_stops as safety_stop_rules
 from medmost.domain.record import BOTH, Side
+from medmost.domain.safety_stops import SafetyStopVerdict, Suspect
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store import rollback, settings
-from medmost.store.controls import brakes
+from medmost.store.controls import safety_stops
 from medmost.store.history import events, journal
 from medmost.store.records import counts, cursors, pairs, wakeups
 from medmost.store.records.cursors import CycleCounters
@@ -31,7 +31,7 @@ THRESHOLD_CODES = ("MM-BRAKE-DELETES", "MM-BRAKE-CHANGES", "MM-BRAKE-EMPTY", VER
 """Codes of the threshold-based safety stops. Setting a kind's stage counts as reviewing them."""
 
 
-def check_brakes(work: UnitOfWork) -> None:
+def check_safety_stops(work: UnitOfWork) -> None:
     """Add a page's counts to the totals of the polling cycle, and trigger a stop if a limit is exceeded.
 
     Kinds that expire are skipped, because their records are removed automatically.
@@ -44,21 +44,23 @@ def check_brakes(work: UnitOfWork) -> None:
         page = CycleCounters(deletes.total(), changes.total(), work.older_versions[side, kind])
         totals = cursors.add_to_counters(work.tx, side.value, kind, page)
         for suspect, by_clinic, total, limit, rule in (
-            (Suspect.DELETES, deletes, totals.deletes, limits.deletes, brake_rules.deletes),
-            (Suspect.CHANGES, changes, totals.changes, limits.changes, brake_rules.mass_change),
+            (Suspect.DELETES, deletes, totals.deletes, limits.deletes, safety_stop_rules.deletes),
+            (Suspect.CHANGES, changes, totals.changes, limits.changes, safety_stop_rules.mass_change),
         ):
             if not by_clinic:
                 continue
             counter = (side.value, kind, suspect.value)
-            brakes.add_clinic_counts(work.tx, counter, by_clinic, restart=total == by_clinic.total())
+            safety_stops.add_clinic_counts(work.tx, counter, by_clinic, restart=total == by_clinic.total())
             if total > limit.least:  # otherwise, skip the database count
                 pair_count = count_pairs(work.tx, kind)
                 if (verdict := rule(total, pair_count, limit)).stops:
                     _hold_suspects(work, verdict, counter, allowed=limit.of(pair_count))
         if page.older and totals.older > limits.deletes.least:
-            verdict = brake_rules.deletes(totals.older, count_pairs(work.tx, kind), limits.deletes)
+            verdict = safety_stop_rules.deletes(totals.older, count_pairs(work.tx, kind), limits.deletes)
             if verdict.stops:
-                hold(work, BrakeVerdict(VERSIONS, verdict.why.replace("deletes", "versions")), side, kind)
+                hold(
+                    work, SafetyStopVerdict(VERSIONS, verdict.why.replace("deletes", "versions")), side, kind
+                )
 
 
 def _suspect_writes(work: UnitOfWork) -> defaultdict[tuple[Side, str, Suspect], Counter[str]]:
@@ -72,18 +74,24 @@ def _suspect_writes(work: UnitOfWork) -> defaultdict[tuple[Side, str, Suspect], 
 
 
 def _hold_suspects(
-    work: UnitOfWork, verdict: BrakeVerdict, counter: tuple[str, str, str], allowed: int
+    work: UnitOfWork, verdict: SafetyStopVerdict, counter: tuple[str, str, str], allowed: int
 ) -> None:
     """Trigger a threshold stop, or extend it to more clinics (rule: stops-hold-suspects)."""
     system, kind, suspect = counter
-    is_new = brakes.hold(work.tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=work.now)
+    is_new = safety_stops.hold(
+        work.tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=work.now
+    )
     identity = (verdict.code, system, kind)
-    (stop,) = (stop for stop in brakes.active(work.tx) if (stop.code, stop.system, stop.kind) == identity)
+    (stop,) = (
+        stop for stop in safety_stops.active(work.tx) if (stop.code, stop.system, stop.kind) == identity
+    )
     if not is_new and not stop.held_clinics:
         return  # it already holds all clinics
-    clinics = brake_rules.suspect_clinics(brakes.clinic_counts(work.tx, counter), allowed, stop.held_clinics)
+    clinics = safety_stop_rules.suspect_clinics(
+        safety_stops.clinic_counts(work.tx, counter), allowed, stop.held_clinics
+    )
     if is_new or clinics != stop.held_clinics:
-        brakes.set_scope(work.tx, stop, Suspect(suspect), clinics, verdict.why)
+        safety_stops.set_scope(work.tx, stop, Suspect(suspect), clinics, verdict.why)
         _report(work, verdict, system, kind)
 
 
@@ -92,14 +100,14 @@ def count_pairs(tx: Transaction, kind: str) -> int:
     return counts.count(tx, "pair", pairs.OPEN, [kind])
 
 
-def hold(work: UnitOfWork, verdict: BrakeVerdict, side: Side | None, kind: str) -> None:
+def hold(work: UnitOfWork, verdict: SafetyStopVerdict, side: Side | None, kind: str) -> None:
     """Stop a kind within a unit of work. For a new stop, notify operators and record it in the journal."""
     system = side.value if side is not None else ""
-    if brakes.hold(work.tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=work.now):
+    if safety_stops.hold(work.tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=work.now):
         _report(work, verdict, system, kind)
 
 
-def _report(work: UnitOfWork, verdict: BrakeVerdict, system: str, kind: str) -> None:
+def _report(work: UnitOfWork, verdict: SafetyStopVerdict, system: str, kind: str) -> None:
     work.emit_event("brake", system, kind, verdict.code)
     work.journal_fields["brake"] = f"{verdict.code} {system} {kind} {verdict.why}".strip()
 
@@ -114,16 +122,16 @@ def check_unknown_origin(work: UnitOfWork, pair_id: int) -> bool:
         return False
     rollback.renew_identifiers(work.tx, work.now)
     cursors.rewind_all(work.tx)
-    hold(work, BrakeVerdict(ROLLBACK, "origin:unknown"), None, brakes.ALL)
+    hold(work, SafetyStopVerdict(ROLLBACK, "origin:unknown"), None, safety_stops.ALL)
     return True
 
 
-def trigger_brake(
-    tx: Transaction, context: Context, verdict: BrakeVerdict, side: Side | None, kind: str = ""
+def trigger_safety_stop(
+    tx: Transaction, context: Context, verdict: SafetyStopVerdict, side: Side | None, kind: str = ""
 ) -> bool:
     """Trigger a safety stop without a unit of work. Return False if the stop was already active."""
     system, now = side.value if side is not None else "", context.clock.now()
-    if not brakes.hold(tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=now):
+    if not safety_stops.hold(tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=now):
         return False
     events.add_event(tx, now, "brake", system=system, kind=kind, code=verdict.code)
     entry = {"act": "brake", "code": verdict.code, "system": system, "kind": kind, "why": verdict.why}
@@ -132,27 +140,29 @@ def trigger_brake(
 
 
 def release(
-    tx: Transaction, context: Context, held: list[brakes.BrakeRow], actor: str, reason: str = ""
+    tx: Transaction, context: Context, held: list[safety_stops.SafetyStopRow], actor: str, reason: str = ""
 ) -> None:
     """Release safety stops after an operator's review, and reset their counters."""
     now = context.clock.now()
-    if any(brake.suspect for brake in held):
+    if any(safety_stop.suspect for safety_stop in held):
         lock_exclusive(tx)  # a concurrent claim must not postpone a delivery after this
         for side in BOTH:
             wakeups.release(tx, side.value, [WaitReason.STOP])
-    brakes.release(tx, held, actor, now)
-    for brake in held:
-        events.add_event(tx, now, "brake-ok", system=brake.system, kind=brake.kind, code=brake.code)
-        cursors.reset_counters(tx, brake.system, brake.kind)
-        if brake.code == RULES:
+    safety_stops.release(tx, held, actor, now)
+    for safety_stop in held:
+        events.add_event(
+            tx, now, "brake-ok", system=safety_stop.system, kind=safety_stop.kind, code=safety_stop.code
+        )
+        cursors.reset_counters(tx, safety_stop.system, safety_stop.kind)
+        if safety_stop.code == RULES:
             accept_rules(tx)
-        elif brake.code == CANARY:
-            _accept_canaries(tx, brake.system)
+        elif safety_stop.code == CANARY:
+            _accept_canaries(tx, safety_stop.system)
         entry = {
             "act": "brakes.release",
-            "code": brake.code,
-            "system": brake.system,
-            "kind": brake.kind,
+            "code": safety_stop.code,
+            "system": safety_stop.system,
+            "kind": safety_stop.kind,
             "actor": actor,
         }
         entry |= {"reason": reason} if reason else {}
@@ -179,9 +189,9 @@ def check_emptied(
     `known` is the count from before the scan started, because records that medmost created during the scan
     may be missing from its pages.
     """
-    if not brake_rules.emptied(listed, known).stops:
+    if not safety_stop_rules.emptied(listed, known).stops:
         return
     # Count again to exclude the records whose tombstones the scan returned.
-    verdict = brake_rules.emptied(listed, min(known, count_at_side(tx, side, kind)))
+    verdict = safety_stop_rules.emptied(listed, min(known, count_at_side(tx, side, kind)))
     if verdict.stops and not context.kind(kind).expires:
-        trigger_brake(tx, context, verdict, side, kind)
+        trigger_safety_stop(tx, context, verdict, side, kind)

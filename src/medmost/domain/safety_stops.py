@@ -1,6 +1,6 @@
-"""Safety stops (brakes), which suspend synchronization until an operator has reviewed a suspicious change.
+"""Safety stops, which suspend synchronization until an operator has reviewed a suspicious change.
 
-Each check is a pure function of counts or digests that returns a `BrakeVerdict`. The caller stops the
+Each check is a pure function of counts or digests that returns a `SafetyStopVerdict`. The caller stops the
 affected kind, side or field. A verdict never contains patient data or field values.
 """
 
@@ -13,8 +13,8 @@ from enum import StrEnum
 import msgspec
 
 
-class BrakeVerdict(msgspec.Struct, frozen=True):
-    """The result of a brake check.
+class SafetyStopVerdict(msgspec.Struct, frozen=True):
+    """The result of a safety stop check.
 
     `code` is empty if the check passed. `why` gives the operator details: counts, file names or sides.
     """
@@ -27,7 +27,7 @@ class BrakeVerdict(msgspec.Struct, frozen=True):
         return bool(self.code)
 
 
-PASSED = BrakeVerdict()
+PASSED = SafetyStopVerdict()
 
 
 class Suspect(StrEnum):
@@ -49,7 +49,7 @@ class Limit(msgspec.Struct, frozen=True):
     most: int | None = None
 
     def of(self, known: int) -> int:
-        """Return the largest count that does not trigger the brake."""
+        """Return the largest count that does not trigger the safety stop."""
         allowed = max(self.percent * known // 100, self.least)
         return allowed if self.most is None else min(allowed, self.most)
 
@@ -57,7 +57,7 @@ class Limit(msgspec.Struct, frozen=True):
 DELETES = Limit(percent=5, least=20, most=500)
 """Limit for deletions of one kind on one side in one polling cycle."""
 CHANGES = Limit(percent=30, least=200)
-"""Limit for changes to known records of a kind on a side in one polling cycle (rule: brakes-count-others)."""
+"""Limit for changes to known records of a kind on a side in one polling cycle (rule: stops-count-others)."""
 MAX_SUSPECT_CLINICS = 3
 """The number of clinics above which an excess counts as spread, so that a stop holds all clinics."""
 MIN_KNOWN_RECORDS = 20
@@ -72,16 +72,20 @@ MAX_FLIP_HISTORY = 8
 
 
 # ---------------------------------------------------------------- mass changes
-def deletes(deleted: int, known: int, limit: Limit = DELETES) -> BrakeVerdict:
+def deletes(deleted: int, known: int, limit: Limit = DELETES) -> SafetyStopVerdict:
     """Stop if a polling cycle has `deleted` tombstones and this exceeds the limit for `known` records."""
     allowed = limit.of(known)
-    return BrakeVerdict("MM-BRAKE-DELETES", f"deletes:{deleted}/{allowed}") if deleted > allowed else PASSED
+    return (
+        SafetyStopVerdict("MM-BRAKE-DELETES", f"deletes:{deleted}/{allowed}") if deleted > allowed else PASSED
+    )
 
 
-def mass_change(changed: int, known: int, limit: Limit = CHANGES) -> BrakeVerdict:
+def mass_change(changed: int, known: int, limit: Limit = CHANGES) -> SafetyStopVerdict:
     """Stop if too many known records changed in one polling cycle. New records do not count."""
     allowed = limit.of(known)
-    return BrakeVerdict("MM-BRAKE-CHANGES", f"changes:{changed}/{allowed}") if changed > allowed else PASSED
+    return (
+        SafetyStopVerdict("MM-BRAKE-CHANGES", f"changes:{changed}/{allowed}") if changed > allowed else PASSED
+    )
 
 
 def suspect_clinics(counts: Mapping[str, int], allowed: int, held: Collection[str] = ()) -> list[str]:
@@ -101,18 +105,18 @@ def suspect_clinics(counts: Mapping[str, int], allowed: int, held: Collection[st
     return sorted(suspects) if is_concentrated and is_few else []
 
 
-def emptied(listed: int, known: int) -> BrakeVerdict:
+def emptied(listed: int, known: int) -> SafetyStopVerdict:
     """Stop if a full listing is empty or much shorter than expected. Missing records are never deleted."""
     is_empty = listed == 0 and known > 0
     is_short = known >= MIN_KNOWN_RECORDS and 2 * listed < known
-    return BrakeVerdict("MM-BRAKE-EMPTY", f"listed:{listed}/{known}") if is_empty or is_short else PASSED
+    return SafetyStopVerdict("MM-BRAKE-EMPTY", f"listed:{listed}/{known}") if is_empty or is_short else PASSED
 
 
-def canary(expected: bytes, actual: bytes | None) -> BrakeVerdict:
+def canary(expected: bytes, actual: bytes | None) -> SafetyStopVerdict:
     """Stop if the canary record, which must never be edited, is missing or its digest has changed."""
     if actual == expected:
         return PASSED
-    return BrakeVerdict("MM-BRAKE-CANARY", "canary:gone" if actual is None else "canary:changed")
+    return SafetyStopVerdict("MM-BRAKE-CANARY", "canary:gone" if actual is None else "canary:changed")
 
 
 # ---------------------------------------------------------------- competing writers
@@ -132,21 +136,21 @@ def add_flip(history: Sequence[FieldFlip], value: bytes, at: float, to: str = ""
     return (*recent, FieldFlip(value, at, to))[-MAX_FLIP_HISTORY:]
 
 
-def too_many_flips(history: Sequence[FieldFlip]) -> BrakeVerdict:
+def too_many_flips(history: Sequence[FieldFlip]) -> SafetyStopVerdict:
     """Detect competing writers: `FLIPS` consecutive changes between the same two values need review."""
     flips = 0
     for last, before in zip(history[:0:-1], history[-2::-1], strict=True):
         if {last.value, before.value} != {history[-1].value, history[-2].value}:
             break
         flips += 1
-    return BrakeVerdict("MM-BRAKE-CHURN", f"flips:{flips}") if flips >= FLIPS else PASSED
+    return SafetyStopVerdict("MM-BRAKE-CHURN", f"flips:{flips}") if flips >= FLIPS else PASSED
 
 
 # ---------------------------------------------------------------- environment and configuration
 STAND = "stand"
 
 
-def environment(configured: str, stored: str | None, reported: Mapping[str, str | None]) -> BrakeVerdict:
+def environment(configured: str, stored: str | None, reported: Mapping[str, str | None]) -> SafetyStopVerdict:
     """Stop if simulator data would reach production, or the reverse (rule: same-environment).
 
     Args:
@@ -156,10 +160,10 @@ def environment(configured: str, stored: str | None, reported: Mapping[str, str 
             always identifies itself.
     """
     if stored not in (None, configured):
-        return BrakeVerdict("MM-BRAKE-ENVIRONMENT", f"state:{stored} configured:{configured}")
+        return SafetyStopVerdict("MM-BRAKE-ENVIRONMENT", f"state:{stored} configured:{configured}")
     for side, marker in reported.items():
         if marker != configured and not (marker is None and configured != STAND):
-            return BrakeVerdict(
+            return SafetyStopVerdict(
                 "MM-BRAKE-ENVIRONMENT", f"{side}:{marker or 'unmarked'} configured:{configured}"
             )
     return PASSED
@@ -171,11 +175,11 @@ def fingerprint(text: str | bytes) -> str:
     return hashlib.sha256(raw.replace(b"\r\n", b"\n")).hexdigest()[:32]
 
 
-def changed_rules(approved: Mapping[str, str], current: Mapping[str, str]) -> BrakeVerdict:
+def changed_rules(approved: Mapping[str, str], current: Mapping[str, str]) -> SafetyStopVerdict:
     """Stop writes until a configuration or mapping change is approved (rule: changed-rules-wait).
 
     Both arguments map the name of a file or kind to its `fingerprint`. An empty `approved` means a first
     start, which passes because the rollout stages require approval anyway.
     """
     names = sorted(name for name in {*approved, *current} if approved.get(name) != current.get(name))
-    return BrakeVerdict("MM-BRAKE-RULES", "changed:" + ",".join(names)) if approved and names else PASSED
+    return SafetyStopVerdict("MM-BRAKE-RULES", "changed:" + ",".join(names)) if approved and names else PASSED

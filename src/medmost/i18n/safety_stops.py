@@ -1,7 +1,7 @@
-"""Descriptions of brakes (safety stops), which block writes until an operator reviews them, and of drift.
+"""Descriptions of safety stops, which block writes until an operator reviews them, and of drift.
 
-The conditions that trigger a brake are implemented elsewhere. These texts must not contain record data,
-because brakes are reported in notifications and metrics.
+The conditions that trigger a safety stop are implemented elsewhere. These texts must not contain record data,
+because safety stops are reported in notifications and metrics.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from medmost.translation import Message
 from medmost.translation import gettext as _
 
 
-class BrakeExplanation(msgspec.Struct, frozen=True):
-    """The cause of a brake and the recommended action."""
+class SafetyStopExplanation(msgspec.Struct, frozen=True):
+    """The cause of a safety stop and the recommended action."""
 
     cause: Message
     action: Message
@@ -31,56 +31,56 @@ _CONFIRM_ADVICE: Final = _(
     "Check with that system's operators that this is intended, then run medmost safety-stops release"
 )
 
-REASONS: Final[dict[str, BrakeExplanation]] = {  # by code
-    "MM-BRAKE-DELETES": BrakeExplanation(
+REASONS: Final[dict[str, SafetyStopExplanation]] = {  # by code
+    "MM-BRAKE-DELETES": SafetyStopExplanation(
         _("too many deletes in one polling cycle"),
         _CONFIRM_ADVICE,
     ),
-    "MM-BRAKE-CHANGES": BrakeExplanation(
+    "MM-BRAKE-CHANGES": SafetyStopExplanation(
         _("most records changed in one polling cycle"),
         _CONFIRM_ADVICE,
     ),
-    "MM-BRAKE-EMPTY": BrakeExplanation(
+    "MM-BRAKE-EMPTY": SafetyStopExplanation(
         _("the system returns an empty list instead of its records"),
         _CONFIRM_ADVICE,
     ),
-    "MM-BRAKE-VERSIONS": BrakeExplanation(
+    "MM-BRAKE-VERSIONS": SafetyStopExplanation(
         _("version numbers decreased: the system was restored from a backup"),
         _(
             "Find out the age of the backup, compare with medmost audit, "
             "then run medmost safety-stops release"
         ),
     ),
-    "MM-BRAKE-ROLLBACK": BrakeExplanation(
+    "MM-BRAKE-ROLLBACK": SafetyStopExplanation(
         _("medmost's database may have lost its latest changes: a failover or a restored copy"),
         _(
             "Check the latest consent withdrawals and erasures (medmost link list); run medmost audit; "
             "then medmost safety-stops release"
         ),
     ),
-    "MM-BRAKE-CANARY": BrakeExplanation(
+    "MM-BRAKE-CANARY": SafetyStopExplanation(
         _("the canary record is missing or has changed"),
         _(
             "Check that this is the correct system; restore the canary record "
             "or run medmost safety-stops release"
         ),
     ),
-    "MM-BRAKE-ENVIRONMENT": BrakeExplanation(
+    "MM-BRAKE-ENVIRONMENT": SafetyStopExplanation(
         _("the system reports a different environment than the configured one"),
         _("Correct base_url or environment, then run medmost safety-stops release"),
     ),
-    "MM-BRAKE-RULES": BrakeExplanation(
+    "MM-BRAKE-RULES": SafetyStopExplanation(
         _("the configured address, account or file of a system has changed"),
         _(
             "Verify that it is the same system (medmost check, medmost audit), then run "
             "medmost safety-stops release"
         ),
     ),
-    "MM-BRAKE-MAPPING": BrakeExplanation(
+    "MM-BRAKE-MAPPING": SafetyStopExplanation(
         _("the data type's mapping has changed"),
         _("Review the effect on records with medmost mapping diff, then run medmost mapping apply"),
     ),
-    "MM-GATE-BACK": BrakeExplanation(
+    "MM-GATE-BACK": SafetyStopExplanation(
         _("the data type was returned to double entry or shadow because medmost made errors"),
         _(
             "Review the errors with medmost entries list and fix the mapping; "

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from medmost.dispatch import run
-from medmost.domain.brakes import Limit
 from medmost.domain.record import Side
-from medmost.features.brakes.schemas import ListBrakes, ReleaseBrakes, ShowBrake
+from medmost.domain.safety_stops import Limit
+from medmost.features.safety_stops.schemas import ListSafetyStops, ReleaseSafetyStops, ShowSafetyStop
 from medmost.store.backends.postgresql import PostgresqlDatabase
-from medmost.store.controls import brakes
+from medmost.store.controls import safety_stops
 from support.console.server import app_of
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.backlog import days_ago
@@ -67,7 +67,7 @@ class City:
         return sum(clinic is None or fields["organization_oid"] == oid(clinic) for fields in visits)
 
     async def stops(self) -> list[tuple[str, list[str]]]:
-        return [(stop.holds, stop.clinics) for stop in await run(self.app, ListBrakes())]
+        return [(stop.holds, stop.clinics) for stop in await run(self.app, ListSafetyStops())]
 
 
 @pytest.fixture
@@ -92,12 +92,12 @@ async def test_deleted_day_holds_only_the_deletes_of_its_clinic(city: City) -> N
     await city.cancel(ill[8], other[0])
     await city.delete(other[1])
     assert (city.booked(0), city.booked(1), city.booked(0, E)) == (9, 7, 1)
-    (stop,) = await run(city.app, ListBrakes())
-    held = await run(city.app, ShowBrake(id=stop.id))
+    (stop,) = await run(city.app, ListSafetyStops())
+    held = await run(city.app, ShowSafetyStop(id=stop.id))
     assert (held.count, held.deletes) == ({"visit": 8}, 8)
-    await run(city.app, ReleaseBrakes(ids=[stop.id], only=[held.rows[0].id], from_cli=True))
+    await run(city.app, ReleaseSafetyStops(ids=[stop.id], only=[held.rows[0].id], from_cli=True))
     assert city.booked(0) == 8
-    await run(city.app, ReleaseBrakes(ids=[stop.id], from_cli=True))
+    await run(city.app, ReleaseSafetyStops(ids=[stop.id], from_cli=True))
     assert (city.booked(0), await city.stops()) == (1, [])
 
 
@@ -166,7 +166,7 @@ async def test_copies_that_the_portal_lost_are_held_but_new_results_are_sent(cit
 async def test_stop_from_an_earlier_release_remains_complete(city: City) -> None:
     (refs,) = await city.fill(clinics=1, each=8)
     await city.env.database.write(
-        lambda tx: brakes.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="visit", at=1.0)
+        lambda tx: safety_stops.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="visit", at=1.0)
     )
     city.new_visit(E, 1)
     await city.delete(*refs)
@@ -175,11 +175,11 @@ async def test_stop_from_an_earlier_release_remains_complete(city: City) -> None
 
 async def test_old_record_can_be_let_through_a_complete_stop(city: City) -> None:
     env = city.env
-    await env.database.write(lambda tx: brakes.hold(tx, "MM-BRAKE-CANARY", at=1.0))
+    await env.database.write(lambda tx: safety_stops.hold(tx, "MM-BRAKE-CANARY", at=1.0))
     env.emias.put("result", result(ANNA, "old"), at=days_ago(400))
     env.emias.put("result", result(ANNA, "new"))
     await city.sync()
-    (stop,) = await run(city.app, ListBrakes())
-    held = await run(city.app, ShowBrake(id=stop.id))
-    await run(city.app, ReleaseBrakes(ids=[stop.id], only=[held.rows[0].id], from_cli=True))
+    (stop,) = await run(city.app, ListSafetyStops())
+    held = await run(city.app, ShowSafetyStop(id=stop.id))
+    await run(city.app, ReleaseSafetyStops(ids=[stop.id], only=[held.rows[0].id], from_cli=True))
     assert [fields["document_id"] for fields in records(env, G, "result")] == ["old"]

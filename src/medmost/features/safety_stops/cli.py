@@ -1,4 +1,4 @@
-"""The `medmost safety-stops` commands: list, inspect and release brakes."""
+"""The `medmost safety-stops` commands: list, inspect and release safety stops."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ import typer
 from rich.table import Table
 from rich.text import Text
 
-from medmost.features.brakes.schemas import (
-    Brake,
+from medmost.features.safety_stops.schemas import (
     HeldChange,
     HeldChanges,
-    ListBrakes,
-    ReleaseBrakes,
-    ShowBrake,
+    ListSafetyStops,
+    ReleaseSafetyStops,
+    SafetyStop,
+    ShowSafetyStop,
 )
-from medmost.i18n.brakes import REASONS
 from medmost.i18n.choices import OPERATION_LABELS
+from medmost.i18n.safety_stops import REASONS
 from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json
@@ -38,7 +38,7 @@ def list_(config: Config = None, json: Json = False) -> None:
 
     Exit with 1 if there are any.
     """
-    run_and_print(config, ListBrakes(), json, print_brakes)
+    run_and_print(config, ListSafetyStops(), json, print_safety_stops)
 
 
 @app.command("show")
@@ -49,7 +49,9 @@ def show_held(
     json: Json = False,
 ) -> None:
     """List the changes that a safety stop holds."""
-    run_and_print(config, ShowBrake(id=id_, after=after, limit=PAGE, values=True), json, print_held_changes)
+    run_and_print(
+        config, ShowSafetyStop(id=id_, after=after, limit=PAGE, values=True), json, print_held_changes
+    )
 
 
 @app.command("release")
@@ -65,16 +67,16 @@ def release(
     """Release safety stops and resume synchronization."""
     if reason is None and not json and sys.stdin.isatty() and sys.stdout.isatty():
         reason = typer.prompt(localized(_("Reason for resuming")), default="")
-    request = ReleaseBrakes(ids=ids, reason=reason or "", only=only or [], kind=kind)
+    request = ReleaseSafetyStops(ids=ids, reason=reason or "", only=only or [], kind=kind)
     run_and_confirm(config, request, json)
 
 
-def print_brakes(rows: list[Brake]) -> None:
-    """Print each active brake with its reason and the recommended action."""
+def print_safety_stops(rows: list[SafetyStop]) -> None:
+    """Print each active safety stop with its reason and the recommended action."""
     if not rows:
         print_localized(_("No active safety stops"))
         return
-    from medmost.i18n.formatting import describe_brake
+    from medmost.i18n.formatting import describe_safety_stop
 
     stops = table(
         "ID",
@@ -83,50 +85,55 @@ def print_brakes(rows: list[Brake]) -> None:
         translate("Data type"),
         localized(_("since")),
     )
-    for brake in rows:
-        kind = display_name(brake.kind) if brake.kind else localized(_("all"))
-        system = display_name(brake.system) or localized(_("both"))
-        stops.add_row(str(brake.id), Text(brake.code, "red"), system, kind, at(brake.since))
+    for safety_stop in rows:
+        kind = display_name(safety_stop.kind) if safety_stop.kind else localized(_("all"))
+        system = display_name(safety_stop.system) or localized(_("both"))
+        stops.add_row(str(safety_stop.id), Text(safety_stop.code, "red"), system, kind, at(safety_stop.since))
     out.print(stops)
-    for brake in rows:
-        reason = REASONS[brake.code]
+    for safety_stop in rows:
+        reason = REASONS[safety_stop.code]
         cause = localized(reason.cause)
         sentences = (
             f"{cause[:1].upper()}{cause[1:]}",
-            describe_brake(brake.why, lang()),
-            _describe_scope(brake),
+            describe_safety_stop(safety_stop.why, lang()),
+            _describe_scope(safety_stop),
             localized(reason.action),
         )
         text = " ".join(f"{part.rstrip('.')}." for part in sentences if part)
-        print_wrapped(f"{brake.id}: ", text)
+        print_wrapped(f"{safety_stop.id}: ", text)
 
 
-def _describe_scope(brake: Brake) -> str:
-    if brake.holds == "all":
+def _describe_scope(safety_stop: SafetyStop) -> str:
+    if safety_stop.holds == "all":
         return ""
-    if not brake.clinics:
+    if not safety_stop.clinics:
         return localized(_("Only the suspect changes are held, in all clinics"))
     message = _("Only the suspect changes are held, in these clinics: {clinics}")
-    return localized(message.format(clinics=", ".join(brake.clinics)))
+    return localized(message.format(clinics=", ".join(safety_stop.clinics)))
 
 
-def print_held_changes(brake: HeldChanges) -> None:
-    """Print the changes that a brake holds, and the command that releases one of them."""
-    print_brakes([brake])
-    if not brake.rows:
+def print_held_changes(safety_stop: HeldChanges) -> None:
+    """Print the changes that a safety stop holds, and the command that releases one of them."""
+    print_safety_stops([safety_stop])
+    if not safety_stop.rows:
         print_localized(_("No changes are held"))
         return
-    counts = ", ".join(f"{display_name(kind)} {count}" for kind, count in brake.count.items())
-    print_localized(_("Held: {counts}; deletions {deletes}").format(counts=counts, deletes=brake.deletes))
-    out.print(held_changes_table(brake.rows))
-    if brake.more is not None:
-        out.print(localized(_("Next page")) + f": medmost safety-stops show {brake.id} --after {brake.more}")
-    command = f"medmost safety-stops release {brake.id} --only {brake.rows[0].id}"
+    counts = ", ".join(f"{display_name(kind)} {count}" for kind, count in safety_stop.count.items())
+    print_localized(
+        _("Held: {counts}; deletions {deletes}").format(counts=counts, deletes=safety_stop.deletes)
+    )
+    out.print(held_changes_table(safety_stop.rows))
+    if safety_stop.more is not None:
+        out.print(
+            localized(_("Next page"))
+            + f": medmost safety-stops show {safety_stop.id} --after {safety_stop.more}"
+        )
+    command = f"medmost safety-stops release {safety_stop.id} --only {safety_stop.rows[0].id}"
     out.print(localized(_("To allow one change")) + f": {command}")
 
 
 def held_changes_table(rows: list[HeldChange]) -> Table:
-    """Return a table of the changes that a brake holds."""
+    """Return a table of the changes that a safety stop holds."""
     change_table = table(
         "ID",
         translate("Data type"),

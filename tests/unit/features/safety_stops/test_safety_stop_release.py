@@ -11,20 +11,20 @@ import orjson
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain.brakes import Limit
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
+from medmost.domain.safety_stops import Limit
 from medmost.features.status.collect import status
-from medmost.i18n.brakes import REASONS
+from medmost.i18n.safety_stops import REASONS
 from medmost.mapping import load_mappings
-from medmost.store.controls import brakes
+from medmost.store.controls import safety_stops
 from medmost.store.controls import stages as kind_stages
 from medmost.store.history import events as event_log
 from medmost.store.records import cursors
 from medmost.sync.inbound.ingest import READ, WEBHOOK, ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.context import Limits
-from medmost.sync.stops import brakes as brake_checks
+from medmost.sync.stops import safety_stops as safety_stop_checks
 from medmost.sync.stops.environment import Canary, EnvironmentGuard, verify_environment, verify_rules
 from medmost.systems.contract import Page
 from support.memory.app import MemoryEnv, memory_env
@@ -46,7 +46,7 @@ async def synced_policies(env: MemoryEnv, count: int) -> list[str]:
 
 
 async def active_stops(env: MemoryEnv) -> list[tuple[str, str, str, str]]:
-    stops = await env.database.read(brakes.active)
+    stops = await env.database.read(safety_stops.active)
     return [(stop.code, stop.system, stop.kind, stop.detail) for stop in stops]
 
 
@@ -60,7 +60,7 @@ def write_count(env: MemoryEnv) -> int:
 
 async def release_all(env: MemoryEnv) -> None:
     def release(tx: sqlite3.Connection) -> None:
-        brake_checks.release(tx, env.context, brakes.active(tx), "anna")
+        safety_stop_checks.release(tx, env.context, safety_stops.active(tx), "anna")
 
     await env.database.write(release)
 
@@ -296,7 +296,9 @@ async def test_late_webhooks_and_reads_are_not_version_regressions(tmp_path: Pat
 
 async def test_global_stop_blocks_writes(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
-        await env.database.write(lambda tx: brakes.hold(tx, "MM-BRAKE-RULES", detail="changed:emias", at=1.0))
+        await env.database.write(
+            lambda tx: safety_stops.hold(tx, "MM-BRAKE-RULES", detail="changed:emias", at=1.0)
+        )
         mapping = env.context.mappings["policy"]
         env.emias.put("policy", mapping.write(E, POLICY, None))
         await env.synchronize()
@@ -307,7 +309,7 @@ async def test_global_stop_blocks_writes(tmp_path: Path) -> None:
 
 
 def add_stop(**scope: str) -> Callable[[sqlite3.Connection], bool]:
-    return lambda tx: brakes.hold(tx, "MM-BRAKE-DELETES", detail="deletes:30/20", at=1.0, **scope)
+    return lambda tx: safety_stops.hold(tx, "MM-BRAKE-DELETES", detail="deletes:30/20", at=1.0, **scope)
 
 
 async def test_stops_are_tracked_per_system_and_kind(tmp_path: Path) -> None:

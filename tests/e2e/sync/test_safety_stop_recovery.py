@@ -28,7 +28,7 @@ async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Sys
         yield instance
 
 
-async def test_changed_canary_stops_writes_until_brake_is_released(systems: Systems) -> None:
+async def test_changed_canary_stops_writes_until_safety_stop_is_released(systems: Systems) -> None:
     _, canary_ref = await synced_policy(systems)
     gosuslugi_ref, emias_ref = await synced_policy(systems, skip=1)
     settings = {"MEDMOST_SYSTEMS__EMIAS__CANARY": f"policy/{canary_ref}"}
@@ -41,7 +41,7 @@ async def test_changed_canary_stops_writes_until_brake_is_released(systems: Syst
         systems,
         "brakes",
         "release",
-        *await assert_active_brakes(systems, "MM-BRAKE-CANARY", **settings),
+        *await assert_active_safety_stops(systems, "MM-BRAKE-CANARY", **settings),
         **settings,
     )
     assert await has_phone(systems, emias_ref, "+79160000002")
@@ -49,19 +49,21 @@ async def test_changed_canary_stops_writes_until_brake_is_released(systems: Syst
     await run_command(systems, "brakes", "list", **settings)
 
 
-async def test_changed_base_url_stops_writes_until_brake_is_released(systems: Systems) -> None:
+async def test_changed_base_url_stops_writes_until_safety_stop_is_released(systems: Systems) -> None:
     gosuslugi_ref, emias_ref = await synced_policy(systems, skip=2)
     settings = {BASE_URL: systems.urls["emias"].replace("127.0.0.1", "localhost")}
     await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)0000003")
     await run_command(systems, "sync", code=1, **settings)
     assert not await has_phone(systems, emias_ref, "+79160000003")
-    brake_ids = await assert_active_brakes(systems, "MM-BRAKE-RULES", **settings)
+    safety_stop_ids = await assert_active_safety_stops(systems, "MM-BRAKE-RULES", **settings)
     await run_command(systems, "check", **settings)
-    await run_command(systems, "brakes", "release", *brake_ids, **settings)
+    await run_command(systems, "brakes", "release", *safety_stop_ids, **settings)
     assert await has_phone(systems, emias_ref, "+79160000003")
     await run_command(systems, "audit", "--kind", "policy", **settings)
     await run_command(systems, "sync")  # in sync, but restoring the URL is another change
-    await run_command(systems, "brakes", "release", *await assert_active_brakes(systems, "MM-BRAKE-RULES"))
+    await run_command(
+        systems, "brakes", "release", *await assert_active_safety_stops(systems, "MM-BRAKE-RULES")
+    )
 
 
 async def test_unmarked_simulator_receives_no_writes(systems: Systems) -> None:
@@ -71,9 +73,11 @@ async def test_unmarked_simulator_receives_no_writes(systems: Systems) -> None:
     async with proxy_without_marker(systems.urls["emias"]) as proxy_url:
         settings = {BASE_URL: proxy_url}
         await run_command(systems, "sync", code=1, **settings)
-        brake_ids = await assert_active_brakes(systems, "MM-BRAKE-ENVIRONMENT", "MM-BRAKE-RULES", **settings)
+        safety_stop_ids = await assert_active_safety_stops(
+            systems, "MM-BRAKE-ENVIRONMENT", "MM-BRAKE-RULES", **settings
+        )
     assert len(await systems.effects("emias", client="medmost")) == before
-    await run_command(systems, "brakes", "release", *brake_ids)  # base_url is correct again
+    await run_command(systems, "brakes", "release", *safety_stop_ids)  # base_url is correct again
     assert await has_phone(systems, emias_ref, "+79160000004")
     await run_command(systems, "sync")
 
@@ -95,8 +99,8 @@ async def test_writes_wait_until_maintenance_ends(systems: Systems) -> None:
     assert (await get_status(systems))["systems"]["emias"]["maintenance"] is False
 
 
-async def assert_active_brakes(systems: Systems, *codes: str, **settings: str) -> list[str]:
-    """Assert that the active brakes have exactly these codes, and return their IDs."""
+async def assert_active_safety_stops(systems: Systems, *codes: str, **settings: str) -> list[str]:
+    """Assert that the active safety stops have exactly these codes, and return their IDs."""
     rows = (await run_command(systems, "brakes", "list", "--json", code=1, **settings)).json()
     assert sorted(row["code"] for row in rows) == sorted(codes)
     return [str(row["id"]) for row in rows]

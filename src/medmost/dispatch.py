@@ -40,7 +40,7 @@ MODULES: Final = (
     "conflicts.restore",
     "conflicts.service",
     "connect.service",
-    "dead_letters.service",
+    "failed_deliveries.service",
     "documents.dictionaries.service",
     "documents.service",
     "double_entry.service",

@@ -34,7 +34,7 @@ THREE_DAYS = 73 * 3600
 
 @dataclass
 class BrowserEnv:
-    """The simulator, medmost and the browser, with helpers that create conflicts and dead letters."""
+    """The simulator, medmost and the browser, with helpers that create conflicts and failed deliveries."""
 
     systems: Systems
     running: MedmostService
@@ -104,8 +104,8 @@ class BrowserEnv:
         gosuslugi, emias = await self.policy("gosuslugi", number), await self.policy("emias", number)
         return str(gosuslugi["Фамилия"]), str(emias["lastName"])
 
-    async def dead_letters(self, citizens: list[Body]) -> list[str]:
-        """Create a dead letter for each citizen and return their IDs.
+    async def failed_deliveries(self, citizens: list[Body]) -> list[str]:
+        """Create a failed delivery for each citizen and return their IDs.
 
         Each citizen's email address changes in EMIAS, and the delivery to Gosuslugi appears to have failed
         for three days.
@@ -126,11 +126,11 @@ class BrowserEnv:
         await self.systems.faults("gosuslugi", *(busy | call for call in calls))
         await run_operation(self.systems, "pause", kind="policy", paused=False)
 
-        async def dead_ids() -> list[str] | None:
+        async def failed_ids() -> list[str] | None:
             _, rows = await try_operation(self.systems, "dead.list")
             return [str(row["id"]) for row in rows] if len(rows) == len(citizens) else None
 
-        ids = await until(dead_ids, "dead deliveries", WITHIN)
+        ids = await until(failed_ids, "dead deliveries", WITHIN)
         await self.systems.faults("gosuslugi")
         return ids
 

@@ -99,8 +99,8 @@ async def test_conflict_can_be_resolved_by_keeping_both_values(env: BrowserEnv) 
     assert env.pop_errors() == []
 
 
-async def test_retried_dead_letter_reaches_only_its_target(env: BrowserEnv) -> None:
-    first, second = await env.dead_letters(env.linked[3:5])
+async def test_retried_failed_delivery_reaches_only_its_target(env: BrowserEnv) -> None:
+    first, second = await env.failed_deliveries(env.linked[3:5])
     before = {system: await env.systems.last_effect(system) for system in ("gosuslugi", "emias")}
     page = await env.sign_in("anna")
     await env.open_task(page, "Не доставлено")

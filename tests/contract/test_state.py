@@ -430,8 +430,8 @@ async def test_delivery_is_published_each_time_it_becomes_due(
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, None)]))
     await state.write(lambda tx: deliveries.save(tx, [due(1)]))
     assert await state.write(publish) == [1]
-    if interim is DeliveryState.DEAD:
-        await state.write(lambda tx: deliveries.mark_dead(tx, 1, "emias", "failed", None))
+    if interim is DeliveryState.FAILED:
+        await state.write(lambda tx: deliveries.mark_failed(tx, 1, "emias", "failed", None))
     else:
         await state.write(lambda tx: deliveries.save(tx, [msgspec.structs.replace(due(1), state=interim)]))
     await state.write(lambda tx: deliveries.save(tx, [due(1)]))
@@ -732,7 +732,7 @@ async def test_lists_are_filtered_and_sorted(state: Database) -> None:
         assert fields(tx, record_filter=RecordFilter(assigned_to="anna", now=100.0)) == []
         assert clinics.organizations(tx, 10) == ["1.2.1", "1.2.2"]
         assert clinics.listed_pairs(tx, ["policy"], ["invalid"]) == [1, 2, 3]
-        assert deliveries.list_dead(tx, kinds=["policy"], record_filter=RecordFilter(clinic="1.2.2")) == []
+        assert deliveries.list_failed(tx, kinds=["policy"], record_filter=RecordFilter(clinic="1.2.2")) == []
 
     await state.write(fill)
     await state.read(check)

@@ -600,7 +600,7 @@ class _Checker:
         ]
 
     def check_internal_state(self) -> list[str]:
-        """Check medmost's journal, counters, links, decisions and dead letters, and search its logs for
+        """Check medmost's journal, counters, links, decisions and failed deliveries, and search its logs for
         leaks.
         """
         snapshot = self.snapshot

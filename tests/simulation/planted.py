@@ -383,11 +383,11 @@ def hash_chain_broken(patch: Patch) -> None:
 
 
 @violates("unpaired")
-def dead_letter_saved_without_pair(patch: Patch) -> None:
+def failed_delivery_saved_without_pair(patch: Patch) -> None:
     def faulty(original: Any, tx: Any, rows: Any) -> None:
         rows = list(rows)
         original(
-            tx, rows + [replace(row, pair=-1, state=DeliveryState.DEAD, reason="test") for row in rows[:1]]
+            tx, rows + [replace(row, pair=-1, state=DeliveryState.FAILED, reason="test") for row in rows[:1]]
         )
 
     wrap(patch, deliveries, "save", faulty)
@@ -397,7 +397,7 @@ def dead_letter_saved_without_pair(patch: Patch) -> None:
 def retry_abandoned_silently(patch: Patch) -> None:
     def abandon(row: deliveries.Delivery) -> deliveries.Delivery:
         return (
-            replace(row, state=DeliveryState.DEAD, reason="") if row.state == DeliveryState.WAITING else row
+            replace(row, state=DeliveryState.FAILED, reason="") if row.state == DeliveryState.WAITING else row
         )
 
     wrap(patch, deliveries, "save", lambda original, tx, rows: original(tx, [abandon(row) for row in rows]))

@@ -23,8 +23,8 @@ from medmost.features.acceptance.cli import accept
 from medmost.features.access.cli import access
 from medmost.features.checks.cli import check
 from medmost.features.conflicts.cli import conflicts_app
-from medmost.features.dead_letters.cli import dead_app
 from medmost.features.erasure.cli import erase
+from medmost.features.failed_deliveries.cli import failed_deliveries_app
 from medmost.features.migration.cli import audit, migrate
 from medmost.features.pairs.cli import pairs_app
 from medmost.features.stages.schemas import SetPause
@@ -66,7 +66,7 @@ GROUPS: Final[dict[str, typer.Typer]] = {
     "system": LazyGroup("medmost.features.connect.cli", help="Check systems defined in system files"),
     "config": config_app,
     "journal": LazyGroup("medmost.features.journal.cli", help="Export and verify the audit log"),
-    "failed-deliveries": dead_app,
+    "failed-deliveries": failed_deliveries_app,
     "mapping": LazyGroup("medmost.features.mappings.cli", help="Manage field mappings"),
     "dictionaries": LazyGroup(
         "medmost.features.documents.dictionaries.cli", help="Manage the official dictionaries for documents"

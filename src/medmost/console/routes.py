@@ -17,9 +17,9 @@ from medmost.features.bulk import schemas as bulk
 from medmost.features.checks import schemas as checks
 from medmost.features.citizen import schemas as citizen
 from medmost.features.conflicts import schemas as conflicts
-from medmost.features.dead_letters import schemas as dead_letters
 from medmost.features.documents import schemas as documents
 from medmost.features.double_entry import schemas as double_entry
+from medmost.features.failed_deliveries import schemas as failed_deliveries
 from medmost.features.journal import schemas as journal
 from medmost.features.links import schemas as links
 from medmost.features.mappings import schemas as mappings
@@ -182,9 +182,10 @@ ROUTES: Final = (
     route("POST /api/v1/pairs/names", pairs.NamePairs, "work", body=("pairs",)),
     route("POST /api/v1/pairs/describe", pairs.DescribePairs, "work", body=("pairs",)),
     route("POST /api/v1/search", pairs.FindPairs, "work", body=("policy_number",)),
-    route("GET /api/v1/dead", dead_letters.ListDead, "work",
+    route("GET /api/v1/dead", failed_deliveries.ListFailedDeliveries, "work",
           query={"kind": OneKind, "after": After} | RECORD_FILTERS),
-    route("GET /api/v1/dead/count", dead_letters.CountDead, "work", query={"kind": OneKind} | RECORD_FILTERS),
+    route("GET /api/v1/dead/count", failed_deliveries.CountFailedDeliveries, "work",
+          query={"kind": OneKind} | RECORD_FILTERS),
     route("POST /api/v1/bulk", bulk.ProposeBulk, "bulk", status=201,
           body=("act", "kind", "field", "ids", "take", "value", "leave", "reason", "clinic", "older",
                 "assigned_to")),

@@ -149,7 +149,7 @@ class DeliveryState(DescribedEnum):
         "awaiting_answer",
         _("the system accepted the request and will respond later; after an hour the record is read back"),
     )
-    DEAD = (
+    FAILED = (
         "dead",
         _("it has been failing for 72 hours, until the record changes or an operator retries it"),
     )

@@ -31,7 +31,7 @@ async def populate_all_pages(env: ConsoleEnv) -> dict[str, str]:
     `/conflicts/{id_:int}`.
     """
     await env.create_conflicts(3)
-    pair = await _add_dead_letters(env)
+    pair = await _add_failed_deliveries(env)
     env.backend.emias.put("policy", policy(94) | {"status": "PAUSED"})
     env.backend.emias.put("policy", policy(95) | {"birthDate": "31.02.1980"})
     await env.backend.engine.poll_once(["policy"])
@@ -103,8 +103,8 @@ async def _add_ambiguous_policy(env: ConsoleEnv) -> int:
     return int(pair)
 
 
-async def _add_dead_letters(env: ConsoleEnv) -> int:
-    """Create two dead letters and mark the pair of the first as rejected. Return the ID of that pair."""
+async def _add_failed_deliveries(env: ConsoleEnv) -> int:
+    """Create two failed deliveries and mark the pair of the first as rejected. Return the ID of that pair."""
     backend = env.backend
     refs = [backend.emias.put("policy", policy(number)) for number in (91, 92)]
     await backend.synchronize()
@@ -114,7 +114,7 @@ async def _add_dead_letters(env: ConsoleEnv) -> int:
     await backend.engine.poll_once(["policy"])
     backend.gosuslugi.end_outage()
 
-    def mark_dead(tx: Transaction) -> int:
+    def mark_failed(tx: Transaction) -> int:
         tx.execute("UPDATE delivery SET state = 'dead', attempts = 40, reason = 'MM-SYS-DOWN'")
         rows = tx.execute("SELECT pair FROM delivery ORDER BY pair").fetchall()
         assert len(rows) == len(refs)
@@ -124,7 +124,7 @@ async def _add_dead_letters(env: ConsoleEnv) -> int:
         pairs.save(tx, backend.context.cipher, [rejected])
         return rejected.pair.id
 
-    return await backend.database.write(mark_dead)
+    return await backend.database.write(mark_failed)
 
 
 def _add_review_items(tx: Transaction, env: ConsoleEnv, pair: int) -> int:

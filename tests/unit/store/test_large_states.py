@@ -186,7 +186,7 @@ async def test_claim_reads_and_decrypts_only_claimed_pairs(tmp_path: Path, held:
     [
         lambda tx: deliveries.wake(tx, 10.0).rowcount,
         deliveries.next_wake,
-        deliveries.count_dead,
+        deliveries.count_failed,
         lambda tx: broker_marks.mark_published(tx, "emias", ["policy", "visit"], now=10.0, limit=5),
         lambda tx: broker_marks.still_due(tx, "emias", ["policy"], [1, 2]),
         lambda tx: broker_marks.claim_pairs(tx, "emias", [1, 2], until=20.0),

@@ -1,4 +1,4 @@
-"""Bulk actions on conflicts, dead letters, held pairs and safety stops.
+"""Bulk actions on conflicts, failed deliveries, held pairs and safety stops.
 
 A user creates a proposal, previews it and then approves it. An action that permanently discards data must be
 approved by a second user, except for small groups of similar conflicts.

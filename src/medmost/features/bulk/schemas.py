@@ -105,8 +105,8 @@ class ProposeBulk(WriteOperation[BulkPreview], kw_only=True):
 class ApproveBulk(WriteOperation[Bulk]):
     """Approve and execute a proposal
 
-    Resolving conflicts, dropping dead letters and releasing a safety stop must be approved by a user other
-    than the author. If `undo` is true, conflict decisions can be undone for a few seconds.
+    Resolving conflicts, dropping failed deliveries and releasing a safety stop must be approved by a user
+    other than the author. If `undo` is true, conflict decisions can be undone for a few seconds.
     """
 
     id: int

@@ -37,7 +37,7 @@ from medmost.features.conflicts import grouping
 from medmost.features.conflicts.restore import restore
 from medmost.features.conflicts.schemas import ResolveAlike, ResolveConflict, RestoreValue
 from medmost.features.conflicts.service import conflict_line, decide, undo, undo_until
-from medmost.features.dead_letters.service import retry_or_drop
+from medmost.features.failed_deliveries.service import retry_or_drop
 from medmost.features.pairs.release import release_pair
 from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES, ReleasePair
 from medmost.features.pairs.service import pair_line
@@ -318,7 +318,7 @@ def _eligible_items(tx: Transaction, app: App, request: ProposeBulk, kinds: list
                 tx, [kind], MANUAL_REVIEW_STATES, MAX_RECORDS, record_filter=record_filter
             )
         }
-    rows = deliveries.list_dead(tx, limit=MAX_RECORDS, kinds=kinds, record_filter=record_filter)
+    rows = deliveries.list_failed(tx, limit=MAX_RECORDS, kinds=kinds, record_filter=record_filter)
     return {f"{row.pair}.{row.side}": row.kind for row in rows}
 
 

@@ -15,9 +15,9 @@ from medmost.auth.roles import RECORDS, Right
 from medmost.features.common.views import record_names
 from medmost.features.conflicts.schemas import ConflictLine, ListConflictPage
 from medmost.features.conflicts.views import STATES
-from medmost.features.dead_letters.schemas import ListDead
 from medmost.features.double_entry.schemas import ListCorrections
 from medmost.features.exports.schemas import NotePrint
+from medmost.features.failed_deliveries.schemas import ListFailedDeliveries
 from medmost.features.pairs.schemas import ListClinics, ListPairs, PairSummary
 from medmost.features.tasks.schemas import ShowTask
 from medmost.i18n.choices import CONFLICT_STATE_LABELS, HOLD_LABELS, PAIR_STATE_LABELS
@@ -96,12 +96,12 @@ def _pair_cells(row: PairSummary, lang: Lang) -> list[str]:
     return [PAIR_STATE_LABELS[lang].get(row.state, row.state), "; ".join([*refused, *held, *problems])]
 
 
-async def _dead(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:
+async def _failed_deliveries(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:
     filters.pop("state", None)
     lang = page_language(request)
     return [
         PrintRow(row.pair, row.kind, row.key, [system_name(row.side, lang), at(row.since, lang), row.reason])
-        for row in await ports.run(ListDead(**filters, limit=MAX_ROWS + 1))
+        for row in await ports.run(ListFailedDeliveries(**filters, limit=MAX_ROWS + 1))
     ]
 
 
@@ -132,7 +132,11 @@ SHEETS: Final[dict[str, tuple[Label, tuple[Label, ...], Reader]]] = {
         _conflicts,
     ),
     "waiting": (Label("Needs review"), (Label("State"), Label("Reason")), _waiting),
-    "dead": (Label("Failed deliveries"), (Label("Target"), Label("Since"), Label("Reason")), _dead),
+    "dead": (
+        Label("Failed deliveries"),
+        (Label("Target"), Label("Since"), Label("Reason")),
+        _failed_deliveries,
+    ),
     "corrections": (
         Label("To fix"),
         (Label("Fix in"), Label("Fields"), Label("Organization"), Label("Since")),

@@ -17,12 +17,12 @@ from medmost.domain.errors import Fatal
 from medmost.features.common.service import append_journal_entry
 from medmost.features.conflicts.schemas import ListConflictPage
 from medmost.features.conflicts.service import list_conflict_page
-from medmost.features.dead_letters.schemas import ListDead
-from medmost.features.dead_letters.service import list_dead
 from medmost.features.double_entry.schemas import ListCorrections
 from medmost.features.double_entry.service import list_corrections
 from medmost.features.exports.review_columns import REVIEW_COLUMNS, add_review_columns
 from medmost.features.exports.schemas import Export, ExportResult, NotePrint
+from medmost.features.failed_deliveries.schemas import ListFailedDeliveries
+from medmost.features.failed_deliveries.service import list_failed
 from medmost.features.journal.schemas import ListJournal
 from medmost.features.journal.service import list_journal
 from medmost.features.links.schemas import ListLinks
@@ -45,7 +45,7 @@ LISTS: Final[dict[str, tuple[type[Request[Any]], Callable[[App, Any], Awaitable[
         ("id", "kind", "field", "key", "state", "since", "decided_by"),
     ),
     "waiting": (ListPairs, list_pairs, tuple(REVIEW_COLUMNS["en"])),
-    "dead": (ListDead, list_dead, ("id", "kind", "attempts", "since", "reason")),
+    "dead": (ListFailedDeliveries, list_failed, ("id", "kind", "attempts", "since", "reason")),
     "journal": (ListJournal, list_journal, ("at", "writer", "seq", "act", "actor", "more")),
     "corrections": (
         ListCorrections,

@@ -42,7 +42,7 @@ LISTS: Final[dict[str, tuple[state_counts.CountedTable, tuple[str, ...]]]] = {
     "conflicts": ("conflict", ("open", "resolved", "decided", "void")),
     "waiting": ("pair", (*MANUAL_REVIEW_STATES, "foreign")),
 }
-"""The table and states that make up each list's fingerprint. Dead letters are counted separately."""
+"""The table and states that make up each list's fingerprint. Failed deliveries are counted separately."""
 
 
 async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
@@ -65,7 +65,7 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
             "notices": sum(not incident["acknowledged"] for incident in open_incidents),
             "conflicts": conflicts.count(tx, "open", kinds),
             "waiting": state_counts.count(tx, "pair", MANUAL_REVIEW_STATES, kinds),
-            "dead": deliveries.count_dead(tx),
+            "dead": deliveries.count_failed(tx),
             "entries": comparisons.count(tx, review.OPEN_VERDICTS, request.organization),
             "documents": documents.count_unsigned(tx),
             **(
@@ -91,7 +91,7 @@ async def show_mark(app: App, request: ShowMark) -> str:
         if pair.isascii() and pair.isdigit():
             return journal.pair_version(tx, int(pair))
         if request.of == "dead":
-            totals = [deliveries.count_dead(tx)]
+            totals = [deliveries.count_failed(tx)]
         else:
             table, states = LISTS.get(request.of, LISTS["conflicts"])
             counts = state_counts.by_kind(tx, table).values()

@@ -11,7 +11,7 @@ from medmost.features.citizen.schemas import MAX_TEXT_LENGTH, ListRecordReports,
 from medmost.features.common.views import record_names
 from medmost.features.conflicts.schemas import ListConflictPage, ListDisputedFields
 from medmost.features.conflicts.views import conflict_context
-from medmost.features.dead_letters.schemas import CountDead, ListDead
+from medmost.features.failed_deliveries.schemas import CountFailedDeliveries, ListFailedDeliveries
 from medmost.features.pairs.schemas import ListCauses, ListPairs, UnreadCause
 from medmost.features.tasks.causes import CAUSE_LABELS, Party
 from medmost.features.tasks.letters import REPORT_CAUSES
@@ -88,7 +88,7 @@ EMPTY: Final[Context] = {
     "list_name": "",
     "list_filters": {},
     "conflicts": [],
-    "dead_letters": [],
+    "failed_deliveries": [],
     "rows": [],
     "items": [],
     "links": {},
@@ -120,7 +120,7 @@ async def of_filter(
     chosen |= {"state": listed.state} if listed.state else {}
     load = {
         "conflicts": _conflicts,
-        "dead": _dead_letters,
+        "dead": _failed_deliveries,
         "waiting": _pairs,
         "reports": _reports,
         "accepted": _accepted,
@@ -166,7 +166,7 @@ async def of_task(
 
 async def _complete(request: WebRequest, ports: ConsolePorts, context: Context) -> Context:
     context = EMPTY | context
-    pairs = [row.pair for name in ("dead_letters", "rows", "reports") for row in context[name]]
+    pairs = [row.pair for name in ("failed_deliveries", "rows", "reports") for row in context[name]]
     pairs += [row["pair"] for row in context["conflicts"]] + [row.record.pair for row in context["accepted"]]
     return context | {"record_names": await record_names(request, ports, sorted(set(pairs))[:LIST_PAGE_SIZE])}
 
@@ -181,11 +181,13 @@ async def _conflicts(request: WebRequest, ports: ConsolePorts, query: Context) -
     }
 
 
-async def _dead_letters(_: WebRequest, ports: ConsolePorts, query: Context) -> Context:
-    rows = await ports.run(ListDead(**query, limit=LIST_PAGE_SIZE))
+async def _failed_deliveries(_: WebRequest, ports: ConsolePorts, query: Context) -> Context:
+    rows = await ports.run(ListFailedDeliveries(**query, limit=LIST_PAGE_SIZE))
     return {
-        "dead_letters": rows,
-        "total": await ports.run(CountDead(**{name: query[name] for name in query.keys() - {"after"}})),
+        "failed_deliveries": rows,
+        "total": await ports.run(
+            CountFailedDeliveries(**{name: query[name] for name in query.keys() - {"after"}})
+        ),
         "next_cursor": rows[-1].pair if len(rows) >= LIST_PAGE_SIZE else None,
     }
 

@@ -15,11 +15,11 @@ from medmost.store.transaction import Transaction
 
 BUCKET_SECONDS: Final = 60
 RETENTION_SECONDS: Final = 31 * 86_400.0
-_QUEUED_STATES: Final = ", ".join(f"'{state}'" for state in DeliveryState if state != DeliveryState.DEAD)
+_QUEUED_STATES: Final = ", ".join(f"'{state}'" for state in DeliveryState if state != DeliveryState.FAILED)
 
 
 def queued(tx: Transaction, system: str) -> int:
-    """Return the number of deliveries that are waiting to be sent to a system, excluding dead letters."""
+    """Return the number of deliveries that are waiting to be sent to a system, excluding failed ones."""
     query = f"SELECT COUNT(*) FROM delivery WHERE state IN ({_QUEUED_STATES}) AND side = ?"
     return int(tx.execute(query, (system,)).fetchone()[0])
 

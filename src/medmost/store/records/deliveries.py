@@ -90,30 +90,30 @@ def queued_before(tx: Transaction, side: str, kind: str, moment: float, limit: i
     return {row[0]: row[1] for row in tx.execute(query, (side, kind, moment, limit))}
 
 
-def list_dead(
+def list_failed(
     tx: Transaction,
     after: int = 0,
     limit: int | None = None,
     kinds: Sequence[str] = (),
     record_filter: RecordFilter = NO_FILTER,
 ) -> list[Delivery]:
-    """Return up to `limit` dead deliveries with pair IDs above `after`, ordered by pair and side.
+    """Return up to `limit` failed deliveries with pair IDs above `after`, ordered by pair and side.
 
     An empty `kinds` matches all kinds.
     """
-    where, values = _dead_filter(kinds, record_filter)
+    where, values = _failed_filter(kinds, record_filter)
     query = f"SELECT {COLUMNS} FROM delivery WHERE {where}AND pair > ? ORDER BY pair, side"
     values = [*values, after]
     rows = tx.execute(query, values) if limit is None else tx.execute(f"{query} LIMIT ?", [*values, limit])
     return [_from_row(row) for row in rows]
 
 
-def count_dead(tx: Transaction, kinds: Sequence[str] = (), record_filter: RecordFilter = NO_FILTER) -> int:
-    where, values = _dead_filter(kinds, record_filter)
+def count_failed(tx: Transaction, kinds: Sequence[str] = (), record_filter: RecordFilter = NO_FILTER) -> int:
+    where, values = _failed_filter(kinds, record_filter)
     return int(tx.execute(f"SELECT COUNT(*) FROM delivery WHERE {where}", values).fetchone()[0])
 
 
-def _dead_filter(kinds: Sequence[str], record_filter: RecordFilter) -> tuple[str, list[Any]]:
+def _failed_filter(kinds: Sequence[str], record_filter: RecordFilter) -> tuple[str, list[Any]]:
     where, values = record_filter.where("pair", "first_at")
     kind_filter = f"AND kind IN ({','.join('?' * len(kinds))}) " if kinds else ""
     return f"state = 'dead' {kind_filter}{where}", [*kinds, *values]
@@ -330,8 +330,8 @@ def release_in_flight(tx: Transaction) -> int:
     ).rowcount
 
 
-def mark_dead(tx: Transaction, pair: int, side: str, reason: str, token: int | None) -> str | None:
-    """Make a delivery a dead letter, and return its kind. Return None if its state has changed meanwhile.
+def mark_failed(tx: Transaction, pair: int, side: str, reason: str, token: int | None) -> str | None:
+    """Make a delivery a failed delivery, and return its kind. Return None if its state has changed meanwhile.
 
     The delivery must be in flight under `token`, or due if `token` is None.
     """

@@ -75,7 +75,7 @@ def retry_rejected(work: UnitOfWork, side: Side, code: str = "") -> int:
 
 
 def abandon_delivery(work: UnitOfWork, delivery: Delivery) -> None:
-    """Drop a dead letter, and hold its pair as rejected until it changes."""
+    """Drop a failed delivery, and hold its pair as rejected until it changes."""
     row = work.rows[delivery.pair]
     row.pair.gosuslugi.sent = row.pair.emias.sent = None
     row.pair.rejection = Rejection(delivery.side, "dropped", delivery.reason)

@@ -482,7 +482,7 @@ def _retry_stalled_deliveries(work: UnitOfWork, row: PairRow) -> None:
         delivery = work.delivery(row.pair.id, side)
         if delivery is None:
             continue
-        if delivery.state == DeliveryState.DEAD:
+        if delivery.state == DeliveryState.FAILED:
             delivery.state, delivery.first_at, delivery.attempts = DeliveryState.DUE, work.now, 0
             work.save_delivery(delivery)
         elif delivery.state == DeliveryState.WAITING and delivery.reason == WaitReason.UNREADABLE:

@@ -106,7 +106,7 @@ def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
             reset_side(pair, side)
             delivery = work.delivery(pair.id, side)
             if delivery is not None and delivery.state != DeliveryState.IN_FLIGHT:
-                work.drop_delivery(pair.id, side)  # the create must not inherit a backoff or a dead letter
+                work.drop_delivery(pair.id, side)  # the create must not inherit a backoff or a failure
     merged = plan_pair(work, row).merged if kind.is_appointment else merge(pair, kind, work.now)
     unresolved = [] if merged.writes or merged.conflicts else _differing_fields(pair, task.fields)
     if unresolved:

@@ -25,7 +25,7 @@ Results are committed in batches (`results`). A successful write updates the bas
 that it sent (rule: settle-per-field). A transient failure is retried with exponential backoff and jitter, and
 never earlier than the system's `Retry-After` allows. A rejected write is held for manual review, unless its
 cause may be temporary or the kind defines an `on_refused` action. A delivery that is still failing after 72
-hours becomes a dead letter (state `dead`) and is no longer retried automatically.
+hours becomes a failed delivery (state `dead`) and is no longer retried automatically.
 
 One loop per side drives these steps (`deliver`). By default, an in-process signal wakes the loop, which also
 polls the outbox every second. If a message broker is configured, `broker_relay` publishes the pair IDs of due
@@ -34,5 +34,5 @@ prompts a claim, so duplicates are harmless, and workers poll the outbox if the 
 
 `attempt` names the ways in which a delivery continues after a result. `send_slots` limits the number of
 concurrent requests, and `smev_replies` processes rejections that arrive asynchronously through SMEV.
-`failed_deliveries` turns a delivery that causes an unexpected exception into a dead letter.
+`failed_deliveries` turns a delivery that causes an unexpected exception into a failed delivery.
 """

@@ -1,4 +1,4 @@
-"""Hold a delivery that causes an unexpected exception as a dead letter, so that the others continue.
+"""Hold a delivery that causes an unexpected exception as a failed delivery, so that the others continue.
 
 An unconfirmed write stays recorded, so a retry starts with a read-back (rule: look-before-repeat).
 """
@@ -30,7 +30,7 @@ async def hold_delivery(
 
 
 def _hold(tx: Transaction, context: Context, side: Side, pair: int, token: int | None) -> None:
-    kind, now = deliveries.mark_dead(tx, pair, side.value, RECORD_FAILED, token), context.clock.now()
+    kind, now = deliveries.mark_failed(tx, pair, side.value, RECORD_FAILED, token), context.clock.now()
     if kind is not None:
         events.add_event(tx, now, "dead", system=side.value, kind=kind, code=RECORD_FAILED)
         entry = {"act": "answer", "side": side.value, "code": RECORD_FAILED, "pairs": {str(pair): "dead"}}

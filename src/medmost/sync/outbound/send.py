@@ -98,7 +98,7 @@ async def send(
     system still uses the schema of the document to be updated. `purpose` identifies a request that is not an
     ordinary delivery, such as a booking for which a citizen is waiting.
 
-    After an unexpected exception, the write counts as unconfirmed and the delivery becomes a dead letter.
+    After an unexpected exception, the write counts as unconfirmed and the delivery becomes a failed delivery.
     """
     try:
         return await _send(request, system, classify, now=now, schema_check=schema_check, purpose=purpose)

@@ -76,7 +76,7 @@ def release_children(work: UnitOfWork) -> None:
 
 
 # ---------------------------------------------------------------- retry delays
-DEAD_LETTER_AFTER_SECONDS = 72 * 3600.0
+FAIL_AFTER_SECONDS = 72 * 3600.0
 TEMPORARY_REJECTIONS = {
     "unknown_parent": WaitReason.PARENT,
     # The slot was booked for a different patient in each system. EMIAS is authoritative, so the portal's own
@@ -93,11 +93,11 @@ MAX_TEMPORARY_ATTEMPTS = 8
 def wait(work: UnitOfWork, row: PairRow, delivery: Delivery, until: float, reason: str) -> None:
     """Postpone a delivery until the Unix timestamp `until`.
 
-    A delivery that is more than three days old becomes a dead letter and requires manual review.
+    A delivery that is more than three days old becomes a failed delivery and requires manual review.
     """
     delivery.state, delivery.not_before, delivery.reason = DeliveryState.WAITING, until, reason
-    if work.now - delivery.first_at > DEAD_LETTER_AFTER_SECONDS:
-        delivery.state = DeliveryState.DEAD
+    if work.now - delivery.first_at > FAIL_AFTER_SECONDS:
+        delivery.state = DeliveryState.FAILED
         work.emit_event("dead", delivery.side, delivery.kind, "MM-DELIVERY-DEAD")
     work.save_delivery(delivery)
     work.dirty.add(row.pair.id)

@@ -120,15 +120,15 @@ def behind(work: UnitOfWork) -> tuple[PairRow, Delivery]:
     return row, delivery
 
 
-def test_delivery_is_dead_lettered_after_three_days(work: UnitOfWork) -> None:
+def test_delivery_is_failed_deliveryed_after_three_days(work: UnitOfWork) -> None:
     row, delivery = behind(work)
-    delivery.first_at = work.now - postpone.DEAD_LETTER_AFTER_SECONDS
+    delivery.first_at = work.now - postpone.FAIL_AFTER_SECONDS
     wait(work, row, delivery, 5.0, WaitReason.UNREACHABLE)
     assert (delivery.state, delivery.not_before, work._events) == (DeliveryState.WAITING, 5.0, set())
     delivery.first_at -= 1
     wait(work, row, delivery, 5.0, WaitReason.UNREACHABLE)
     assert (delivery.state, work._events) == (
-        DeliveryState.DEAD,
+        DeliveryState.FAILED,
         {("dead", "gosuslugi", "policy", "MM-DELIVERY-DEAD")},
     )
 

@@ -1,4 +1,4 @@
-"""The `medmost failed-deliveries` commands: list, retry and drop dead letters."""
+"""The `medmost failed-deliveries` commands: list, retry and drop failed deliveries."""
 
 from __future__ import annotations
 
@@ -6,7 +6,12 @@ from typing import Annotated
 
 import typer
 
-from medmost.features.dead_letters.schemas import DeadLetter, DropDead, ListDead, RetryDead
+from medmost.features.failed_deliveries.schemas import (
+    DropFailedDeliveries,
+    FailedDelivery,
+    ListFailedDeliveries,
+    RetryFailedDeliveries,
+)
 from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
@@ -14,8 +19,8 @@ from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.translation import gettext as _
 
 
-def print_dead_letters(rows: list[DeadLetter]) -> None:
-    """Print a table of dead letters."""
+def print_failed_deliveries(rows: list[FailedDelivery]) -> None:
+    """Print a table of failed deliveries."""
     if not rows:
         print_localized(_("No failed deliveries"))
         return
@@ -38,33 +43,33 @@ def print_dead_letters(rows: list[DeadLetter]) -> None:
     )
 
 
-dead_app = typer.Typer(no_args_is_help=True, help="Manage changes not delivered within 72 hours")
+failed_deliveries_app = typer.Typer(no_args_is_help=True, help="Manage changes not delivered within 72 hours")
 
 
-@dead_app.command("list")
-def dead_list(
+@failed_deliveries_app.command("list")
+def failed_list(
     config: Config = None, json: Json = False, kind: Kind = None, clinic: Clinic = None, older: Older = None
 ) -> None:
     """List the changes that were not delivered within 72 hours.
 
     Exit with 0 even if there are some.
     """
-    request = ListDead(kind=kind, clinic=clinic, older=older)
-    run_and_print(config, request, json, at_terminal=print_dead_letters)
+    request = ListFailedDeliveries(kind=kind, clinic=clinic, older=older)
+    run_and_print(config, request, json, at_terminal=print_failed_deliveries)
 
 
-@dead_app.command("retry")
-def dead_retry(
+@failed_deliveries_app.command("retry")
+def failed_retry(
     ids: Annotated[list[str], typer.Argument(help="IDs from dead list")],
     config: Config = None,
     json: Json = False,
 ) -> None:
     """Retry failed deliveries."""
-    run_and_confirm(config, RetryDead(ids=ids), json)
+    run_and_confirm(config, RetryFailedDeliveries(ids=ids), json)
 
 
-@dead_app.command("drop")
-def dead_drop(
+@failed_deliveries_app.command("drop")
+def failed_drop(
     ids: Annotated[list[str], typer.Argument(help="IDs from dead list")],
     config: Config = None,
     json: Json = False,
@@ -73,4 +78,4 @@ def dead_drop(
 
     The target record stays unchanged until either record changes.
     """
-    run_and_confirm(config, DropDead(ids=ids), json)
+    run_and_confirm(config, DropFailedDeliveries(ids=ids), json)

@@ -1,4 +1,4 @@
-"""Operations that list, count, retry and drop dead letters."""
+"""Operations that list, count, retry and drop failed deliveries."""
 
 from __future__ import annotations
 
@@ -12,7 +12,13 @@ from medmost.features.common.service import (
     masked_key,
     resolve_kinds,
 )
-from medmost.features.dead_letters.schemas import CountDead, DeadLetter, DropDead, ListDead, RetryDead
+from medmost.features.failed_deliveries.schemas import (
+    CountFailedDeliveries,
+    DropFailedDeliveries,
+    FailedDelivery,
+    ListFailedDeliveries,
+    RetryFailedDeliveries,
+)
 from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
@@ -21,25 +27,25 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
 
 
-async def list_dead(app: App, request: ListDead) -> list[DeadLetter]:
-    """Return dead letters, each with the reason that its last attempt failed.
+async def list_failed(app: App, request: ListFailedDeliveries) -> list[FailedDelivery]:
+    """Return failed deliveries, each with the reason that its last attempt failed.
 
-    `request.after` is a pair ID. The result can exceed `request.limit` by one, because the dead letters of a
-    pair are never split across pages.
+    `request.after` is a pair ID. The result can exceed `request.limit` by one, because the failed deliveries
+    of a pair are never split across pages.
     """
 
     kinds = resolve_kinds(app, request.kind) if request.kind else []
 
-    def read(tx: Transaction) -> list[DeadLetter]:
+    def read(tx: Transaction) -> list[FailedDelivery]:
         record_filter = build_record_filter(tx, app, request.clinic, request.assigned_to, request.older)
-        # Fetch one extra row, because a pair can have a dead letter for each side.
+        # Fetch one extra row, because a pair can have a failed delivery for each side.
         fetch_limit = request.limit + 1 if request.limit else None
-        rows = deliveries.list_dead(tx, request.after or 0, fetch_limit, kinds, record_filter)
+        rows = deliveries.list_failed(tx, request.after or 0, fetch_limit, kinds, record_filter)
         if request.limit and len(rows) > request.limit:
             rows = [row for row in rows if row.pair <= rows[request.limit - 1].pair]
         pair_rows = pairs.by_ids(tx, app.context.cipher, {row.pair for row in rows})
         return [
-            DeadLetter(
+            FailedDelivery(
                 id=f"{row.pair}.{row.side}",
                 pair=row.pair,
                 side=row.side,
@@ -56,34 +62,34 @@ async def list_dead(app: App, request: ListDead) -> list[DeadLetter]:
     return await app.database.read(read)
 
 
-async def count_dead(app: App, request: CountDead) -> int:
-    """Return the number of dead letters that match the filters."""
+async def count_failed(app: App, request: CountFailedDeliveries) -> int:
+    """Return the number of failed deliveries that match the filters."""
     kinds = resolve_kinds(app, request.kind or None)
 
     def read(tx: Transaction) -> int:
         record_filter = build_record_filter(tx, app, request.clinic, request.assigned_to, request.older)
-        return deliveries.count_dead(tx, kinds, record_filter)
+        return deliveries.count_failed(tx, kinds, record_filter)
 
     return await app.database.read(read)
 
 
-async def retry_dead(app: App, request: RetryDead) -> dict[str, list[str]]:
-    """Make the specified dead letters due again and start delivery."""
+async def retry_failed(app: App, request: RetryFailedDeliveries) -> dict[str, list[str]]:
+    """Make the specified failed deliveries due again and start delivery."""
     await app.database.write(lambda tx: retry_or_drop(tx, app, request.ids, request.actor, drop=False))
     await deliver(app)
     return {"retried": request.ids}
 
 
-async def drop_dead(app: App, request: DropDead) -> dict[str, list[str]]:
-    """Drop the specified dead letters without updating the target system."""
+async def drop_failed(app: App, request: DropFailedDeliveries) -> dict[str, list[str]]:
+    """Drop the specified failed deliveries without updating the target system."""
     await app.database.write(lambda tx: retry_or_drop(tx, app, request.ids, request.actor, drop=True))
     return {"dropped": request.ids}
 
 
 def retry_or_drop(tx: Transaction, app: App, ids: list[str], actor: str, *, drop: bool) -> None:
-    """Retry or drop dead letters in the caller's transaction. All IDs are validated before any write."""
+    """Retry or drop failed deliveries in the caller's transaction. All IDs are validated before any write."""
     work = UnitOfWork(tx, app.context, "dead.drop" if drop else "dead.retry")
-    for row in _load_dead_letters(work, ids):
+    for row in _load_failed_deliveries(work, ids):
         if not drop:
             row.state, row.first_at, row.attempts, row.reason = DeliveryState.DUE, work.now, 0, ""
             work.save_delivery(row)
@@ -92,13 +98,13 @@ def retry_or_drop(tx: Transaction, app: App, ids: list[str], actor: str, *, drop
     finish(work, ids=ids, actor=actor)
 
 
-def _load_dead_letters(work: UnitOfWork, ids: list[str]) -> list[deliveries.Delivery]:
-    dead_letters = []
+def _load_failed_deliveries(work: UnitOfWork, ids: list[str]) -> list[deliveries.Delivery]:
+    failed_deliveries = []
     work.load([int(pair) for id_ in ids if (pair := str(id_).partition(".")[0]).isdigit()])
     for id_ in ids:
         pair, __, side = str(id_).partition(".")
         row = work.deliveries.get((int(pair), side)) if pair.isdigit() else None
-        if row is None or row.state != DeliveryState.DEAD:
+        if row is None or row.state != DeliveryState.FAILED:
             raise Fatal("MM-CLI-DEAD", _("no such failed delivery: {id}").format(id=id_))
-        dead_letters.append(row)
-    return dead_letters
+        failed_deliveries.append(row)
+    return failed_deliveries

@@ -1,4 +1,4 @@
-"""The form that retries or drops dead letters."""
+"""The form that retries or drops failed deliveries."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import WORK
 from medmost.features.bulk.schemas import ProposeBulk
-from medmost.features.dead_letters.schemas import DropDead, RetryDead
+from medmost.features.failed_deliveries.schemas import DropFailedDeliveries, RetryFailedDeliveries
 from medmost.web.filters import return_address
 from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
 
 
 @post("/dead", include_in_schema=False, opt=WORK, status_code=303)
-async def dead_letter_action(request: WebRequest, ports: Ports) -> Redirect:
-    """Retry or drop the selected dead letters."""
+async def failed_delivery_action(request: WebRequest, ports: Ports) -> Redirect:
+    """Retry or drop the selected failed deliveries."""
     form = await request.form()
     ids, drop = [str(id_) for id_ in form.getall("id", [])], form.get("act") == "drop"
     # Dropping several records is permanent, so it needs approval by a second user.
@@ -23,6 +23,6 @@ async def dead_letter_action(request: WebRequest, ports: Ports) -> Redirect:
         bulk = await ports.run(ProposeBulk(act="dead.drop", ids=list(ids)))
         return Redirect(f"/bulk/{bulk.id}", status_code=303)
     if ids:
-        await ports.run((DropDead if drop else RetryDead)(ids))
+        await ports.run((DropFailedDeliveries if drop else RetryFailedDeliveries)(ids))
     said = ("dropped" if drop else "retried") if ids else "bulk_none"
     return Redirect(return_address(request, "/tasks?cause=dead", said=said), status_code=303)

@@ -1,4 +1,4 @@
-"""Requests and responses for dead letters: deliveries that still fail after 72 hours of retries."""
+"""Requests and responses for failed deliveries: deliveries that still fail after 72 hours of retries."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from medmost.operations.rights import Right
 
 
 @schema_name("Dead")
-class DeadLetter(Struct, kw_only=True):
-    """A dead letter. `id` consists of the pair ID and the target system."""
+class FailedDelivery(Struct, kw_only=True):
+    """A failed delivery. `id` consists of the pair ID and the target system."""
 
     id: str
     pair: int
@@ -24,8 +24,8 @@ class DeadLetter(Struct, kw_only=True):
 
 
 @operation("dead.list", Right.RECORDS)
-class ListDead(Request[list[DeadLetter]]):
-    """List dead letters
+class ListFailedDeliveries(Request[list[FailedDelivery]]):
+    """List failed deliveries
 
     `clinic`, `older` and `assigned_to` filter as in the list of conflicts.
     """
@@ -39,8 +39,8 @@ class ListDead(Request[list[DeadLetter]]):
 
 
 @operation("dead.count", Right.RECORDS)
-class CountDead(Request[int]):
-    """Count dead letters"""
+class CountFailedDeliveries(Request[int]):
+    """Count failed deliveries"""
 
     kind: str | None = None
     clinic: Short | None = None
@@ -49,14 +49,14 @@ class CountDead(Request[int]):
 
 
 @operation("dead.retry", Right.WORK)
-class RetryDead(WriteOperation[dict[str, list[str]]]):
-    """Retry the specified dead letters for another 72 hours"""
+class RetryFailedDeliveries(WriteOperation[dict[str, list[str]]]):
+    """Retry the specified failed deliveries for another 72 hours"""
 
     ids: list[str]
 
 
 @operation("dead.drop", Right.WORK)
-class DropDead(WriteOperation[dict[str, list[str]]]):
-    """Drop dead letters, leaving the target unchanged until either record changes"""
+class DropFailedDeliveries(WriteOperation[dict[str, list[str]]]):
+    """Drop failed deliveries, leaving the target unchanged until either record changes"""
 
     ids: list[str]

@@ -1,6 +1,0 @@
-"""Dead letters: deliveries that still fail after 72 hours of retries. A user can retry or drop them.
-
-- Commands: `medmost failed-deliveries list`, `retry` and `drop`.
-- Pages: none. A task's page posts to `/dead`.
-- Tables: none of its own. Dead letters are the rows of `delivery` in the state `dead`.
-"""

@@ -53,8 +53,8 @@ RUSSIAN_DATA = {
         systems/fhir/normalize/report systems/fhir/normalize/immunization
     """,
     "documents in Russian, and texts that show both languages at once": """
-        config/defaults features/access/forms features/access/registration features/erasure/certificate
-        features/mappings/propose_overlay server/recovering web/rendering
+        config/defaults features/registration/forms features/registration/registration
+        features/erasure/certificate features/mappings/propose_overlay server/recovering web/rendering
     """,
     "test records, and the demo's data": """
         features/acceptance/requirements features/acceptance/sample_records channel_activity demo fhir_data

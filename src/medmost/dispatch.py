@@ -67,7 +67,7 @@ MODULES: Final = (
     "stages.channels",
     "stages.pauses",
     "stages.service",
-    "state.service",
+    "database.service",
     "status.live_counts",
     "status.service",
     "status.shift",

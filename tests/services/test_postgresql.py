@@ -23,6 +23,7 @@ from medmost.crypto.master_key import LocalKey
 from medmost.domain.errors import Fatal, Unusable
 from medmost.domain.record import Pair, SideState
 from medmost.domain.traffic.priorities import lane_of
+from medmost.features.database.to_postgresql import copy_to_postgresql
 from medmost.features.journal import checkpoints
 from medmost.features.journal.checkpoints import Checkpoint
 from medmost.features.keys import rotation
@@ -30,7 +31,6 @@ from medmost.features.keys.rotation import RotationAuthor
 from medmost.features.runs import store as runs
 from medmost.features.runs.progress import hold_run_lease
 from medmost.features.runs.schemas import AuditNow, Migrate
-from medmost.features.state.to_postgresql import copy_to_postgresql
 from medmost.store import key_ring, leader, settings
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.backends.postgresql_connection import SETTINGS

@@ -20,15 +20,15 @@ from medmost.cli.lazy_commands import LazyGroup, prune_commands
 from medmost.cli.usage import COMPLETE_VARIABLE, Commands, run_commands
 from medmost.domain.errors import MedmostError
 from medmost.features.acceptance.cli import accept
-from medmost.features.access.cli import access
 from medmost.features.checks.cli import check
 from medmost.features.conflicts.cli import conflicts_app
+from medmost.features.database.cli import back_up_state, print_restored, restore_summary
 from medmost.features.erasure.cli import erase
 from medmost.features.failed_deliveries.cli import failed_deliveries_app
 from medmost.features.migration.cli import audit, migrate
 from medmost.features.pairs.cli import pairs_app
+from medmost.features.registration.cli import access
 from medmost.features.stages.schemas import SetPause
-from medmost.features.state.cli import back_up_state, print_restored, restore_summary
 from medmost.features.status.cli import (
     print_shift,
     print_status,
@@ -80,7 +80,7 @@ GROUPS: Final[dict[str, typer.Typer]] = {
         "medmost.features.notifications.cli",
         help="Manage notifications and incidents",
     ),
-    "database": LazyGroup("medmost.features.state.cli", help="Manage the database"),
+    "database": LazyGroup("medmost.features.database.cli", help="Manage the database"),
     "runs": LazyGroup("medmost.features.runs.cli", help="Inspect audits, plans and migrations"),
     "gate": LazyGroup(
         "medmost.features.stages.cli",
@@ -340,7 +340,7 @@ def restore(
 
     The previous database is saved in the same directory.
     """
-    from medmost.features.state.restore import restore_state
+    from medmost.features.database.restore import restore_state
 
     settings = load_command_config(config)
     with show_progress("restore"):

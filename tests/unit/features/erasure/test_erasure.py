@@ -15,9 +15,9 @@ from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.features.audit.compare import audit
+from medmost.features.database.restore import restore_state
 from medmost.features.keys import rotation
 from medmost.features.keys.rotation import RotationAuthor
-from medmost.features.state.restore import restore_state
 from medmost.mapping.formats import LENSES
 from medmost.store import erasure
 from medmost.store.backends.postgresql import PostgresqlDatabase

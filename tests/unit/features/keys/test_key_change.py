@@ -20,10 +20,10 @@ from medmost.crypto.master_key import LocalKey
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
+from medmost.features.database.restore import restore_state
 from medmost.features.documents.signing_queue import document_uid
 from medmost.features.keys import rotation
 from medmost.features.keys.key_file import KeyFile
-from medmost.features.state.restore import restore_state
 from medmost.store import key_ring, reencrypt, reindex
 from medmost.store.channels import citizen_reports
 from medmost.store.history import journal

@@ -16,10 +16,10 @@ import orjson
 
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.record import SYSTEM_NAMES
-from medmost.features.access.certificate_request import same_key
-from medmost.features.access.config_editor import ACCESS_FILE, Installation
-from medmost.features.access.forms import SCOPES, redirect_addresses
-from medmost.features.access.service import CERTIFICATE, KEY, REQUEST, store_certificate
+from medmost.features.registration.certificate_request import same_key
+from medmost.features.registration.config_editor import ACCESS_FILE, Installation
+from medmost.features.registration.forms import SCOPES, redirect_addresses
+from medmost.features.registration.service import CERTIFICATE, KEY, REQUEST, store_certificate
 from medmost.translation import Message
 from medmost.translation import gettext as _
 

@@ -14,16 +14,16 @@ import msgspec
 
 from medmost.config.validation import is_loopback
 from medmost.domain.errors import Fatal
-from medmost.features.access.certificate_request import (
+from medmost.features.registration.certificate_request import (
     certificate_request,
     ecdsa_key,
     gost_key,
     same_key,
     subject_ogrn,
 )
-from medmost.features.access.config_editor import ACCESS_FILE, Installation
-from medmost.features.access.forms import write_information_sheets
-from medmost.features.access.steps import AccessStep, steps
+from medmost.features.registration.config_editor import ACCESS_FILE, Installation
+from medmost.features.registration.forms import write_information_sheets
+from medmost.features.registration.steps import AccessStep, steps
 from medmost.systems.signing.signer import ECDSA_WARNING, new_webhook_secret
 from medmost.translation import Message
 from medmost.translation import gettext as _

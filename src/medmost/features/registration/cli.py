@@ -18,9 +18,9 @@ from medmost.translation import Message
 from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
-    from medmost.features.access.config_editor import Installation
-    from medmost.features.access.questions import Question
-    from medmost.features.access.service import RegistrationStatus
+    from medmost.features.registration.config_editor import Installation
+    from medmost.features.registration.questions import Question
+    from medmost.features.registration.service import RegistrationStatus
 
 
 def access(
@@ -42,8 +42,8 @@ def access(
     import asyncio
 
     from medmost.config.system_files import systems_in, use_titles
-    from medmost.features.access.config_editor import Installation
-    from medmost.features.access.service import apply_answers
+    from medmost.features.registration.config_editor import Installation
+    from medmost.features.registration.service import apply_answers
 
     installation = Installation(config_folder(config))
     use_titles(systems_in(installation.folder))
@@ -51,7 +51,7 @@ def access(
     status = apply_answers(installation, values)
     if register:
         # Imported lazily, because it loads the HTTP client.
-        from medmost.features.access.registration import register as register_clients
+        from medmost.features.registration.registration import register as register_clients
 
         asyncio.run(register_clients(installation, values))
         status = apply_answers(installation, {})
@@ -63,7 +63,7 @@ def access(
 
 def _collect_values(answers: Path | None, assignments: list[str]) -> dict[str, str]:
     """Return the validated values from the answers file, overridden by the `--set` options."""
-    from medmost.features.access.questions import read_answers, validate_answer
+    from medmost.features.registration.questions import read_answers, validate_answer
 
     raw = read_answers(answers) if answers is not None else {}
     base_dir = answers.parent if answers is not None else Path.cwd()
@@ -78,8 +78,8 @@ def _collect_values(answers: Path | None, assignments: list[str]) -> dict[str, s
 
 def _prompt_for_missing(installation: Installation, status: RegistrationStatus) -> RegistrationStatus:
     """Prompt the user for each missing value. Empty input skips the value."""
-    from medmost.features.access.questions import BY_KEY
-    from medmost.features.access.service import apply_answers
+    from medmost.features.registration.questions import BY_KEY
+    from medmost.features.registration.service import apply_answers
 
     err.print(localized(_("Press Enter to skip a value and set it later.")))
     keys = [key for step in status.steps if not step.done for key in step.asks]
@@ -95,7 +95,7 @@ def _prompt_for_missing(installation: Installation, status: RegistrationStatus) 
 
 
 def _prompt(question: Question) -> str | None:
-    from medmost.features.access.questions import validate_answer
+    from medmost.features.registration.questions import validate_answer
 
     while True:
         prompt = apply_system_titles(localized(question.prompt))

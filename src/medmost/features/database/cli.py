@@ -12,7 +12,7 @@ import typer
 from rich.table import Table
 
 from medmost.domain.errors import Fatal
-from medmost.features.state.schemas import Backup
+from medmost.features.database.schemas import Backup
 from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
@@ -23,7 +23,7 @@ from medmost.translation import pgettext
 
 if TYPE_CHECKING:
     from medmost.config import Config as Settings
-    from medmost.features.state.restore import RestoreResult
+    from medmost.features.database.restore import RestoreResult
     from medmost.store.transaction import Transaction
 
 
@@ -64,7 +64,7 @@ def move(
 
 def _move(config: Settings, to: str) -> int:
     from medmost.config.urls import is_postgresql
-    from medmost.features.state.to_postgresql import copy_to_postgresql
+    from medmost.features.database.to_postgresql import copy_to_postgresql
     from medmost.store.backends.sqlite_lock import StateLock
 
     if config.state.on_server or not config.state.path.exists():
@@ -100,7 +100,7 @@ def restored(config: Config = None, json: Json = False) -> None:
 
 async def _restored(config: Settings) -> None:
     from medmost.app import open_state
-    from medmost.features.state.restore import make_ready
+    from medmost.features.database.restore import make_ready
 
     if not config.state.on_server:
         raise Fatal("MM-CLI-STATE", _("use medmost restore to restore an SQLite database"))

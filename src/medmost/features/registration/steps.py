@@ -10,7 +10,7 @@ import msgspec
 from medmost.config.custom_system import required_settings
 from medmost.config.system_files import systems_in
 from medmost.domain.record import Side
-from medmost.features.access.config_editor import ACCESS_FILE, Installation
+from medmost.features.registration.config_editor import ACCESS_FILE, Installation
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.translation import Message, pgettext
 from medmost.translation import gettext as _

@@ -15,10 +15,10 @@ from hypothesis import strategies as st
 
 from medmost.config import load_config, write_defaults
 from medmost.domain.errors import MedmostError
-from medmost.features.access import certificate_request
-from medmost.features.access.config_editor import Installation
-from medmost.features.access.questions import BY_KEY, read_answers, validate_answer
-from medmost.features.access.service import apply_answers, registration_status
+from medmost.features.registration import certificate_request
+from medmost.features.registration.config_editor import Installation
+from medmost.features.registration.questions import BY_KEY, read_answers, validate_answer
+from medmost.features.registration.service import apply_answers, registration_status
 from medmost.systems.signing.signer import ECDSA_WARNING
 from medmost_stand.auth.credentials import ecdsa_pair
 from support.paths import ROOT

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from medmost.app import App
-from medmost.features.state.schemas import Backup
+from medmost.features.database.schemas import Backup
 
 
 async def backup(app: App, request: Backup) -> dict[str, str]:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from medmost.features.access.config_editor import ACCESS_FILE, Installation
-from medmost.features.access.steps import console_url
+from medmost.features.registration.config_editor import ACCESS_FILE, Installation
+from medmost.features.registration.steps import console_url
 from medmost.systems.settings import ESIA_SCOPES
 
 SCOPES = tuple(ESIA_SCOPES.split())

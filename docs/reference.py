@@ -305,7 +305,7 @@ def endpoints() -> dict[str, dict[str, Any]]:
             ready=unused,
             attention=unused,
             run=unused,
-            gate=auth,
+            auth=auth,
         )
     )
     schema = console.openapi_schema.to_schema()

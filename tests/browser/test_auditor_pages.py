@@ -25,7 +25,7 @@ async def test_auditor_downloads_reports_and_searches_the_help(
         await server.operate("audit", kind="policy")
         _, (run,) = await server.operate("runs.list", what="audit")
         page = await browser.page(viewport={"width": 1280, "height": 900})
-        token = await server.console.state.gate.sign_in("auditor", PASSWORD)
+        token = await server.console.state.auth.sign_in("auditor", PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
         await page.goto(f"{server.url}/runs/audit/{run['id']}")
         downloads = {}

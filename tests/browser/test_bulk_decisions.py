@@ -20,7 +20,7 @@ async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(
     async with console_env(tmp_path, undo_seconds=60) as server, aclosing(browser):
         await server.create_conflicts(4)
         page = await browser.page(viewport={"width": 1280, "height": 900})
-        token = await server.console.state.gate.sign_in("operator", PASSWORD)
+        token = await server.console.state.auth.sign_in("operator", PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
         await page.goto(f"{server.url}/tasks?next=")
         counts = page.locator("[data-similar-count]")

@@ -135,11 +135,11 @@ class Screen:
 async def screen(browser: MonitoredBrowser, tmp_path: Path) -> AsyncIterator[Screen]:
     backend = StubBackend()
     browser.errors.clear()
-    async with auth_with_accounts(tmp_path) as gate:
-        token = await gate.sign_in("viewer", PASSWORD)
+    async with auth_with_accounts(tmp_path) as auth:
+        token = await auth.sign_in("viewer", PASSWORD)
         assert token is not None
         ports = ConsolePorts(
-            gate=gate,
+            auth=auth,
             run=backend.run,
             status=backend.status,
             receive_webhook=backend.hook,

@@ -116,7 +116,7 @@ class Matrix:
 
     async def sign_in_as(self, role: Role, lang: str) -> Page:
         """Return a window with a session for the role."""
-        token = await self.env.console.state.gate.sign_in(role.value, PASSWORD)
+        token = await self.env.console.state.auth.sign_in(role.value, PASSWORD)
         page = await self.browser.page(viewport={"width": 1280, "height": 900})
         cookies = [("medmost", token), ("lang", lang)]
         await page.context.add_cookies(

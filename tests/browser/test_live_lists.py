@@ -26,7 +26,7 @@ class Console:
 
     async def open(self, path: str) -> Page:
         """Open a page as an operator."""
-        token = await self.env.console.state.gate.sign_in("operator", PASSWORD)
+        token = await self.env.console.state.auth.sign_in("operator", PASSWORD)
         page = await self.browser.page(viewport={"width": 1280, "height": 900})
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
         await page.goto(self.env.url + path)

@@ -32,7 +32,7 @@ pytestmark = MARKS
 
 async def sign_in(env: ConsoleEnv, browser: MonitoredBrowser, role: str) -> Page:
     page = await browser.page(viewport={"width": 1280, "height": 900})
-    cookies = {"medmost": await env.console.state.gate.sign_in(role, PASSWORD), "lang": "en"}
+    cookies = {"medmost": await env.console.state.auth.sign_in(role, PASSWORD), "lang": "en"}
     await page.context.add_cookies(
         [{"name": name, "value": text, "url": env.url} for name, text in cookies.items()]
     )

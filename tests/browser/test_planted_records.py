@@ -67,7 +67,7 @@ async def test_operator_resolves_or_hands_over_everything_in_40_actions(
         assert len(planted) >= 40  # the merge resolves a few of them without an operator
         assert sum(task["count"] for task in tasks) >= 35
         page = await browser.page(viewport={"width": 1280, "height": 900})
-        token = await env.console.state.gate.sign_in("operator", PASSWORD)
+        token = await env.console.state.auth.sign_in("operator", PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": env.url}])
         counter, paths, examples = await counted(browser, page), set[str](), dict[str, str]()
         await page.goto(f"{env.url}/tasks")

@@ -24,7 +24,7 @@ class Console:
 
     async def open_as(self, role: str, path: str) -> Page:
         page = await self.browser.page(viewport={"width": 1280, "height": 900})
-        token = await self.env.console.state.gate.sign_in(role, PASSWORD)
+        token = await self.env.console.state.auth.sign_in(role, PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
         await page.goto(self.env.url + path)
         return page

@@ -18,7 +18,7 @@ HELD = "[data-held]"
 
 async def open_as(server: ConsoleEnv, browser: MonitoredBrowser, role: str) -> Page:
     page = await browser.page(viewport={"width": 1280, "height": 900})
-    token = await server.console.state.gate.sign_in(role, PASSWORD)
+    token = await server.console.state.auth.sign_in(role, PASSWORD)
     await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
     return page
 

@@ -37,7 +37,7 @@ class TaskEnv:
 
     async def perform(self, role: str, task: Callable[[Page], Awaitable[None]]) -> Effort:
         page = await self.browser.page(viewport={"width": 1280, "height": 900})
-        token = await self.env.console.state.gate.sign_in(role, PASSWORD)
+        token = await self.env.console.state.auth.sign_in(role, PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
         counter = await counted(self.browser, page)
         await page.goto(self.env.url)

@@ -35,7 +35,7 @@ class Console:
     browser: MonitoredBrowser
 
     async def open_as(self, username: str, path: str, **context: object) -> Page:
-        token = await self.env.console.state.gate.sign_in(username, PASSWORD)
+        token = await self.env.console.state.auth.sign_in(username, PASSWORD)
         page = await self.browser.page(**({"viewport": {"width": 1280, "height": 900}} | context))
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
         await page.goto(self.env.url + path)

@@ -16,7 +16,7 @@ import structlog
 from msgspec.structs import replace
 
 from medmost.domain import appointment_plans, appointment_values, merge, safety_stops
-from medmost.domain.appointments import Action, Gate, Phase
+from medmost.domain.appointments import Action, Flow, Phase
 from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState
@@ -132,8 +132,8 @@ def manual_field_overwritten(patch: Patch) -> None:
 def _replace_action(patch: Patch, wrong: Callable[..., Action | None]) -> None:
     """Override the decision table of appointments in the cases for which `wrong` returns an action."""
 
-    def faulty(original: Any, clinic: Any, portal: Any, agreed: Any, gate: Gate, **facts: bool) -> Action:
-        action: Action = original(clinic, portal, agreed, gate, **facts)
+    def faulty(original: Any, clinic: Any, portal: Any, agreed: Any, flow: Flow, **facts: bool) -> Action:
+        action: Action = original(clinic, portal, agreed, flow, **facts)
         return wrong(action, clinic, portal != agreed and portal.stands) or action
 
     wrap(patch, appointment_values, "decide", faulty)

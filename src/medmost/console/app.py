@@ -106,13 +106,13 @@ def make_console(ports: ConsolePorts) -> Litestar:
     application.state = State(
         {
             "ports": ports,
-            "gate": ports.gate,
+            "auth": ports.auth,
             "proxies": TrustedProxies(ports.trusted_proxies),
             "conditions": Conditions(),
             "titles": ports.titles,
             "kinds": ports.kinds,
             "openid": ports.provider is not None,
-            "has_passkeys": ports.gate.passkeys.is_supported,
+            "has_passkeys": ports.auth.passkeys.is_supported,
         }
     )
     return application
@@ -174,7 +174,7 @@ async def _add_response_headers(message: Message, scope: Scope) -> None:
         headers = MutableScopeHeaders.from_message(message)
         for name, value in _SECURITY_HEADERS.items():
             headers[name] = value
-        secure = scope["app"].state.gate.secure
+        secure = scope["app"].state.auth.secure
         if secure:
             headers["strict-transport-security"] = _HSTS_POLICY
         allowed = headers.get("allow", "").split(", ")

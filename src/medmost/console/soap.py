@@ -25,7 +25,7 @@ def soap_routes(path: str) -> list[HTTPRouteHandler]:
     @get(path, opt=OPEN, include_in_schema=False)
     async def wsdl(request: Request[Any, Any, Any]) -> Response[bytes]:
         url = str(request.url).partition("?")[0]
-        if request.app.state.gate.secure:  # the reverse proxy has terminated TLS
+        if request.app.state.auth.secure:  # the reverse proxy has terminated TLS
             url = url.replace("http://", "https://", 1)
         return _to_http(
             await handle(

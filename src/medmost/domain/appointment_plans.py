@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from medmost.domain import appointment_answers as answers
 from medmost.domain.appointment_values import Situation, assess, last_agreed
-from medmost.domain.appointments import ENDED, NONE, Action, Gate, Phase
+from medmost.domain.appointments import ENDED, NONE, Action, Flow, Phase
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import ANY_REJECTION, Kind
 from medmost.domain.merge import (
@@ -42,11 +42,11 @@ def merge_appointment(pair: Pair, kind: Kind, now: float) -> MergeResult:
     """
     is_held = pair.is_rejected_by(E)
     mergeable = replace(pair, rejection=None) if is_held else pair
-    gate = Gate.OPEN if _accepts_request(pair, kind) else Gate.READ_ONLY
+    flow = Flow.OPEN if _accepts_request(pair, kind) else Flow.READ_ONLY
     is_trivial = (
         pair.gosuslugi.current == pair.emias.current or pair.gosuslugi.is_unread or pair.emias.is_unread
     )
-    if is_trivial or (situation := assess(pair, kind, gate)) is None:
+    if is_trivial or (situation := assess(pair, kind, flow)) is None:
         result = merge(mergeable, kind, now)
     elif pair.gosuslugi.presence == pair.emias.presence:
         result = _merge_records(pair, kind, situation)
@@ -171,7 +171,7 @@ def _note(pair: Pair, kind: Kind, situation: Situation) -> str | None:
     clinic, portal = situation.clinic, situation.portal
     if (declined := pair.current_decline) is not None:
         reason = answers.for_rejection(declined.meaning, is_booking=False)
-    elif situation.gate is Gate.READ_ONLY:
+    elif situation.flow is Flow.READ_ONLY:
         reason = answers.READ_ONLY
     else:
         reason = answers.ALREADY_ATTENDED if clinic.phase is Phase.ATTENDED else answers.CHANGED_BY_CLINIC
@@ -243,8 +243,8 @@ def answer_blocked(
     pair: Pair, kind: Kind, reasons: frozenset[Reason], now: float
 ) -> dict[Side, PlannedWrite]:
     """Return the write that keeps a blocked appointment true without disclosing new data."""
-    gate = Gate.SHUT if reasons & _DOUBTS or kind.source is E else Gate.CLOSED
-    if (situation := assess(pair, kind, gate)) is None:
+    flow = Flow.SHUT if reasons & _DOUBTS or kind.source is E else Flow.CLOSED
+    if (situation := assess(pair, kind, flow)) is None:
         return {}
     if situation.action is Action.CANCEL:
         return {} if _is_removal_reviewed(pair, kind, now) else {E: _cancellation(kind)}

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from medmost.domain.appointment_answers import is_own_ending
-from medmost.domain.appointments import ENDED, NONE, UNCONFIRMED, Action, Appointment, Gate, Phase, decide
+from medmost.domain.appointments import ENDED, NONE, UNCONFIRMED, Action, Appointment, Flow, Phase, decide
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import changed
@@ -23,7 +23,7 @@ class Situation(NamedTuple):
     clinic: Appointment
     portal: Appointment
     agreed: Appointment
-    gate: Gate
+    flow: Flow
     action: Action
 
     @property
@@ -31,12 +31,12 @@ class Situation(NamedTuple):
         return self.portal != self.agreed
 
 
-def assess(pair: Pair, kind: Kind, gate: Gate) -> Situation | None:
+def assess(pair: Pair, kind: Kind, flow: Flow) -> Situation | None:
     """Apply the table to a pair. Return None if nothing is known about one of its records."""
     clinic, portal = value_of(kind, pair.emias), value_of(kind, pair.gosuslugi)
     if clinic is None or portal is None:
         return None
-    agreed = _agreed(pair, kind, gate, clinic, portal)
+    agreed = _agreed(pair, kind, flow, clinic, portal)
     slots = [last_agreed(kind, state).slot for state in (pair.emias, pair.gosuslugi)]
     if None not in slots and slots == [
         clinic.slot,
@@ -48,12 +48,12 @@ def assess(pair: Pair, kind: Kind, gate: Gate) -> Situation | None:
         clinic,
         portal,
         agreed,
-        gate,
+        flow,
         unconfirmed=any(_is_unconfirmed(kind, state) for state in (pair.gosuslugi, pair.emias)),
         clinic_rejected=declined is not None and not declined.was_delete,  # a cancellation may still work
         portal_rejected=pair.gosuslugi.must_recreate,
     )
-    return Situation(clinic, portal, agreed, gate, action)
+    return Situation(clinic, portal, agreed, flow, action)
 
 
 def value_of(kind: Kind, state: SideState) -> Appointment | None:
@@ -123,7 +123,7 @@ def last_agreed(kind: Kind, state: SideState) -> Appointment:
     )
 
 
-def _agreed(pair: Pair, kind: Kind, gate: Gate, clinic: Appointment, portal: Appointment) -> Appointment:
+def _agreed(pair: Pair, kind: Kind, flow: Flow, clinic: Appointment, portal: Appointment) -> Appointment:
     """Reduce the two baselines to one agreed value. The systems may store a value differently."""
     at_clinic, at_portal = last_agreed(kind, pair.emias), last_agreed(kind, pair.gosuslugi)
     copy = pair.gosuslugi.current
@@ -132,9 +132,9 @@ def _agreed(pair: Pair, kind: Kind, gate: Gate, clinic: Appointment, portal: App
     if at_clinic == NONE and clinic != NONE:
         # On the first comparison, the portal can be ahead of a booking, but only in the same slot.
         is_same_slot = copy is not None and digest_of(kind, copy) == clinic.slot
-        return clinic if is_same_slot and clinic.phase is Phase.BOOKED and gate is Gate.OPEN else portal
+        return clinic if is_same_slot and clinic.phase is Phase.BOOKED and flow is Flow.OPEN else portal
     is_move = portal.stands and portal.slot != clinic.slot
-    if is_move and clinic == at_clinic and gate is Gate.OPEN and _has_new_details(kind, pair.emias):
+    if is_move and clinic == at_clinic and flow is Flow.OPEN and _has_new_details(kind, pair.emias):
         return UNCONFIRMED  # equal to neither side
     return at_clinic
 

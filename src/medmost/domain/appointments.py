@@ -36,8 +36,8 @@ ENDED: Final = Appointment(Phase.ENDED)
 UNCONFIRMED: Final = Appointment(Phase.UNCONFIRMED)
 
 
-class Gate(Enum):
-    """The data that may flow. An answer that discloses nothing new reaches the portal through any gate."""
+class Flow(Enum):
+    """The data that may flow. An answer that discloses nothing new reaches the portal in any flow."""
 
     OPEN = auto()
     READ_ONLY = auto()  # the clinic's data reaches the portal, but the clinic accepts no request
@@ -68,7 +68,7 @@ def decide(
     clinic: Appointment,
     portal: Appointment,
     agreed: Appointment,
-    gate: Gate,
+    flow: Flow,
     *,
     unconfirmed: bool = False,
     clinic_rejected: bool = False,
@@ -80,7 +80,7 @@ def decide(
         clinic: The current value in EMIAS.
         portal: The current value at Gosuslugi. The portal makes a request if it differs from `agreed`.
         agreed: The value that both systems last had.
-        gate: The data that may flow.
+        flow: The data that may flow.
         unconfirmed: The result of a write of the appointment is unknown.
         clinic_rejected: The clinic has rejected the portal's current request.
         portal_rejected: The portal has rejected the update of its copy.
@@ -90,18 +90,18 @@ def decide(
     if portal == clinic:
         return Action.NOTHING
     asks = portal != agreed and not clinic_rejected
-    if asks and portal == ENDED and clinic.phase is Phase.BOOKED and gate in (Gate.OPEN, Gate.CLOSED):
+    if asks and portal == ENDED and clinic.phase is Phase.BOOKED and flow in (Flow.OPEN, Flow.CLOSED):
         return Action.CANCEL
     is_available = clinic == agreed and clinic.phase in (Phase.NONE, Phase.BOOKED)
-    if asks and portal.stands and is_available and gate is Gate.OPEN:
+    if asks and portal.stands and is_available and flow is Flow.OPEN:
         return Action.SEND
-    answer = _answer(clinic, portal, agreed, gate)
+    answer = _answer(clinic, portal, agreed, flow)
     return Action.REPLACE if portal_rejected and answer in (Action.SHOW, Action.RESTORE) else answer
 
 
-def _answer(clinic: Appointment, portal: Appointment, agreed: Appointment, gate: Gate) -> Action:
+def _answer(clinic: Appointment, portal: Appointment, agreed: Appointment, flow: Flow) -> Action:
     """Apply rows 4 and 5, in which the portal follows the clinic."""
-    if clinic.stands and gate in (Gate.OPEN, Gate.READ_ONLY):
+    if clinic.stands and flow in (Flow.OPEN, Flow.READ_ONLY):
         return Action.SHOW
     if not portal.stands or (clinic.stands and clinic.slot == portal.slot):
         return Action.NOTHING

@@ -36,7 +36,7 @@ def page_language(request: WebRequest) -> Lang:
     Accept-Language is ignored because it is a poor indicator of a Moscow operator's preference.
     """
     requested = request.query_params.get("lang") or request.cookies.get(
-        language_cookie(request.app.state.gate.secure)
+        language_cookie(request.app.state.auth.secure)
     )
     return "en" if requested == "en" else "ru"
 
@@ -75,7 +75,7 @@ async def guard(connection: ASGIConnection[Any, Any, Any, Any], handler: BaseRou
     right = handler.opt.get("right", Right.OPEN if connection.url.path == "/api/openapi.json" else None)
     if right == Right.OPEN:
         return
-    auth: Auth = connection.app.state.gate
+    auth: Auth = connection.app.state.auth
     token = connection.cookies.get(auth.cookie) or _bearer_token(connection)
     is_automatic = handler.opt.get("automatic") or connection.headers.get("x-by-itself")
     user = await auth.authenticate(token, person=not is_automatic) if token else None
@@ -119,7 +119,7 @@ async def check_origin(request: WebRequest) -> None:
             raise _csrf_error()
         return
     user = optional_user(request)
-    if user is not None and request.app.state.gate.cookie not in request.cookies:
+    if user is not None and request.app.state.auth.cookie not in request.cookies:
         return  # browsers never attach a bearer token automatically, so it cannot be used for CSRF
     submitted = request.headers.get(CSRF_HEADER)
     if submitted is None and "form" in request.headers.get("content-type", ""):

@@ -50,7 +50,7 @@ class ConsolePorts:
         attention: Returns the pauses, pending approvals and incomplete consents. May be sync or async.
         conditions: Returns the data for the banners and the menu. It is called for every page.
         coverage: Returns the number of records that linked citizens can see, and why they cannot see others.
-        gate: The authentication service.
+        auth: The authentication service.
         run: Executes an operation and returns its result. Pages use the same operations as commands.
         support: Support information displayed to users.
         linking: The service behind the citizen's page. If None, the page explains other ways to link.
@@ -66,7 +66,7 @@ class ConsolePorts:
     metrics: Callable[[], bytes]
     ready: Callable[[], list[str] | Awaitable[list[str]]]
     attention: Callable[[], list[Attention] | Awaitable[list[Attention]]]
-    gate: Auth
+    auth: Auth
     run: OperationRunner
     conditions: Callable[[], Awaitable[Conditions]] = _no_conditions
     coverage: Callable[[], Coverage | Awaitable[Coverage]] = Coverage

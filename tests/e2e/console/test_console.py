@@ -74,7 +74,7 @@ class FakeBackend:
         self.hook_status = 204
         self.status_error: Exception | None = None
         self.metrics = Metrics(BUILTIN_KINDS)
-        self.gate: Auth | None = None
+        self.auth: Auth | None = None
 
     async def status(self) -> Status:
         if self.status_error:
@@ -91,9 +91,9 @@ class FakeBackend:
         raise AssertionError(f"{request}: this backend does not run operations")
 
     def ports(self) -> ConsolePorts:
-        assert self.gate is not None
+        assert self.auth is not None
         return ConsolePorts(
-            gate=self.gate,
+            auth=self.auth,
             run=self.run,
             status=self.status,
             receive_webhook=self.hook,
@@ -120,9 +120,9 @@ async def signed_in_client(context: FakeBackend) -> AsyncIterator[aiohttp.Client
 
 @pytest.fixture
 async def context(tmp_path: Path) -> AsyncIterator[FakeBackend]:
-    async with auth_with_accounts(tmp_path) as gate:
+    async with auth_with_accounts(tmp_path) as auth:
         context = FakeBackend()
-        context.gate = gate
+        context.auth = auth
         yield context
 
 

@@ -54,8 +54,8 @@ async def opened(
     directory: Path, *, secure: bool = False, context: FakeBackend | None = None
 ) -> AsyncIterator[SignInEnv]:
     clock, context = Clock(), context or FakeBackend()
-    async with auth_with_accounts(directory, clock.now, secure=secure) as gate:
-        context.gate = gate
+    async with auth_with_accounts(directory, clock.now, secure=secure) as auth:
+        context.auth = auth
         stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
         app = make_console(context.ports())
         server_task = asyncio.create_task(serve(app, "127.0.0.1", 0, stop, bound=port.set_result))

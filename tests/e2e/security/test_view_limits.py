@@ -48,7 +48,7 @@ async def test_exceeding_view_limit_requires_reason(tmp_path: Path, monkeypatch:
             status, body = await client.request("GET", f"/api/v1/pairs/{fifth}")
             assert (status, body["code"]) == (403, "MM-WEB-READING")
             assert await view_limit_entries(env) == [("cards.many", "operator")], "journaled once per hour"
-            token = {"Authorization": f"Bearer {await env.console.state.gate.sign_in('operator', PASSWORD)}"}
+            token = {"Authorization": f"Bearer {await env.console.state.auth.sign_in('operator', PASSWORD)}"}
             async with aiohttp.request("GET", f"{env.url}/api/v1/pairs/{fifth}", headers=token) as response:
                 assert response.status == 200, "API clients are not blocked"
             assert await open_record(other, fourth) == f"/pairs/{fourth}"

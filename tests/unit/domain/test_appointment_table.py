@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from medmost.domain.appointments import ENDED, NONE, Action, Appointment, Gate, Phase, decide
+from medmost.domain.appointments import ENDED, NONE, Action, Appointment, Flow, Phase, decide
 
 SLOTS = (9, 10, 11)
 MAX_STEPS_TO_REST = 5
@@ -20,7 +20,7 @@ class Visit:
     portal: Appointment = NONE
     agreed: Appointment = NONE
     sent: tuple[str, Appointment] | None = None
-    gate: Gate = Gate.OPEN
+    flow: Flow = Flow.OPEN
     requests: set[Appointment] = field(default_factory=set)
 
 
@@ -40,7 +40,7 @@ class World:
         """Return the write that the table selects after any rejections, as (side, value), or None."""
         rejections = {}
         while True:
-            action = self.table(visit.clinic, visit.portal, visit.agreed, visit.gate, **rejections)
+            action = self.table(visit.clinic, visit.portal, visit.agreed, visit.flow, **rejections)
             write = {
                 Action.CANCEL: ("clinic", ENDED),
                 Action.SEND: ("clinic", visit.portal),
@@ -58,7 +58,7 @@ class World:
         """Let medmost take one step, and return whether it had anything to do."""
         if (
             visit.sent
-            and self.table(visit.clinic, visit.portal, visit.agreed, visit.gate, unconfirmed=True)
+            and self.table(visit.clinic, visit.portal, visit.agreed, visit.flow, unconfirmed=True)
             is Action.READ_BACK
         ):
             (side, value), visit.sent = visit.sent, None
@@ -73,10 +73,10 @@ class World:
         if side == "clinic":
             assert visit.clinic.phase in (Phase.NONE, Phase.BOOKED), "the clinic's history is rewritten"
             assert value in visit.requests & {visit.portal}, "no citizen asked for this"
-            assert visit.gate is Gate.OPEN or (value, visit.gate) == (ENDED, Gate.CLOSED), (
+            assert visit.flow is Flow.OPEN or (value, visit.flow) == (ENDED, Flow.CLOSED), (
                 "the gate is passed"
             )
-        elif visit.gate in (Gate.CLOSED, Gate.SHUT):
+        elif visit.flow in (Flow.CLOSED, Flow.SHUT):
             assert value == ENDED or value.slot == visit.agreed.slot, "new data passes the gate"
         if fault != "request lost":
             setattr(visit, side, value)
@@ -107,7 +107,7 @@ class World:
                 assert visit.clinic.slot == visit.portal.slot, "a phantom booking"
             if (
                 visit.clinic.stands
-                and visit.gate is Gate.OPEN
+                and visit.flow is Flow.OPEN
                 and not self.is_taken(visit, "portal", visit.clinic)
             ):
                 assert visit.portal == visit.clinic, "the clinic's appointment is not shown"
@@ -120,7 +120,7 @@ def run_interleaving(rng, table):
         if event < 0.5:
             world.act(visit, rng.choice(("portal", "clinic")))
         elif event < 0.6:
-            visit.gate = rng.choice(list(Gate))
+            visit.flow = rng.choice(list(Flow))
         else:
             world.step(visit, rng.choice((None, None, "request lost", "response lost")))
     world.come_to_rest()

@@ -19,13 +19,13 @@ class Issuer:
         self.running = 0
         self.max_concurrent = 0
         self.failure: Exception | None = None
-        self.gate: asyncio.Event | None = None
+        self.release: asyncio.Event | None = None
 
     async def obtain(self) -> IssuedToken:
         self.running += 1
         self.max_concurrent = max(self.max_concurrent, self.running)
         try:
-            await (self.gate.wait() if self.gate else asyncio.sleep(0))
+            await (self.release.wait() if self.release else asyncio.sleep(0))
             if self.failure:
                 raise self.failure
             self.issued += 1
@@ -91,11 +91,11 @@ async def test_renewal_in_progress_does_not_block_callers() -> None:
     tokens = make_manager(issuer, clock)
     await tokens.token()
     clock.seconds += 3000
-    issuer.gate = asyncio.Event()
+    issuer.release = asyncio.Event()
     renewing = asyncio.create_task(tokens.token())
     await asyncio.sleep(0)
     assert await tokens.token() == "t1"
-    issuer.gate.set()
+    issuer.release.set()
     assert await renewing == "t2"
 
 
@@ -167,13 +167,13 @@ async def test_unreadable_stored_token_is_replaced() -> None:
 
 async def test_cancelled_renewal_lets_others_renew() -> None:
     issuer, clock = Issuer(), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
-    issuer.gate = asyncio.Event()
+    issuer.release = asyncio.Event()
     tokens = make_manager(issuer, clock)
     first = asyncio.create_task(tokens.token())
     second = asyncio.create_task(tokens.token())
     await asyncio.sleep(0)
     first.cancel()
-    issuer.gate.set()
+    issuer.release.set()
     assert await second == "t1"
 
 

@@ -40,7 +40,7 @@ def test_trusted_proxy_is_believed_with_and_without_https(secure: bool) -> None:
     """Otherwise, every caller behind a local proxy would pass the default allowlist as 127.0.0.1."""
     request: Any = SimpleNamespace(
         app=SimpleNamespace(
-            state=SimpleNamespace(proxies=TrustedProxies(), gate=SimpleNamespace(secure=secure))
+            state=SimpleNamespace(proxies=TrustedProxies(), auth=SimpleNamespace(secure=secure))
         ),
         headers=Headers({"x-forwarded-for": "203.0.113.5"}),
         client=SimpleNamespace(host="127.0.0.1"),

@@ -33,7 +33,7 @@ async def release(
     request: WebRequest, ports: Ports, id_: Id, data: JSONBody[LetThrough | None] = None
 ) -> Response[SafetyStopReleased]:
     """Release a safety stop. If deletions need approval by a second user, return the ID of the proposal."""
-    by_token = request.app.state.gate.cookie not in request.cookies
+    by_token = request.app.state.auth.cookie not in request.cookies
     result = await ports.run(
         ReleaseSafetyStops([id_], **structs.asdict(data or LetThrough()), by_token=by_token)
     )

@@ -114,11 +114,11 @@ async def events(request: WebRequest, ports: Ports) -> ServerSentEvent:
 
     The stream continues after the session expires, so that it can be used on a wall display.
     """
-    lang, token = page_language(request), request.cookies.get(ports.gate.cookie, "")
+    lang, token = page_language(request), request.cookies.get(ports.auth.cookie, "")
 
     async def stream() -> AsyncIterator[ServerSentEventMessage]:
         while True:
-            me = await ports.gate.authenticate(token, person=False) if token else None
+            me = await ports.auth.authenticate(token, person=False) if token else None
             view = await overview(ports, lang, me)
             inline_banners = [] if me else await _banners(ports, lang, None)  # a wall display has no header
             for system in view.systems:
@@ -138,10 +138,10 @@ async def events(request: WebRequest, ports: Ports) -> ServerSentEvent:
 @get("/events/{of:str}", include_in_schema=False, opt=AUTO_REFRESH)
 async def changes(request: WebRequest, ports: Ports, of: FromPath[str]) -> ServerSentEvent:
     """Stream a fingerprint of the page's data. The browser reloads the page when the fingerprint changes."""
-    token, pair = request.cookies.get(ports.gate.cookie, ""), request.query_params.get("pair", "")
+    token, pair = request.cookies.get(ports.auth.cookie, ""), request.query_params.get("pair", "")
 
     async def stream() -> AsyncIterator[ServerSentEventMessage]:
-        while await ports.gate.authenticate(token, person=False) is not None:
+        while await ports.auth.authenticate(token, person=False) is not None:
             yield ServerSentEventMessage(event="mark", data=await fingerprint_of(ports, of, pair))
             await asyncio.sleep(UPDATE_INTERVAL_SECONDS)
 

@@ -79,10 +79,10 @@ class Session(msgspec.Struct, kw_only=True):
     responses=response_specs(Session, 201),
 )
 async def begin(request: WebRequest, ports: Ports, data: JSONBody[SignIn]) -> dict[str, Any]:
-    token = await ports.gate.sign_in(
+    token = await ports.auth.sign_in(
         data.name.strip().lower(), data.password, client_address(request), data.code
     )
-    user = await ports.gate.authenticate(token) if token else None
+    user = await ports.auth.authenticate(token) if token else None
     if user is None:
         raise Fatal("MM-WEB-PASSWORD", _("incorrect username or password"))
     return _session(user) | {"token": token}
@@ -108,7 +108,7 @@ async def present(request: WebRequest) -> dict[str, Any]:
     responses=response_specs(Session),
 )
 async def prove(request: WebRequest, ports: Ports, data: JSONBody[Password]) -> dict[str, Any]:
-    if not await ports.gate.reauthenticate(
+    if not await ports.auth.reauthenticate(
         current_user(request), data.password, client_address(request), data.code
     ):
         raise Fatal("MM-WEB-PASSWORD", _("incorrect username or password"))
@@ -124,14 +124,14 @@ async def prove(request: WebRequest, ports: Ports, data: JSONBody[Password]) -> 
     responses=PROBLEMS,
 )
 async def explain(request: WebRequest, ports: Ports, data: JSONBody[Reason]) -> None:
-    await ports.gate.record_view_reason(current_user(request), data.reason)
+    await ports.auth.record_view_reason(current_user(request), data.reason)
 
 
 @delete(
     "/api/v1/session", tags=["session"], summary="Sign out.", opt=OWN, status_code=204, responses=PROBLEMS
 )
 async def end(request: WebRequest, ports: Ports) -> None:
-    await ports.gate.sign_out(current_user(request))
+    await ports.auth.sign_out(current_user(request))
 
 
 def _session(user: SignedInUser) -> dict[str, Any]:

@@ -54,7 +54,7 @@ def _render_form(
         name=name,
         support=ports.support,
         has_provider=ports.provider is not None,
-        has_passkeys=ports.gate.passkeys.is_supported,
+        has_passkeys=ports.auth.passkeys.is_supported,
     )
 
 
@@ -66,7 +66,7 @@ async def sign_in_page(request: WebRequest, ports: Ports) -> Response[str]:
 @get("/sign-in/passkey", include_in_schema=False, opt=OPEN)
 async def passkey_options(ports: Ports) -> dict[str, Any]:
     """Return the WebAuthn options for signing in with a passkey."""
-    return ports.gate.passkeys.authentication_options()
+    return ports.auth.passkeys.authentication_options()
 
 
 @post("/sign-in", include_in_schema=False, opt=OPEN | {"form": True}, status_code=200)
@@ -78,7 +78,7 @@ async def sign_in(request: WebRequest, ports: Ports) -> Response[str] | Redirect
     error_message, status = _WRONG_CREDENTIALS.text(page_language(request)), 401
     try:
         password, second_factor_code = str(form.get("password", "")), str(form.get("code", ""))
-        token = await ports.gate.sign_in(name, password, client_address(request), second_factor_code)
+        token = await ports.auth.sign_in(name, password, client_address(request), second_factor_code)
     except Fatal as error:
         token, error_message, status = None, error.en if page_language(request) == "en" else error.ru, 429
     if token is None:
@@ -86,25 +86,25 @@ async def sign_in(request: WebRequest, ports: Ports) -> Response[str] | Redirect
             request, ports, next_url, name=name, error_message=error_message, status_code=status
         )
     if (previous_user := await _current_user(request, ports)) is not None:
-        await ports.gate.sign_out(previous_user)
+        await ports.auth.sign_out(previous_user)
     destination = await _destination(ports, token, next_url)
     return Redirect(destination, status_code=303, cookies=[session_cookie(ports, token)])
 
 
 async def _destination(ports: ConsolePorts, token: str, requested: str) -> str:
     """Return the requested page or, if the user only opened the console, the start page of their role."""
-    user = await ports.gate.authenticate(token) if requested == "/" else None
+    user = await ports.auth.authenticate(token) if requested == "/" else None
     return requested if user is None else start_page(user, (await ports.conditions()).unused_pages)
 
 
 def session_cookie(ports: ConsolePorts, token: str) -> Cookie:
     """Return the session cookie. An empty token deletes the cookie."""
     return Cookie(
-        ports.gate.cookie,
+        ports.auth.cookie,
         value=token,
         path="/",
         httponly=True,
-        secure=ports.gate.secure,
+        secure=ports.auth.secure,
         samesite="lax",
         max_age=int(MAX_SESSION_SECONDS) if token else 0,
     )
@@ -122,7 +122,7 @@ async def session(request: WebRequest) -> dict[str, Any]:
 async def sign_out(request: WebRequest, ports: Ports) -> Redirect:
     user = optional_user(request)
     if user is not None:
-        await ports.gate.sign_out(user)
+        await ports.auth.sign_out(user)
     return Redirect(
         "/sign-in", status_code=303, cookies=[session_cookie(ports, "")], headers=_CLEAR_SITE_DATA
     )
@@ -144,7 +144,7 @@ async def reauthenticate(request: WebRequest, ports: Ports) -> Response[str] | R
     next_url = safe_redirect_target(str(form.get("next", "/")))
     assert user is not None, "the guard rejects anonymous requests"
     password, second_factor_code = str(form.get("password", "")), str(form.get("code", ""))
-    if await ports.gate.reauthenticate(user, password, client_address(request), second_factor_code):
+    if await ports.auth.reauthenticate(user, password, client_address(request), second_factor_code):
         return Redirect(next_url, status_code=303)
     return render_screen(
         request,
@@ -185,10 +185,10 @@ async def openid_return(request: WebRequest, ports: Ports) -> Response[str] | Re
         identity = await provider.fetch_user(attempt, query["code"])
         user = await _current_user(request, ports) if attempt.again else None
         if user is not None:
-            if not await ports.gate.reauthenticate_with_provider(user, identity):
+            if not await ports.auth.reauthenticate_with_provider(user, identity):
                 raise Refused("MM-OPENID-PROOF", _("the provider did not confirm your identity"))
             return Redirect(attempt.back, status_code=303, cookies=[expired_cookie])
-        token = await ports.gate.sign_in_with_provider(identity)
+        token = await ports.auth.sign_in_with_provider(identity)
     except MedmostError as error:
         error_message = error.en if page_language(request) == "en" else error.ru
         return _render_form(
@@ -209,13 +209,13 @@ def _provider(ports: ConsolePorts) -> Provider:
 
 
 async def _current_user(request: WebRequest, ports: ConsolePorts) -> SignedInUser | None:
-    token = request.cookies.get(ports.gate.cookie)
-    return await ports.gate.authenticate(token) if token else None
+    token = request.cookies.get(ports.auth.cookie)
+    return await ports.auth.authenticate(token) if token else None
 
 
 def _openid_cookie(ports: ConsolePorts, value: str) -> Cookie:
     """Return the OpenID state cookie. It uses `lax` so that it is sent with the provider's redirect."""
-    name, secure = f"__Host-{OPENID}" if ports.gate.secure else OPENID, ports.gate.secure
+    name, secure = f"__Host-{OPENID}" if ports.auth.secure else OPENID, ports.auth.secure
     return Cookie(
         name,
         value=value,

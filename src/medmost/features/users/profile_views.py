@@ -30,7 +30,7 @@ async def _render_page(
 ) -> Response[str]:
     """Render the profile page. `recovery_codes` are displayed only once."""
     user, secret = current_user(request), second_factor.new_secret()
-    factor = await ports.gate.get_second_factor(user)
+    factor = await ports.auth.get_second_factor(user)
     return render_screen(
         request,
         "profile.html",
@@ -65,9 +65,9 @@ async def password(request: WebRequest, ports: Ports) -> Response[str] | Redirec
     user, form = _require_local_user(request), await request.form()
     current_password, code = str(form.get("password", "")), str(form.get("code", ""))
     try:
-        if not await ports.gate.reauthenticate(user, current_password, client_address(request), code):
+        if not await ports.auth.reauthenticate(user, current_password, client_address(request), code):
             raise Fatal("MM-WEB-PASSWORD", _("the current password or code is incorrect"))
-        token = await ports.gate.change_password(user, str(form.get("new", "")))
+        token = await ports.auth.change_password(user, str(form.get("new", "")))
     except Fatal as error:
         return await _render_page(request, ports, error)
     return Redirect("/own?said=password", status_code=303, cookies=[session_cookie(ports, token)])
@@ -78,7 +78,7 @@ async def code(request: WebRequest, ports: Ports) -> Response[str]:
     """Enable authenticator app codes for the account, after verifying a code from the app."""
     user, form = _require_local_user(request), await request.form()
     try:
-        recovery_codes = await ports.gate.enable_totp(
+        recovery_codes = await ports.auth.enable_totp(
             user, str(form.get("secret", "")), str(form.get("code", ""))
         )
     except Fatal as error:
@@ -90,8 +90,8 @@ async def code(request: WebRequest, ports: Ports) -> Response[str]:
 async def passkey_options(request: WebRequest, ports: Ports) -> dict[str, Any]:
     """Return the WebAuthn options for creating a passkey for the current user."""
     user = _require_local_user(request)
-    return ports.gate.passkeys.registration_options(
-        user.name, (await ports.gate.get_second_factor(user)).passkeys
+    return ports.auth.passkeys.registration_options(
+        user.name, (await ports.auth.get_second_factor(user)).passkeys
     )
 
 
@@ -101,7 +101,7 @@ async def passkey(request: WebRequest, ports: Ports) -> Response[str] | Redirect
     user, form = _require_local_user(request), await request.form()
     name = str(form.get("name", "")).strip()[:MAX_PASSKEY_NAME_LENGTH] or "passkey"
     try:
-        recovery_codes = await ports.gate.add_passkey(user, str(form.get("answer", "")), name)
+        recovery_codes = await ports.auth.add_passkey(user, str(form.get("answer", "")), name)
     except Fatal as error:
         return await _render_page(request, ports, error)
     if recovery_codes:
@@ -115,13 +115,13 @@ async def remove_passkey(request: WebRequest, ports: Ports) -> Redirect:
     index = str(form.get("place", ""))
     if not (index.isascii() and index.isdigit()):
         raise ClientException
-    await ports.gate.remove_passkey(user, int(index))
+    await ports.auth.remove_passkey(user, int(index))
     return Redirect("/own?said=passkey_removed", status_code=303)
 
 
 @post("/own/sessions", include_in_schema=False, opt=OWN, status_code=303)
 async def sessions(request: WebRequest, ports: Ports) -> Redirect:
-    await ports.gate.end_other_sessions(current_user(request))
+    await ports.auth.end_other_sessions(current_user(request))
     return Redirect("/own?said=sessions", status_code=303)
 
 
@@ -139,5 +139,5 @@ async def save_access_reason(request: WebRequest, ports: Ports) -> Redirect:
     reason = str(form.get("reason", "")).strip()
     if not reason:
         raise ClientException
-    await ports.gate.record_view_reason(current_user(request), reason)
+    await ports.auth.record_view_reason(current_user(request), reason)
     return Redirect(safe_redirect_target(str(form.get("next", "/"))), status_code=303)

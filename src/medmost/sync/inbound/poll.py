@@ -239,7 +239,7 @@ class Poller:
                 requested_at=requested_at,
             )
             try:
-                async with self.context.page_gate.page(len(page.observations)):
+                async with self.context.page_lock.page(len(page.observations)):
                     ingested = await self._write(
                         leadership, partial(commit, page=page.observations, mapped={})
                     )

@@ -107,7 +107,7 @@ class Receiver:
             return "malformed"
         webhook_id = headers["webhook-id"]
         try:
-            with self.context.page_gate.webhook():
+            with self.context.page_lock.webhook():
                 verdict = await self._ingest(webhook_id, kind, payload)
         except Exception as raised:
             error = failures.contained(raised, "a webhook failed", system=self.system.side.value, kind=kind)

@@ -23,7 +23,7 @@ from medmost.domain.rollout.double_entry import shared_fields
 from medmost.domain.values.maintenance_windows import Window
 from medmost.mapping.compiler import KindMapping, Reader
 from medmost.store.clock import StoreClock
-from medmost.store.page_gate import PageGate
+from medmost.store.page_lock import PageLock
 from medmost.store.records import pairs
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
@@ -152,7 +152,7 @@ class Context:
     # The new mapping version of each kind whose stored records are still being remapped.
     active_remaps: dict[str, str] = field(default_factory=dict)
     pending_pairs: PendingPairCache = field(default_factory=PendingPairCache)
-    page_gate: PageGate = field(default_factory=PageGate)
+    page_lock: PageLock = field(default_factory=PageLock)
     started_at: float = field(init=False)  # when this process opened the database
 
     def __post_init__(self) -> None:

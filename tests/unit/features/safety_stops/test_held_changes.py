@@ -154,7 +154,7 @@ async def test_api_release_of_deletes_works_as_before_the_upgrade(
             headers = {"X-CSRF-Token": senior.csrf_token}
             if by_token:
                 (token,) = (
-                    c.value for c in senior.session.cookie_jar if c.key == env.console.state.gate.cookie
+                    c.value for c in senior.session.cookie_jar if c.key == env.console.state.auth.cookie
                 )
                 headers = {"Authorization": f"Bearer {token}"}
                 senior.session.cookie_jar.clear()

@@ -1,6 +1,6 @@
 """Let webhooks overtake the pages of long lists on their way to the database (rule: order-of-work).
 
-A process runs one write transaction at a time, in the order of arrival. Without this gate, each transaction
+A process runs one write transaction at a time, in the order of arrival. Without this lock, each transaction
 of a current change would wait for a page of every list that is being read.
 """
 
@@ -17,8 +17,8 @@ MAX_YIELD_SECONDS = 0.1
 """The longest time that a page waits for webhooks, so that history advances under constant traffic."""
 
 
-class PageGate:
-    """A gate that admits one large page at a time, after the webhooks that are in progress."""
+class PageLock:
+    """A lock that admits one large page at a time, after the webhooks that are in progress."""
 
     def __init__(self) -> None:
         self._lock = asyncio.Lock()

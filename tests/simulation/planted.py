@@ -146,8 +146,10 @@ def cancellation_overruled(patch: Patch) -> None:
 
 @violates("history", "visits", busy=True)
 def attended_visit_moved(patch: Patch) -> None:
-    def wrong(action: Action, clinic: Any, asks: bool) -> Action | None:
-        return Action.SEND if action is Action.SHOW and clinic.phase is Phase.ATTENDED and asks else None
+    def wrong(action: Action, clinic: Any, has_request: bool) -> Action | None:
+        return (
+            Action.SEND if action is Action.SHOW and clinic.phase is Phase.ATTENDED and has_request else None
+        )
 
     _replace_action(patch, wrong)
     patch(

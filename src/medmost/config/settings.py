@@ -287,7 +287,7 @@ class NotificationSettings(_Section, frozen=True, kw_only=True):
     ca: str = ""
 
     @property
-    def ways(self) -> dict[ContactMethod, str]:
+    def url_templates(self) -> dict[ContactMethod, str]:
         """The URL template of each configured contact method."""
         return {method: address for method in CONTACT_METHODS if (address := getattr(self, method))}
 

@@ -214,11 +214,13 @@ def with_channels(
     changed = dict(mappings)
     for kind, channel in channels.items():
         if kind in mappings and channel != EXCHANGE:
-            asks, ours = (
+            on_demand_sides, sole_writer_sides = (
                 (gosuslugi,) if channel in channel_group else ()
                 for channel_group in (ON_REQUEST_CHANNELS, SINGLE_WRITER_CHANNELS)
             )
-            changed[kind] = mappings[kind].with_kind(asks=asks, ours=ours, channel=channel)
+            changed[kind] = mappings[kind].with_kind(
+                on_demand_sides=on_demand_sides, sole_writer_sides=sole_writer_sides, channel=channel
+            )
     return changed
 
 

@@ -395,14 +395,14 @@ class ConfigValidator:
             ADDRESS_PARSERS[method](text)
         except InvalidAddress as error:
             self._report((*person, method), Message.of(error))
-        if method not in self.config.notices.ways:
+        if method not in self.config.notices.url_templates:
             self._report(
                 (*person, method),
                 _("notices.{method} must be set to send to this address").format(method=method),
             )
 
     def _check_notifications(self) -> None:
-        for method, address in self.config.notices.ways.items():
+        for method, address in self.config.notices.url_templates.items():
             if "://" not in address or "{to}" not in address:
                 self._report(
                     ("notices", method),

@@ -35,7 +35,7 @@ from medmost.features.users import schemas as users
 from medmost.web.params import After, OneKind, ShortText
 from medmost.web.route_factory import route
 
-Way = Annotated[
+CorrelationId = Annotated[
     str | None,
     QueryParameter(
         max_length=100, description="Correlation ID that links a change notification to its write"
@@ -225,7 +225,7 @@ ROUTES: Final = (
     route("DELETE /api/v1/limits/{place:str}", schedule.ResetLimits, "status"),
     route("GET /api/v1/bookings", booking.ShowBookings, "bookings", query={"day": Day}),
     route("GET /api/v1/journal", journal.ListJournal, "journal",
-          query={"act": ShortText, "actor": ShortText, "way": Way, "before": Before, "since": Since,
+          query={"act": ShortText, "actor": ShortText, "way": CorrelationId, "before": Before, "since": Since,
                  "by_people": ByPeople}),
     route("POST /api/v1/journal/verify", journal.VerifyJournal, "journal"),
     # signed documents

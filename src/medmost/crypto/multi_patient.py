@@ -21,10 +21,10 @@ from medmost.crypto.patient_keys import key_path_of
 class SharedText(msgspec.Struct, frozen=True, array_like=True):
     """Encrypted free text, stored inside a body that is itself encrypted with the data keys.
 
-    `ways` contains the key paths of the patients.
+    `key_paths` contains the key paths of the patients.
     """
 
-    ways: list[str]
+    key_paths: list[str]
     text: str
 
 
@@ -51,10 +51,10 @@ def encrypt(cipher: Cipher, patients: Iterable[bytes], values: dict[str, Any]) -
 
 def decrypt(cipher: Cipher, shared: SharedText) -> dict[str, Any]:
     """Return the decrypted values, or an empty dict if one of the patients was erased."""
-    if not shared.ways:
+    if not shared.key_paths:
         return dict(orjson.loads(shared.text))
     key = (
-        cipher.patient_key_file.keys.common_key(tuple(shared.ways))
+        cipher.patient_key_file.keys.common_key(tuple(shared.key_paths))
         if cipher.patient_key_file is not None
         else None
     )

@@ -116,7 +116,7 @@ def _governed_fields(pair: Pair, kind: Kind, situation: Situation) -> list[str]:
     names = [*reviewed, *(field.name for field in kind.fields if kind.describes_status(field.name))]
     names += kind.slot_fields if {*differing} - {kind.status_field} else kind.slot_key
     is_contested = (
-        situation.asks
+        situation.has_request
         and situation.portal.stands
         and situation.clinic.phase is Phase.BOOKED
         and situation.clinic != situation.agreed
@@ -175,7 +175,7 @@ def _note(pair: Pair, kind: Kind, situation: Situation) -> str | None:
         reason = answers.READ_ONLY
     else:
         reason = answers.ALREADY_ATTENDED if clinic.phase is Phase.ATTENDED else answers.CHANGED_BY_CLINIC
-    if not situation.asks:
+    if not situation.has_request:
         return None
     if portal == ENDED:
         return answers.cancellation_note(reason) if clinic.stands else None
@@ -200,7 +200,7 @@ def _plan_portal_record(
     is_review = is_uncertain or awaits_delete_review(pair, kind, E, now)
     if is_review and (starts_at(kind, pair.gosuslugi.current or {}) or 0) <= now:
         return
-    if is_false_booking and (result.conflicts or situation.asks):
+    if is_false_booking and (result.conflicts or situation.has_request):
         result.writes = {G: _cancellation(kind, answers.CANCELLED_BY_CLINIC)}
         replace_copy(pair, result)
     elif situation.action is Action.END and not is_review:

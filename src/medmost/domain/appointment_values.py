@@ -27,7 +27,7 @@ class Situation(NamedTuple):
     action: Action
 
     @property
-    def asks(self) -> bool:
+    def has_request(self) -> bool:
         return self.portal != self.agreed
 
 

@@ -89,11 +89,11 @@ def decide(
         return Action.READ_BACK
     if portal == clinic:
         return Action.NOTHING
-    asks = portal != agreed and not clinic_rejected
-    if asks and portal == ENDED and clinic.phase is Phase.BOOKED and flow in (Flow.OPEN, Flow.CLOSED):
+    has_request = portal != agreed and not clinic_rejected
+    if has_request and portal == ENDED and clinic.phase is Phase.BOOKED and flow in (Flow.OPEN, Flow.CLOSED):
         return Action.CANCEL
     is_available = clinic == agreed and clinic.phase in (Phase.NONE, Phase.BOOKED)
-    if asks and portal.stands and is_available and flow is Flow.OPEN:
+    if has_request and portal.stands and is_available and flow is Flow.OPEN:
         return Action.SEND
     answer = _answer(clinic, portal, agreed, flow)
     return Action.REPLACE if portal_rejected and answer in (Action.SHOW, Action.RESTORE) else answer

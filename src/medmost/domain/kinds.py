@@ -100,8 +100,10 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     key_fallback: tuple[str, ...] = ()  # the fields that extend the key if one of those is empty
     source: Side | None = None  # the authoritative side of a one-way kind
     creates: tuple[Side, ...] = (Side.GOSUSLUGI, Side.EMIAS)  # sides where medmost may create records
-    asks: tuple[Side, ...] = ()  # sides that request records on demand and receive no other creates
-    ours: tuple[Side, ...] = ()  # sides where medmost is the only writer
+    on_demand_sides: tuple[
+        Side, ...
+    ] = ()  # sides that request records on demand and receive no other creates
+    sole_writer_sides: tuple[Side, ...] = ()  # sides where medmost is the only writer
     channel: str = "exchange"  # the channel that sends records to Gosuslugi (`systems.channels`)
     personal: bool = False  # synchronized only if the patient's policy is linked
     patient: str | None = None  # the field that references the patient's policy
@@ -116,13 +118,13 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     expires: str | None = None  # the field with the time after which the record can be purged (slots)
     start_field: str | None = None  # the key field with the time of an appointment
     review: dict[Side, Review] = {}  # by the side on which the change is made
-    refusal: dict[str, dict[str, str | None]] = {}
+    on_rejection: dict[str, dict[str, str | None]] = {}
     """The fields to write back to the source after a rejection.
 
     The key is the meaning of the rejection or the system's error code. A field value of None is replaced with
     the system's error message or, for an appointment, with a sentence for the citizen.
     """
-    refusal_at: dict[str, Side] = {}
+    rejecting_sides: dict[str, Side] = {}
     """The side to which each entry of `refusal` applies. By default, an entry applies to both sides."""
 
     rejected_move_field: str | None = None  # the text field that explains a declined move or cancellation
@@ -152,8 +154,12 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         The system's error code takes precedence over its meaning because it is more specific.
         """
         for name in (remote_code, meaning):
-            if name is not None and name in self.refusal and self.refusal_at.get(name, side) is side:
-                return self.refusal[name]
+            if (
+                name is not None
+                and name in self.on_rejection
+                and self.rejecting_sides.get(name, side) is side
+            ):
+                return self.on_rejection[name]
         return None
 
     @property

@@ -125,7 +125,7 @@ def is_worded(doc: Doc | None) -> bool:
 
 def keeps_wording(kind: Kind, pair: Pair) -> bool:
     """Return whether new wording would need another signature. A rejected document needs one in any case."""
-    return Side.GOSUSLUGI in kind.ours and pair.rejection is None
+    return Side.GOSUSLUGI in kind.sole_writer_sides and pair.rejection is None
 
 
 def _change(old: Fields, new: Fields, old_doc: Doc | None, new_doc: Doc) -> str:

@@ -160,7 +160,7 @@ def is_rejected_record(kind: Kind, fields: Fields) -> bool:
     """
     return any(
         value is not None and fields.get(name) == value
-        for rejection_fields in kind.refusal.values()
+        for rejection_fields in kind.on_rejection.values()
         for name, value in rejection_fields.items()
     )
 
@@ -205,8 +205,8 @@ def plan_create(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> No
     """Plan the create for a side that has never had the record.
 
     Pending decisions for the source are written first. No create is planned for a side that requests records
-    on demand (`Kind.asks`) or for a rejected record. If medmost is not allowed to create the record on
-    `target`, `result.foreign` is set instead.
+    on demand (`Kind.on_demand_sides`) or for a rejected record. If medmost is not allowed to create the
+    record on `target`, `result.foreign` is set instead.
     """
     source = pair.side(target.other)
     assert source.current is not None
@@ -220,7 +220,7 @@ def plan_create(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> No
             pending_fields[name] = decision.value
     if pending_fields:
         result.writes[target.other] = PlannedWrite("put", pending_fields)
-    elif source.restricted or target in kind.asks or is_rejected_record(kind, source.current):
+    elif source.restricted or target in kind.on_demand_sides or is_rejected_record(kind, source.current):
         return
     elif target not in kind.creates or kind.source is target:
         result.foreign = True

@@ -95,7 +95,9 @@ class KindMapping:
         """Return the mapping of a changed rule, with the same channel."""
         if rule == self.rule:
             return self
-        channel = {name: getattr(self.kind, name) for name in ("asks", "ours", "channel")}
+        channel = {
+            name: getattr(self.kind, name) for name in ("on_demand_sides", "sole_writer_sides", "channel")
+        }
         return KindMapping(rule).with_kind(**channel)
 
     def _holding(self, compiled: Reader, rule: KindRule, side: Side) -> Reader:
@@ -157,8 +159,8 @@ class KindMapping:
         for lens in filter(None, (lens_of(rule, side) for side in BOTH)):
             try:
                 return lens.read(_normalize_input(text, lens))
-            except BadValue as unfit:
-                hints.append(_input_hint(lens, unfit))
+            except BadValue as error:
+                hints.append(_input_hint(lens, error))
         message = hints[0] if hints else _("a list cannot be edited here: change it in the system itself")
         raise Fatal("MM-MAP-VALUE", _("{title}: {reason}").format(title=rule.title, reason=message))
 
@@ -226,9 +228,9 @@ def kind_of(rule: KindRule) -> Kind:
         start_field=_start_field(rule),
         review=rule.review,
         rejected_move_field=_rejected_move_field(rule),
-        refusal=rule.written_on_rejection(),
-        refusal_at={
-            refusal: Side(side) for refusal, side in rule.rejecting_systems().items() if side is not None
+        on_rejection=rule.written_on_rejection(),
+        rejecting_sides={
+            code: Side(side) for code, side in rule.rejecting_systems().items() if side is not None
         },
     )
 

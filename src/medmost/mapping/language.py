@@ -185,7 +185,7 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     expires: str | None = None
     moved_from: str | None = None
     moved_to: str | None = None
-    refusal: dict[str, dict[str, str | None]] = msgspec.field(default_factory=dict, name="on_refused")
+    on_rejection: dict[str, dict[str, str | None]] = msgspec.field(default_factory=dict, name="on_refused")
     on_refused_move: str | None = None
     review: dict[Side, Review] = {}
     unknown: Literal["keep"] = "keep"  # unmapped fields are preserved; there is no other option
@@ -198,14 +198,14 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         """Return `on_refused` without the `at` keyword, which identifies the rejecting system."""
         return {
             code: {name: value for name, value in values.items() if not self._is_at(name)}
-            for code, values in self.refusal.items()
+            for code, values in self.on_rejection.items()
         }
 
     def rejecting_systems(self) -> dict[str, str | None]:
         """Return the rejecting system for each `on_refused` entry that specifies one."""
         return {
             code: values["at"]
-            for code, values in self.refusal.items()
+            for code, values in self.on_rejection.items()
             if any(self._is_at(name) for name in values)
         }
 

@@ -137,8 +137,8 @@ def _header_row(doc: Doc, plan: ListPlan, problems: list[Problem], *, alone: boo
         wire_value = value_at(doc, last.keys)
         try:
             row[last.name] = last.lens.read(wire_value)
-        except BadValue as unfit:
-            problems.append(unfit.problem(f"{plan.field}.{last.name}", wire_value))
+        except BadValue as error:
+            problems.append(error.problem(f"{plan.field}.{last.name}", wire_value))
     if row["status_id"] is None:
         return None
     if row["at"] is None:

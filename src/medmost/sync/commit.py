@@ -79,7 +79,7 @@ def _save(work: UnitOfWork, **entry: object) -> None:
 
 
 def _loses_documents(work: UnitOfWork, row: PairRow) -> bool:
-    if not work.context.declared_kind(row.pair.kind).ours:
+    if not work.context.declared_kind(row.pair.kind).sole_writer_sides:
         return False
     if row.pair.emias.restricted:
         return True

@@ -164,7 +164,7 @@ def test_contact_email_requires_a_mail_url_template(directory: Path) -> None:
     template = "mailtos://robot:hush@mail.example.org?to={to}"
     environ = {**ENVIRON, "MEDMOST_CONTACTS__PEOPLE": contacts}
     config = load_config(directory, environ | {"MEDMOST_NOTICES__MAIL": "env:WAY", "WAY": template})
-    assert config.notices.ways == {"mail": template}
+    assert config.notices.url_templates == {"mail": template}
     assert describe(config)["notices"]["mail"] == "env:WAY"
     assert "hush" not in str(describe(load_config(directory, environ | {"MEDMOST_NOTICES__MAIL": template})))
     assert "notices.mail" in str(load_error(directory, MEDMOST_CONTACTS__PEOPLE=contacts))

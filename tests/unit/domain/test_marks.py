@@ -95,7 +95,7 @@ def test_rewording_leaves_the_findings_unchanged(stored, findings, new, expected
 
 
 def test_only_a_signed_document_keeps_its_wording():
-    signed = replace(RESULT, ours=(Side.GOSUSLUGI,))
+    signed = replace(RESULT, sole_writer_sides=(Side.GOSUSLUGI,))
     assert marks.keeps_wording(signed, delivered(result("1")))
     assert not marks.keeps_wording(RESULT, delivered(result("1")))
     assert not marks.keeps_wording(signed, delivered(result("1"), rejection=Rejection("gosuslugi", "X")))

@@ -410,7 +410,7 @@ def test_pending_decision_for_remaining_side_does_not_block_delete() -> None:
 
 
 def test_rejected_visit_is_not_created() -> None:
-    record_kind = kind(Field(name="f"), refusal={"SIM_SLOT_TAKEN": {"f": "rejected", "why": None}})
+    record_kind = kind(Field(name="f"), on_rejection={"SIM_SLOT_TAKEN": {"f": "rejected", "why": None}})
     assert presence(live({"f": "rejected"}), SideState(), record_kind) == "nothing"
     assert presence(live({"f": "booked"}), SideState(), record_kind) == "create emias"
 
@@ -648,7 +648,7 @@ def test_decision_ends_when_both_sides_agree() -> None:
 def test_side_that_requests_records_receives_no_creates() -> None:
     pair = Pair(id=1, kind="thing", emias=live({"f": "a"}))
     assert merge(pair, kind(Field(name="f"))).writes.keys() == {G}
-    merged = merge(pair, kind(Field(name="f"), asks=(G,)))
+    merged = merge(pair, kind(Field(name="f"), on_demand_sides=(G,)))
     assert (merged.writes, merged.foreign, merged.finished) == ({}, False, False)
 
 

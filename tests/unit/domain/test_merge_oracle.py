@@ -153,7 +153,7 @@ def test_record_on_one_side_matches_oracle(record_property: Callable[[str, objec
                 fields=tuple(map(cases.field, specs)),
                 source=source and Side(source),
                 creates=tuple(map(Side, creates)),
-                refusal={"NO": {"f": "refused", "g": None}},
+                on_rejection={"NO": {"f": "refused", "g": None}},
             )
         pair = Pair(
             id=1,

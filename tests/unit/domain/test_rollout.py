@@ -75,7 +75,7 @@ def test_user_errors_do_not_block_gate() -> None:
             if number % 200 == 9
             else ComparisonVerdict.EQUAL
         )
-    assert (overall.of, overall.ours, overall.people) == (200_000, 0, 2000)
+    assert (overall.of, overall.medmost_errors, overall.people) == (200_000, 0, 2000)
     assert unmet_criteria(clean(whole=overall)) == set()
 
 
@@ -88,16 +88,19 @@ def test_unreviewed_mismatch_counts_as_medmost_error() -> None:
         ComparisonVerdict.EQUAL,
     ):
         overall.add(verdict)
-    assert (overall.of, overall.ours, overall.people) == (4, 2, 0)
+    assert (overall.of, overall.medmost_errors, overall.people) == (4, 2, 0)
 
 
 @pytest.mark.parametrize(
     ("overrides", "blocking"),
     [
         ({"never": 1}, {("never", "")}),
-        ({"whole": Count(200_000, ours=100, people=2000)}, {("fidelity", "")}),
-        ({"whole": Count(200_000, ours=5, people=5)}, {("people", "")}),
-        ({"fields": {name: Count(200_000, ours=20) for name in FIELDS}}, {("fields", "birth_date")}),
+        ({"whole": Count(200_000, medmost_errors=100, people=2000)}, {("fidelity", "")}),
+        ({"whole": Count(200_000, medmost_errors=5, people=5)}, {("people", "")}),
+        (
+            {"fields": {name: Count(200_000, medmost_errors=20) for name in FIELDS}},
+            {("fields", "birth_date")},
+        ),
         ({"cover": {"create g->e": 58, "update e->g": 59}}, {("cover", "create g->e")}),
         ({"cover": {"create g->e": 59}}, {("cover", "update e->g")}),
         ({"days": 27.9}, {("duration", "")}),
@@ -130,8 +133,8 @@ def test_empty_trial_does_not_open_gate() -> None:
 
 def test_never_event_or_high_error_rate_triggers_rollback() -> None:
     assert rollback_reason(clean(never=1), PRODUCTION) == "never"
-    assert rollback_reason(clean(whole=Count(200, ours=2)), PRODUCTION) == "fidelity"
-    assert rollback_reason(clean(whole=Count(200, ours=1)), PRODUCTION) is None
+    assert rollback_reason(clean(whole=Count(200, medmost_errors=2)), PRODUCTION) == "fidelity"
+    assert rollback_reason(clean(whole=Count(200, medmost_errors=1)), PRODUCTION) is None
 
 
 def test_forecast_uses_slowest_criterion() -> None:
@@ -156,5 +159,5 @@ def test_demo_profile_opens_within_an_hour_on_simulator() -> None:
         differences=0,
     )
     assert unmet_criteria(too_few, PROFILES["demo"]) == set()
-    too_few.whole.ours = too_few.fields["status"].ours = 15
+    too_few.whole.medmost_errors = too_few.fields["status"].medmost_errors = 15
     assert ("fidelity", "") in unmet_criteria(too_few, PROFILES["demo"])

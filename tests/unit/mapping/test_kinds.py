@@ -17,8 +17,8 @@ VISIT = Kind(
     title_en="",
     fields=(),
     key=("key",),
-    refusal={"slot_taken": {"status": "rejected"}, "CODE-7": {"status": "cancelled"}},
-    refusal_at={"slot_taken": E},
+    on_rejection={"slot_taken": {"status": "rejected"}, "CODE-7": {"status": "cancelled"}},
+    rejecting_sides={"slot_taken": E},
 )
 
 

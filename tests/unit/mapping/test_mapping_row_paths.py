@@ -141,7 +141,7 @@ def test_null_removes_inherited_keyword(tmp_path: Path) -> None:
     assert visit.parents == {
         name: kind for name, kind in builtin["visit"].rule.parents.items() if name != "organization_oid"
     }
-    assert visit.refusal == builtin["visit"].rule.refusal
+    assert visit.on_rejection == builtin["visit"].rule.on_rejection
 
 
 @pytest.mark.parametrize("side", list(Side))

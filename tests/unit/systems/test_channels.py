@@ -91,7 +91,7 @@ async def test_alternating_values_conflict_only_if_others_can_write(
     tmp_path: Path, medmost_sides: tuple[Side, ...], expects_review: bool
 ) -> None:
     async with memory_env(tmp_path) as env:
-        env.context.mappings["policy"] = mappings()["policy"].with_kind(ours=medmost_sides)
+        env.context.mappings["policy"] = mappings()["policy"].with_kind(sole_writer_sides=medmost_sides)
         ref = env.emias.put("policy", policy())
         await env.synchronize()
         (gosuslugi_ref,) = env.gosuslugi.refs("policy")

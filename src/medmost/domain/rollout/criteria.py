@@ -133,12 +133,12 @@ class Count(msgspec.Struct):
     """The numbers of comparisons (`of`), errors by medmost (`ours`) and errors by users (`people`)."""
 
     of: int = 0
-    ours: int = 0
+    medmost_errors: int = 0
     people: int = 0
 
     def add(self, judged: ComparisonVerdict) -> None:
         self.of += 1
-        self.ours += judged in MEDMOST_ERRORS
+        self.medmost_errors += judged in MEDMOST_ERRORS
         self.people += judged in USER_ERRORS
 
 
@@ -294,7 +294,7 @@ def rollback_reason(program: TrialStatistics, profile: Profile) -> CriterionName
     if program.never:
         return "never"
     overall = program.whole
-    log_evidence_against = -log_evidence(overall.of, overall.ours, profile.good, profile.bad)
+    log_evidence_against = -log_evidence(overall.of, overall.medmost_errors, profile.good, profile.bad)
     return "fidelity" if log_evidence_against >= math.log(profile.back) else None
 
 
@@ -328,11 +328,11 @@ def _never(program: TrialStatistics, profile: Profile) -> Condition:
 def _fidelity(program: TrialStatistics, profile: Profile) -> Condition:
     overall = program.whole
     effective_size = _effective_size(overall, program, profile)
-    log_e_value = log_evidence(effective_size, overall.ours, profile.good, profile.bad)
-    needed = clean_needed(profile.evidence, overall.ours, profile.good, profile.bad)
-    holds = effective_size - overall.ours >= needed
+    log_e_value = log_evidence(effective_size, overall.medmost_errors, profile.good, profile.bad)
+    needed = clean_needed(profile.evidence, overall.medmost_errors, profile.good, profile.bad)
+    holds = effective_size - overall.medmost_errors >= needed
     present = math.exp(min(log_e_value, 700.0))  # the cap exceeds any threshold and avoids overflow
-    missing = max(math.ceil(needed - (effective_size - overall.ours)), 0)
+    missing = max(math.ceil(needed - (effective_size - overall.medmost_errors)), 0)
     return Condition("fidelity", "", profile.evidence, present, holds, missing)
 
 
@@ -342,16 +342,16 @@ def _fields(program: TrialStatistics, profile: Profile) -> list[Condition]:
     conditions = []
     for name, count in sorted(program.fields.items()):
         rate = profile.critical_rate if name in profile.critical else profile.field_rate
-        effective_size = max(math.floor(_effective_size(count, program, profile)), count.ours)
-        present = error_bound(effective_size, count.ours, alpha) if effective_size else 1.0
-        missing = max(sample_size(rate, alpha, count.ours) - effective_size, 0)
+        effective_size = max(math.floor(_effective_size(count, program, profile)), count.medmost_errors)
+        present = error_bound(effective_size, count.medmost_errors, alpha) if effective_size else 1.0
+        missing = max(sample_size(rate, alpha, count.medmost_errors) - effective_size, 0)
         conditions.append(Condition("fields", name, rate, present, present <= rate, missing))
     return conditions
 
 
 def _accuracy_against_users(program: TrialStatistics, profile: Profile) -> Condition:
     """Check that medmost is no less accurate than the users who enter the same records manually."""
-    medmost_errors, user_errors = program.whole.ours, program.whole.people
+    medmost_errors, user_errors = program.whole.medmost_errors, program.whole.people
     present = mcnemar_p(medmost_errors, user_errors) if medmost_errors else 0.0
     return Condition("people", "", profile.people_alpha, present, present < profile.people_alpha)
 

@@ -103,8 +103,8 @@ class TestRecordsOnly(SystemProxy):
         self.requests_by_key[write.key] = self.requests_by_key.get(write.key, 0) + 1
         try:
             result = await self._write(write)
-        except Refused as refused:
-            self.rejections.append(refused)
+        except Refused as rejection:
+            self.rejections.append(rejection)
             raise
         self.writes += 1
         return result

@@ -207,8 +207,8 @@ def check_rejection(side: Side) -> CheckFunction:
         }
         try:
             await sandbox.create_as_user(side, "policy", fields)
-        except Refused as refused:
-            if refused.said and refused.reason.strip():
+        except Refused as rejection:
+            if rejection.said and rejection.reason.strip():
                 return []
             return [_("{system}: the rejection has no code or no message").format(system=side)]
         return [_("{system}: an incomplete record was accepted").format(system=side)]

@@ -96,7 +96,9 @@ def digest_cache_key(context: Context, kind: Kind) -> str:
     It covers the digest format, the mapping, the synchronized fields, the sides that request records on
     demand and the history horizon.
     """
-    dependencies = ",".join([*(field.name for field in kind.fields if field.only is None), *kind.asks])
+    dependencies = ",".join(
+        [*(field.name for field in kind.fields if field.only is None), *kind.on_demand_sides]
+    )
     if kind.name in context.horizons:
         dependencies += f" {context.horizons[kind.name].days}"
     return f"{DIGEST_VERSION} {kind.name} {kind_hash(context.mappings[kind.name].rule)} {dependencies}"
@@ -306,7 +308,7 @@ class _Audit(Classifier):
                 continue  # the parent kind was not read or has a composite key, so it cannot be checked
             batches = comparison.orphans(field, self._comparisons[parent])
             # A channel that has no list of parents, such as КУ ФЭР, cannot show that one is missing.
-            unlisted = self._context.kind(parent).asks
+            unlisted = self._context.kind(parent).on_demand_sides
             while (batch := await in_thread(next, batches, None)) is not None:
                 orphans = [item for item in batch if not any(item.refs.get(side) for side in unlisted)]
                 if field == kind.patient:

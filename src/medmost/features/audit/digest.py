@@ -149,9 +149,9 @@ def is_valid_alone(kind: Kind, side: Side, fields: Fields) -> bool:
     """
     if kind.name == "organization" and side is Side.GOSUSLUGI and fields.get("active") is False:
         return True
-    return side.other in kind.asks or any(
+    return side.other in kind.on_demand_sides or any(
         value is not None and fields.get(name) == value
-        for rejection_values in kind.refusal.values()
+        for rejection_values in kind.on_rejection.values()
         for name, value in rejection_values.items()
     )
 

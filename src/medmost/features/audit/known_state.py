@@ -132,7 +132,9 @@ def explain_difference(
         return None, list(fields)
     if known_pair.state in OPEN_STATES:
         return known_pair.state, []
-    if kind.ours and not known_pair.reasons.isdisjoint((*DOCUMENT_WAIT_REASONS, WaitReason.ACCEPTED)):
+    if kind.sole_writer_sides and not known_pair.reasons.isdisjoint(
+        (*DOCUMENT_WAIT_REASONS, WaitReason.ACCEPTED)
+    ):
         return DOCUMENT, []
     if what in ("differing", "neither_changed", "orphan") and fields and known_pair.gaps.issuperset(fields):
         return "gap", []
@@ -173,7 +175,7 @@ def one_sided_category(kind: Kind) -> str:
     This is normal if a side requests records on demand, so such records count as in sync. So does the
     inactive copy of a removed organization.
     """
-    return "level" if kind.asks or kind.name == "organization" else "rejected"
+    return "level" if kind.on_demand_sides or kind.name == "organization" else "rejected"
 
 
 def refine_finding_type(what: str, versions: Mapping[Side, int | None], known_pair: KnownPair | None) -> str:

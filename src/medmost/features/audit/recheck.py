@@ -239,7 +239,7 @@ class Rechecker:
         self, kind: Kind, known_pair: KnownPair | None, source: MappedObservation
     ) -> bool:
         """Return whether a registered document is current, although medmost would word it differently now."""
-        if not kind.ours or known_pair is None or known_pair.state != PairState.IN_SYNC:
+        if not kind.sole_writer_sides or known_pair is None or known_pair.state != PairState.IN_SYNC:
             return False
         rows = await self._database.read(lambda tx: self._context.load_pairs(tx, [known_pair.pair]))
         return any(

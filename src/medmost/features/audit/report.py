@@ -253,7 +253,7 @@ class Bar(msgspec.Struct, frozen=True):
 
     kind: str
     objects: int
-    level: float
+    in_sync: float
     known: float
     found: float
 
@@ -262,9 +262,9 @@ class TrendChart(msgspec.Struct, frozen=True):
     """The trend chart: SVG points for the number of findings and the share of objects in sync per audit."""
 
     findings: str
-    level: str
+    in_sync: str
     most: int
-    least_level: float
+    min_share: float
     first: str
     last: str
 
@@ -292,9 +292,9 @@ def line(runs: Sequence[RunRow]) -> TrendChart | None:
     min_share = min(99.0, *shares)
     return TrendChart(
         findings=_points([count / max(*findings, 1) for count in findings]),
-        level=_points([(share - min_share) / (100 - min_share) for share in shares]),
+        in_sync=_points([(share - min_share) / (100 - min_share) for share in shares]),
         most=max(findings),
-        least_level=round(min_share, 1),
+        min_share=round(min_share, 1),
         first=_format_date(completed[0]),
         last=_format_date(completed[-1]),
     )

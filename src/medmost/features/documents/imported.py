@@ -113,7 +113,7 @@ def import_signed_file(
             doctor_name=header.doctor_name,
             by_doctor=checked.by_doctor.der,
             by_organization=checked.by_organization.der if checked.by_organization else None,
-            said=error.reason if error else "",
+            rejection=error.reason if error else "",
         ),
     )
     index_clinics(tx, [row])

@@ -16,7 +16,9 @@ from medmost.translation import gettext as _
 
 def document_kinds(context: Context) -> list[str]:
     """Return the data types that are sent to Gosuslugi as documents."""
-    return [name for name, mapping in context.mappings.items() if Side.GOSUSLUGI in mapping.kind.ours]
+    return [
+        name for name, mapping in context.mappings.items() if Side.GOSUSLUGI in mapping.kind.sole_writer_sides
+    ]
 
 
 def portal_catalog(tx: Transaction, context: Context) -> EditionCatalog:

@@ -91,9 +91,9 @@ def _pair_cells(row: PairSummary, lang: Lang) -> list[str]:
         for problem in row.problems[:3]
     ]
     side, _, rejection = (row.refused or "").partition(" ")
-    refused = [f"{system_name(side, lang)}: {rejection}"] if rejection else []
+    rejections = [f"{system_name(side, lang)}: {rejection}"] if rejection else []
     held = [HOLD_LABELS[lang].get(row.hold, row.hold)] if row.hold else []
-    return [PAIR_STATE_LABELS[lang].get(row.state, row.state), "; ".join([*refused, *held, *problems])]
+    return [PAIR_STATE_LABELS[lang].get(row.state, row.state), "; ".join([*rejections, *held, *problems])]
 
 
 async def _failed_deliveries(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:

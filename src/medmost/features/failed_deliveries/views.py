@@ -24,5 +24,5 @@ async def failed_delivery_action(request: WebRequest, ports: Ports) -> Redirect:
         return Redirect(f"/bulk/{bulk.id}", status_code=303)
     if ids:
         await ports.run((DropFailedDeliveries if drop else RetryFailedDeliveries)(ids))
-    said = ("dropped" if drop else "retried") if ids else "bulk_none"
-    return Redirect(return_address(request, "/tasks?cause=dead", said=said), status_code=303)
+    confirmation = ("dropped" if drop else "retried") if ids else "bulk_none"
+    return Redirect(return_address(request, "/tasks?cause=dead", said=confirmation), status_code=303)

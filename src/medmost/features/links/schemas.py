@@ -72,7 +72,7 @@ class FindLinks(Request[list[Link]]):
     text: Short
 
 
-class RefusedRow(Struct, kw_only=True):
+class RejectedRow(Struct, kw_only=True):
     """A rejected row with the reason and the masked policy number.
 
     `row` is its position in the request, and `line` is its line number in the file.
@@ -99,11 +99,11 @@ class Linked(Struct, kw_only=True):
 
     linked: list[int]
     present: int
-    refused: list[RefusedRow]
+    refused: list[RejectedRow]
     later: str | None
     rounded: bool
     would_link: int | UnsetType = UNSET
-    unchecked: list[RefusedRow] | UnsetType = UNSET
+    unchecked: list[RejectedRow] | UnsetType = UNSET
 
 
 @operation("link.import", Right.LINKS)

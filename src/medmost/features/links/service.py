@@ -93,7 +93,7 @@ def _line(link: links.StoredLink, *, values: bool = False) -> Link:
         oid=link.listed_account,
         policy_number=number,
         created_at=link.created_at,
-        refusal=link.refusal,
+        refusal=link.rejection,
     )
     if link.suspension is not None:
         line.state = "suspended" if link.state == "active" else link.state

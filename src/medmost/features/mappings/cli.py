@@ -81,9 +81,9 @@ def check(config: Config = None, json: Json = False) -> None:
         mappings, errors = try_mappings(kind_folders(folder, systems))
         if not errors:
             validate_definitions(systems, mappings)
-    except MedmostError as refusal:
-        print_error(refusal)
-        raise typer.Exit(2) from refusal
+    except MedmostError as rejection:
+        print_error(rejection)
+        raise typer.Exit(2) from rejection
     for error in errors:
         print_error(error)
     if errors:

@@ -43,13 +43,13 @@ def create_notifier(config: Config, database: Database, context: Context) -> Not
         night=config.notices.night,
         load_preferences=lambda: database.read(lambda tx: silences.read(tx, context.cipher)),
         titles={name: mapping.kind.title for name, mapping in context.mappings.items()},
-        ways=config.notices.ways,
+        url_templates=config.notices.url_templates,
         ca=config.notices.ca,
         destinations=Destinations(
             hosts=config.notices.hosts,
             configured=(
                 *(url for person in config.contacts.people for url in person.urls),
-                *sample_urls(config.notices.ways),
+                *sample_urls(config.notices.url_templates),
             ),
             stand=config.environment.name == "stand",
         ),

@@ -206,10 +206,10 @@ class Notifier:
         night: str = "",
         load_preferences: Callable[[], Awaitable[NotifyPreferences]] = _no_preferences,
         destinations: Destinations = PUBLIC_HOSTS,
-        ways: UrlTemplates = MappingProxyType({}),
+        url_templates: UrlTemplates = MappingProxyType({}),
         ca: str = "",
     ) -> None:
-        self._url_templates, self._ca = ways, ca
+        self._url_templates, self._ca = url_templates, ca
         self._logged_failures: dict[tuple[tuple[int, int], str], str] = {}
         self._contacts, self._night, self._lang = contacts, night, lang
         self._load_preferences, self._preferences = load_preferences, NO_PREFERENCES

@@ -100,7 +100,7 @@ async def show_rules(app: App, _: ShowRules) -> Rules:
         night=settings.night,
         heartbeat=bool(settings.heartbeat),
         lang=settings.lang,
-        ways=list(settings.ways),
+        ways=list(settings.url_templates),
     )
 
 
@@ -111,7 +111,7 @@ async def save_contact(app: App, request: SaveContact) -> dict[str, str]:
         Refused: MM-NTF-CONTACT if an address, duty window, event, kind or system is invalid.
     """
     person, actor = _validate_contact(app, request), request.actor
-    for url in with_method_urls(person, app.config.notices.ways).urls:
+    for url in with_method_urls(person, app.config.notices.url_templates).urls:
         await _check_destination(app, url)
 
     def write(tx: Transaction) -> None:
@@ -249,10 +249,10 @@ def _validate_contact(app: App, request: SaveContact) -> ConsoleContact:
             _("`{scheme}…` cannot be used: enter an Apprise URL such as mailtos://…").format(scheme=scheme),
             "urls",
         )
-    if not with_method_urls(person, app.config.notices.ways).urls:
+    if not with_method_urls(person, app.config.notices.url_templates).urls:
         raise _contact_error(
             _("enter an email address, a Telegram chat, a phone number or another address"),
-            next(iter(app.config.notices.ways), "urls"),
+            next(iter(app.config.notices.url_templates), "urls"),
         )
     if any(parse(window) is None for window in person.duty) or person.after < 0:
         raise _contact_error(
@@ -274,7 +274,7 @@ def _parse_contact_methods(app: App, request: SaveContact) -> dict[str, str]:
         text = getattr(request, method).strip()
         if not text:
             continue
-        if method not in app.config.notices.ways:
+        if method not in app.config.notices.url_templates:
             raise _contact_error(
                 _("notices.{method} is not configured, so this contact method cannot be used").format(
                     method=method

@@ -100,8 +100,8 @@ async def confirm_withdrawal(request: WebRequest, ports: Ports, pair: Id) -> Red
 
 
 async def _release(request: WebRequest, ports: ConsolePorts, operation: ReleasePair) -> Redirect:
-    said = "held_again" if operation.exit_code(await ports.run(operation)) else "released"
-    return Redirect(return_address(request, f"/pairs/{operation.pair}", said=said), status_code=303)
+    confirmation = "held_again" if operation.exit_code(await ports.run(operation)) else "released"
+    return Redirect(return_address(request, f"/pairs/{operation.pair}", said=confirmation), status_code=303)
 
 
 @post("/pairs/{pair:int}/follow", include_in_schema=False, opt=WORK, status_code=303)

@@ -163,7 +163,7 @@ def _link(work: WorkingSet, link: StoredLink, display: Callable[[str], str]) -> 
         created_at=link.created_at,
         suspended_at=link.suspended_at if link.suspension else None,
         ended_at=link.revoked_at,
-        reason=Message.of(link.suspension).as_dict() if link.suspension else link.refusal,
+        reason=Message.of(link.suspension).as_dict() if link.suspension else link.rejection,
         differing=differing_attributes(work.tx, work.context, link),
     )
 

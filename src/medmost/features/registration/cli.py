@@ -82,7 +82,7 @@ def _prompt_for_missing(installation: Installation, status: RegistrationStatus) 
     from medmost.features.registration.service import apply_answers
 
     err.print(localized(_("Press Enter to skip a value and set it later.")))
-    keys = [key for step in status.steps if not step.done for key in step.asks]
+    keys = [key for step in status.steps if not step.done for key in step.questions]
     for key in keys:
         value = _prompt(BY_KEY[key])
         if value is None:

@@ -29,7 +29,7 @@ class AccessStep(msgspec.Struct, frozen=True, kw_only=True):
     en: str
     todo_ru: str
     todo_en: str
-    asks: tuple[str, ...] = ()
+    questions: tuple[str, ...] = msgspec.field(default=(), name="asks")
     required: bool = True
 
 
@@ -158,7 +158,7 @@ def _emias_steps(installation: Installation) -> list[AccessStep]:
     return [
         step
         for step in steps
-        if step.code == "EMIAS-ADDRESS" or any(key.partition(".")[2] in needed for key in step.asks)
+        if step.code == "EMIAS-ADDRESS" or any(key.partition(".")[2] in needed for key in step.questions)
     ]
 
 
@@ -190,7 +190,9 @@ def _is_real_address(address: str) -> bool:
     return bool(host) and not host.endswith(".invalid")
 
 
-def _step(code: str, done: bool, title: Message, todo: Message, *asks: str) -> AccessStep:
+def _step(code: str, done: bool, title: Message, todo: Message, *questions: str) -> AccessStep:
     ru, en = title.map(apply_system_titles)
     todo_ru, todo_en = todo.map(apply_system_titles)
-    return AccessStep(code=code, done=done, ru=ru, en=en, todo_ru=todo_ru, todo_en=todo_en, asks=asks)
+    return AccessStep(
+        code=code, done=done, ru=ru, en=en, todo_ru=todo_ru, todo_en=todo_en, questions=questions
+    )

@@ -130,7 +130,7 @@ def recorded_profile(trial: Trial) -> Profile:
 
 def _add_counts(count: Count, row: dict[str, Any]) -> None:
     count.of += row["compared"]
-    count.ours += row["medmost"] + row["undecided"]
+    count.medmost_errors += row["medmost"] + row["undecided"]
     count.people += row["gosuslugi"] + row["emias"]
 
 
@@ -161,7 +161,7 @@ def evaluate(tx: Transaction, context: Context, gate: GateSettings, kind: str) -
         mapping=trial.mapping[:12],
         opened_to=trial.reached,
         compared=statistics.whole.of,
-        ours=statistics.whole.ours,
+        ours=statistics.whole.medmost_errors,
         people=statistics.whole.people,
         settings_changed=profile != profile_of(gate, context.declared_kind(kind)),
     )

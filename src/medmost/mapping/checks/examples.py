@@ -193,8 +193,8 @@ def _distinguishable(first: Any, second: Any) -> tuple[Any, Any]:
 def _attempt(convert: Any, value: Any) -> Any:
     try:
         return _Rejected("") if isinstance(value, _Rejected) else convert(value)
-    except BadValue as unfit:
-        return _Rejected(unfit.allowed)
+    except BadValue as error:
+        return _Rejected(error.allowed)
     except (
         TypeError,
         ValueError,

@@ -34,7 +34,7 @@ class DocumentContents(msgspec.Struct, frozen=True, kw_only=True):
     message: str = ""  # the ID of the last message that submitted it to РЭМД
     taken: bool = False  # РЭМД acknowledged that message and will send a result
     emdr_id: str = ""  # the registry number in РЭМД
-    said: str = ""  # the reason why РЭМД rejected it
+    rejection: str = msgspec.field(default="", name="said")  # the reason why РЭМД rejected it
     number_taken: bool = False  # РЭМД has a different document with this version number
 
 

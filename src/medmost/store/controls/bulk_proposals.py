@@ -106,7 +106,9 @@ def migrate_free_text(tx: Transaction, cipher: Cipher) -> None:
     """Encrypt the free text of proposals that were created before per-patient keys existed."""
     for row in tx.execute(f"SELECT {_COLUMNS} FROM bulk ORDER BY id").fetchall():
         proposal = _from_row(cipher, row)
-        if proposal.words is None or (proposal.how.keys() & set(FREE_TEXT_KEYS) and not proposal.words.ways):
+        if proposal.words is None or (
+            proposal.how.keys() & set(FREE_TEXT_KEYS) and not proposal.words.key_paths
+        ):
             _encrypt_free_text(tx, cipher, proposal)
             update_body(tx, cipher, proposal)
 

@@ -79,8 +79,8 @@ def ref_states(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> di
         "WHERE alias.kind = ? AND alias.side = ? AND alias.ref IN (?…)"
     )
     return {
-        ref: RefState((pair, gone_version), level, tracked=bool(followed))
-        for ref, pair, gone_version, level, followed in query_in(tx, query, (kind, side), refs)
+        ref: RefState((pair, gone_version), in_sync, tracked=bool(followed))
+        for ref, pair, gone_version, in_sync, followed in query_in(tx, query, (kind, side), refs)
     }
 
 

@@ -205,7 +205,9 @@ def _prepare_write(claim: Claim, merged: MergeResult) -> OutboundRequest | None:
     planned = merged.writes[side]
     state = pair.side(side)
     mapping = work.context.mappings[pair.kind]
-    if side not in mapping.kind.ours and detect_ping_pong(pair, mapping.kind, side, planned, work.now):
+    if side not in mapping.kind.sole_writer_sides and detect_ping_pong(
+        pair, mapping.kind, side, planned, work.now
+    ):
         work.emit_event("refused", side.value, pair.kind, CHURN)
         claim.finish()
         return None

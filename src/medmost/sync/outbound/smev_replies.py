@@ -70,7 +70,7 @@ def apply_reply(tx: Transaction, context: Context, response: Smev3Response) -> b
 
     Return whether anything changed. Processing the same rejection again has no effect.
     """
-    is_new_rejection = response.refusal and inbox.store_webhook_ids(
+    is_new_rejection = response.rejection and inbox.store_webhook_ids(
         tx, REJECTED_EVENTS, [response.to], context.clock.now()
     )
     key = (
@@ -80,7 +80,7 @@ def apply_reply(tx: Transaction, context: Context, response: Smev3Response) -> b
     )
     if key is None:
         return False
-    rejection = response.refusal
+    rejection = response.rejection
     error = Refused(
         "MM-SMEV-REFUSED",
         _("the portal rejected the status update for the service request"),

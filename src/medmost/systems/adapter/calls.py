@@ -250,8 +250,8 @@ class RequestBuilder:
         )
         try:
             return await self._http.call(call)
-        except Refused as refusal:
-            if refusal.said not in self._empty_codes:
+        except Refused as rejection:
+            if rejection.said not in self._empty_codes:
                 raise
             return SystemResponse(self.side, NO_CONTENT, {}, b"")
 

@@ -142,10 +142,10 @@ class DeclarativeSystem:
                 values=values,
                 ok=config.expected_statuses,
             )
-        except Refused as refusal:  # a system may report this with an error code and any status
-            if refusal.said in map(str, config.gone):
+        except Refused as rejection:  # a system may report this with an error code and any status
+            if rejection.said in map(str, config.gone):
                 return await self._tombstone(kind, ref, None, until)
-            if refusal.said in map(str, config.missing):
+            if rejection.said in map(str, config.missing):
                 return None
             raise
         if response.status in config.gone:
@@ -205,8 +205,8 @@ class DeclarativeSystem:
                 values=values,
                 ok=config.expected_statuses,
             )
-        except Refused as refusal:
-            if refusal.said in map(str, (*config.missing, *config.gone)):
+        except Refused as rejection:
+            if rejection.said in map(str, (*config.missing, *config.gone)):
                 return None
             raise
         missing = response.status in (*config.missing, *config.gone)
@@ -316,11 +316,11 @@ class DeclarativeSystem:
         """Return the document with resolved references. A visit's slot that does not exist is not free."""
         try:
             return await self._references.written(write.doc, write.base, until)
-        except Refused as refusal:
-            reference = self._system.ids.get(refusal.field or "")
+        except Refused as rejection:
+            reference = self._system.ids.get(rejection.field or "")
             is_slot = write.kind == "visit" and reference is not None and isinstance(reference.shows, dict)
-            if is_slot and refusal.field != "patient" and refusal.means == "unknown_parent":
-                refusal.means = "slot_taken"
+            if is_slot and rejection.field != "patient" and rejection.means == "unknown_parent":
+                rejection.means = "slot_taken"
             raise
 
     async def _write(self, write: Write, until: float) -> Observation | Accepted:

@@ -45,7 +45,7 @@ class Smev3Response(msgspec.Struct, frozen=True):
 
     id: str
     to: str
-    refusal: str = ""
+    rejection: str = ""
 
 
 class Smev3:

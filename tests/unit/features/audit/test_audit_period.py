@@ -52,7 +52,7 @@ def test_report_draws_shares_and_trend(tmp_path: Path) -> None:
     (bar,) = bars(report)
     assert (bar.level, bar.known, bar.found) == (98.68, 1.32, 0.0)
     trend: Any = line(runs)
-    assert (trend.findings, trend.level, trend.most, trend.least_level) == (
+    assert (trend.findings, trend.level, trend.most, trend.min_share) == (
         "0.0,0.0 600.0,120.0",
         "0.0,120.0 600.0,0.0",
         10,

@@ -87,7 +87,7 @@ async def test_rejection_is_stored_and_cleared_by_correcting_the_record(tmp_path
         await register.work("VALIDATION_ERROR", "У1-21")
         assert await env.states("result") == {"refused": 1}
         (rejected,) = await in_state(env, DocumentState.REFUSED)
-        assert "У1-21" in rejected.contents.said
+        assert "У1-21" in rejected.contents.rejection
         env.emias.edit("result", ref, conclusion="Исправлено")
         await deliver(env)
         await sign_all(env, tmp_path)

@@ -110,7 +110,7 @@ async def test_withdrawal_cancels_a_row_that_waits_for_emias(clinic: Clinic) -> 
     )
     await end(clinic)
     assert await link_waiting(clinic.app) == 0
-    assert ((await clinic.stored(2)).refusal or {})["code"] == WITHDRAWN
+    assert ((await clinic.stored(2)).rejection or {})["code"] == WITHDRAWN
 
 
 async def test_withdrawal_survives_a_rollback_that_loses_the_link(clinic: Clinic, tmp_path: Path) -> None:

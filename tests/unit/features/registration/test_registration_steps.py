@@ -218,7 +218,7 @@ def test_loopback_addresses_select_the_simulator_environment(new_installation: I
 
 def test_data_controller_is_requested_but_optional(new_installation: Installation) -> None:
     step = next(step for step in registration_status(new_installation).steps if step.code == "OPERATOR")
-    assert (step.done, step.required, step.asks) == (False, False, ("legal.operator",))
+    assert (step.done, step.required, step.questions) == (False, False, ("legal.operator",))
     progress = apply_answers(new_installation, {"legal.operator": "ООО «Ромашка», Москва"})
     assert next(step.done for step in progress.steps if step.code == "OPERATOR")
     assert new_installation.value("medmost.toml", "legal", "operator") == "ООО «Ромашка», Москва"

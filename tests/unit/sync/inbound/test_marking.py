@@ -165,7 +165,7 @@ async def test_new_wording_does_not_replace_a_signed_document(tmp_path: Path) ->
     clinic = Clinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         await deliver_in_earlier_wording(clinic, env)
-        env.context.mappings["result"] = env.context.mappings["result"].with_kind(ours=(G,))
+        env.context.mappings["result"] = env.context.mappings["result"].with_kind(sole_writer_sides=(G,))
         await repair(env, "r")
         await env.synchronize()
         assert (len(env.gosuslugi.written("result")), await differences(env)) == (1, [])

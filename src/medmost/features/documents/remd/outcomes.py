@@ -47,7 +47,9 @@ def mark_sent(
         origin = write.origin or next(
             (version.contents.origin for version in versions if version.contents.origin), None
         )
-        contents = msgspec.structs.replace(contents, record=write.doc, origin=origin, key=write.key, said="")
+        contents = msgspec.structs.replace(
+            contents, record=write.doc, origin=origin, key=write.key, rejection=""
+        )
     return _transition(tx, context, document, DocumentState.SENT, contents)
 
 
@@ -93,7 +95,7 @@ def store_response(
         contents = msgspec.structs.replace(current.contents, taken=True)
         return _transition(tx, context, current, current.state, contents)
     reason = "" if response.error is None else getattr(response.error, "reason", response.error.ru)
-    contents = msgspec.structs.replace(current.contents, emdr_id=response.emdr_id, said=reason)
+    contents = msgspec.structs.replace(current.contents, emdr_id=response.emdr_id, rejection=reason)
     if response.error is not None and response.error.code == BAD_SIGNATURE:
         contents = msgspec.structs.replace(contents, by_doctor=None, by_organization=None)
     if response.error is not None and response.error.code == NUMBER_TAKEN:

@@ -35,7 +35,6 @@ from medmost.sync.pairs.context import Context
 from medmost.systems.settings import FerSettings
 from medmost.systems.soap.envelope import IncomingCall, Templates, build_envelope
 
-E = Side.EMIAS
 SLOTS_PER_SCHEDULE, SCHEDULES_PER_CLINIC, CALLS = 280, 10, 300
 """Slots per schedule (two weeks), schedules per clinic, and requests per benchmark."""
 POLICY = "7756410834100001"
@@ -125,7 +124,11 @@ def _observations(context: Context, kind: str, records: Sequence[Fields], start:
     example = {field.name: field.example for field in mapping.rule.fields}
     return [
         Observation(
-            side=E, kind=kind, ref=f"{kind}-{index}", version=1, doc=mapping.write(E, example | fields, None)
+            side=Side.EMIAS,
+            kind=kind,
+            ref=f"{kind}-{index}",
+            version=1,
+            doc=mapping.write(Side.EMIAS, example | fields, None),
         )
         for index, fields in enumerate(records, start)
     ]

@@ -18,11 +18,11 @@ import psycopg
 from benchmarks.city.database import Server, postgresql
 from benchmarks.city.installation import Installation
 from benchmarks.city.population import Population, document, policy_number
-from benchmarks.city.systems import E, G
 from benchmarks.measure import Row, Size, Wanted
 from benchmarks.postgresql import temporary_database
 from benchmarks.service import running, temporary_city, today
 from medmost.crypto.patient_keys import key_path_of
+from medmost.domain.record import Side
 
 LATENCY_SECONDS = 0.1
 TIMEOUT_SECONDS = 600
@@ -59,10 +59,10 @@ def patients(size: Size, wanted: Wanted) -> Iterator[Row]:
 
 
 def _add_results(city: Installation, people: Iterable[int]) -> None:
-    results, template = city.systems[E].collections["result"], Population(1, today())
+    results, template = city.systems[Side.EMIAS].collections["result"], Population(1, today())
     for person in people:
         fields = template.fields("result", len(results)) | {"policy_number": policy_number(person)}
-        results.put(document("result", E, fields))
+        results.put(document("result", Side.EMIAS, fields))
 
 
 async def _bulk(city: Installation, server: Server, size: Size) -> list[Row]:
@@ -83,9 +83,9 @@ async def _bulk(city: Installation, server: Server, size: Size) -> list[Row]:
         ]
         if name == "import":
             fields = city.population.fields("policy", 0) | {"policy_number": policy_number(size.links)}
-            city.systems[E].collections["policy"].put(document("policy", E, fields), 0)
+            city.systems[Side.EMIAS].collections["policy"].put(document("policy", Side.EMIAS, fields), 0)
             await city.command("sync", "--kind", "policy")
-    if (created := len(city.systems[G].collections["result"])) != 2 * size.links:
+    if (created := len(city.systems[Side.GOSUSLUGI].collections["result"])) != 2 * size.links:
         raise RuntimeError(f"{created} of {2 * size.links} results were created")
     return rows
 
@@ -101,7 +101,7 @@ async def _link(city: Installation, _: Server, size: Size) -> list[Row]:
             system.latency_seconds = system.read_latency_seconds = LATENCY_SECONDS
         started_at = time.monotonic()
         await service.request("link.import", rows=[row])
-        while len(city.systems[G].collections["result"]) < size.history:
+        while len(city.systems[Side.GOSUSLUGI].collections["result"]) < size.history:
             service.check_running()
             await asyncio.sleep(0.05)
         return [Row(name="patients.link", value=round(time.monotonic() - started_at, 2), unit="s")]

@@ -11,8 +11,8 @@ from aiohttp import hdrs, web
 from yarl import URL
 
 from benchmarks.city.population import Population, mappings
-from benchmarks.city.systems import E, System
-from medmost.domain.record import Doc
+from benchmarks.city.systems import System
+from medmost.domain.record import Doc, Side
 from medmost_demo.fhir_clinic import BATCH_SIZE, ORDER, Known, put_all, resources
 
 CONNECTION_HEADERS = (hdrs.CONTENT_ENCODING, hdrs.CONTENT_LENGTH, hdrs.TRANSFER_ENCODING)
@@ -22,7 +22,7 @@ class FhirSource(System):
     """A replacement for EMIAS. The server at `url` gets all records at startup, and changes by `publish`."""
 
     def __init__(self, folder: Path, population: Population, url: str) -> None:
-        super().__init__(folder, E, population)
+        super().__init__(folder, Side.EMIAS, population)
         self._url = url
         self._known: Known = {}
 

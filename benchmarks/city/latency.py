@@ -21,8 +21,7 @@ from benchmarks.city.database import Server, postgresql
 from benchmarks.city.installation import Installation, installed
 from benchmarks.city.phases import WAIT_SECONDS, Phases, until
 from benchmarks.city.population import DAY, PER_PERSON, RealisticPopulation, mappings
-from benchmarks.city.systems import G
-from medmost.domain.record import Doc
+from medmost.domain.record import Doc, Side
 
 INTERVAL_SECONDS = 0.25
 IDLE_RESULTS = 100
@@ -39,11 +38,11 @@ class Probe:
             n for n in count(population.count("result")) if population.is_synchronized("result", n)
         )
         self._arrivals: dict[str, asyncio.Event] = {}
-        city.systems[G].on_write = self._on_write
+        city.systems[Side.GOSUSLUGI].on_write = self._on_write
 
     def _on_write(self, kind: str, doc: Doc) -> None:
         if kind == "result":
-            name = mappings()[kind].read_field("document_id", G, doc).fields["document_id"]
+            name = mappings()[kind].read_field("document_id", Side.GOSUSLUGI, doc).fields["document_id"]
             if arrival := self._arrivals.pop(name, None):
                 arrival.set()
 
@@ -85,7 +84,7 @@ async def measure(folder: Path, server: Server, args: argparse.Namespace) -> Non
         # The service may close an idle connection just as a webhook reuses it.
         aiohttp.ClientSession(connector=aiohttp.TCPConnector(force_close=True)) as session,
     ):
-        phases, target = Phases(city, population, server, args.workers), city.systems[G]
+        phases, target = Phases(city, population, server, args.workers), city.systems[Side.GOSUSLUGI]
         await phases.read_policies()
         await phases.import_links()
         target.latency_seconds = target.read_latency_seconds = args.response_ms / 1000

@@ -19,9 +19,8 @@ from benchmarks.city.database import Server, numbers
 from benchmarks.city.fhir import FhirSource
 from benchmarks.city.installation import CommandResult, Installation, cpu_seconds, peak_memory_mb
 from benchmarks.city.population import KINDS, RealisticPopulation, document, mappings, policy_number
-from benchmarks.city.systems import E, G
 from benchmarks.service import Service
-from medmost.domain.record import Doc, Fields
+from medmost.domain.record import Doc, Fields, Side
 
 Figures = dict[str, float]
 PEAK_PER_SECOND: Final = 145
@@ -82,15 +81,15 @@ class Phases:
         for person, number in renumbered.items():
             fields = self._population.fields("policy", person) | {"policy_number": number}
             await self._put("policy", fields, person)
-        systems[G].writes.clear()
+        systems[Side.GOSUSLUGI].writes.clear()
         figures = await self._serial_step(self._city.command("sync", "--kind", "policy"), len(renumbered))
-        if (written := systems[G].writes["policy"]) != len(renumbered):
+        if (written := systems[Side.GOSUSLUGI].writes["policy"]) != len(renumbered):
             raise RuntimeError(f"{written} of {len(renumbered)} new policy numbers were delivered")
         return figures
 
     async def migrate(self) -> Figures:
         """Migrate the remaining records. The migration includes its audit."""
-        city, target = self._city, self._city.systems[G]
+        city, target = self._city, self._city.systems[Side.GOSUSLUGI]
         for system in city.systems.values():
             system.calls.clear()
             system.writes.clear()
@@ -125,7 +124,7 @@ class Phases:
         return figures | self._sizes()
 
     def _check_copies(self) -> None:
-        population, target = self._population, self._city.systems[G]
+        population, target = self._population, self._city.systems[Side.GOSUSLUGI]
         for kind in KINDS:
             expected = sum(population.is_synchronized(kind, n) for n in range(population.count(kind)))
             collection = target.collections[kind]
@@ -258,7 +257,7 @@ class Phases:
 
     async def _send_changes(self, session: aiohttp.ClientSession) -> Figures:
         """Close slots and add results in EMIAS, announce each by webhook, and wait for its delivery."""
-        population, target = self._population, self._city.systems[G]
+        population, target = self._population, self._city.systems[Side.GOSUSLUGI]
         total = max(MIN_CHANGES, round(self._pairs * DAILY_CHANGES_PER_PAIR))
         results = (
             number
@@ -273,7 +272,7 @@ class Phases:
             for position, (kind, number) in enumerate(changes):
                 await asyncio.sleep(max(0.0, started_at + position / PEAK_PER_SECOND - time.monotonic()))
                 group.create_task(self.change(session, kind, number))
-        if isinstance(self._city.systems[E], FhirSource):
+        if isinstance(self._city.systems[Side.EMIAS], FhirSource):
             await self._city.command("sync", codes=(0, 1))
 
         async def is_delivered() -> bool:
@@ -288,8 +287,8 @@ class Phases:
 
     async def _put(self, kind: str, fields: Fields, id_: int | None = None) -> Doc:
         """Create or replace a record in the clinics' system."""
-        source = self._city.systems[E]
-        doc = source.collections[kind].put(document(kind, E, fields), id_)
+        source = self._city.systems[Side.EMIAS]
+        doc = source.collections[kind].put(document(kind, Side.EMIAS, fields), id_)
         if isinstance(source, FhirSource):
             await source.publish(kind, [doc])
         return doc
@@ -301,7 +300,7 @@ class Phases:
             doc = await self._put(kind, fields | {"status": "busy"}, number)
         else:
             doc = await self._put(kind, fields)
-        if isinstance(self._city.systems[E], FhirSource):
+        if isinstance(self._city.systems[Side.EMIAS], FhirSource):
             return  # the server sends no webhooks
         name, now = mappings()[kind].kind.collection, datetime.now(UTC)
         body = orjson.dumps({"collection": name, "id": doc["id"], "version": doc["version"], "record": doc})

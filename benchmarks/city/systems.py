@@ -23,8 +23,10 @@ from aiohttp.typedefs import Handler
 from benchmarks.city.population import KINDS, MOSCOW, Population, mappings
 from medmost.domain.record import Doc, Side
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
-METADATA_FIELDS: Final = {G: ("редакция", "изменено", "внешнийИд"), E: ("version", "updatedAt", "originId")}
+METADATA_FIELDS: Final = {
+    Side.GOSUSLUGI: ("редакция", "изменено", "внешнийИд"),
+    Side.EMIAS: ("version", "updatedAt", "originId"),
+}
 """The members in which each system returns a record's version, modification time and origin ID."""
 HEADERS: Final = {"Content-Type": "application/json", "X-Environment": "stand"}
 RUSSIAN_TIME: Final = "%d.%m.%Y %H:%M:%S"
@@ -102,7 +104,7 @@ class Collection:
 
 
 def format_time(side: Side, timestamp: float) -> str:
-    if side is G:
+    if side is Side.GOSUSLUGI:
         return datetime.fromtimestamp(timestamp, MOSCOW).strftime(RUSSIAN_TIME)
     return datetime.fromtimestamp(timestamp, UTC).isoformat(timespec="milliseconds")
 
@@ -110,7 +112,7 @@ def format_time(side: Side, timestamp: float) -> str:
 def _parse_time(side: Side, text: str | None) -> int:
     if not text:
         return 0
-    if side is G:
+    if side is Side.GOSUSLUGI:
         return int(datetime.strptime(text, RUSSIAN_TIME).replace(tzinfo=MOSCOW).timestamp() * 1e6)
     return int(datetime.fromisoformat(text).timestamp() * 1e6)
 
@@ -134,12 +136,12 @@ class System:
         self._by_name = {mappings()[kind].kind.collection: item for kind, item in self.collections.items()}
         for kind in KINDS:
             for number in range(population.count(kind)):
-                if side is E or population.is_copied(kind, number):
+                if side is Side.EMIAS or population.is_copied(kind, number):
                     doc = population.record(kind, side, number)
                     self.collections[kind].put(doc, at=population.modified_at(kind, number))
 
     def application(self) -> web.Application:
-        root, separator = ("/api/exchange/v1", "/") if self.side is G else ("/api/v1", ":")
+        root, separator = ("/api/exchange/v1", "/") if self.side is Side.GOSUSLUGI else ("/api/v1", ":")
         records = root + "/{collection:[a-z]+}"
         token = {"accessTkn": "city", "expiresIn": 86400, "access_token": "city", "expires_in": 86400}
         application = web.Application(client_max_size=2**24, middlewares=[self._delay])
@@ -168,7 +170,7 @@ class System:
     ) -> web.Response:
         self.listed += len(rows)
         now = format_time(self.side, time.time())
-        if self.side is G:
+        if self.side is Side.GOSUSLUGI:
             return _json({"content": rows, "total": total, "size": size, "время": now})
         return _json({"items": rows, "nextPageToken": token and str(token), "serverTime": now})
 
@@ -190,7 +192,9 @@ class System:
     async def _read(self, request: web.Request) -> web.Response:
         rows = self._collection(request).where("id", int(request.match_info["id"]))
         return (
-            _json(rows[0]) if rows else web.Response(status=204 if self.side is G else 404, headers=HEADERS)
+            _json(rows[0])
+            if rows
+            else web.Response(status=204 if self.side is Side.GOSUSLUGI else 404, headers=HEADERS)
         )
 
     async def _write(self, request: web.Request) -> web.Response:
@@ -200,7 +204,9 @@ class System:
 
     async def _write_batch(self, request: web.Request) -> web.Response:
         collection = self._collection(request)
-        request_key, response_key = ("operations", "results") if self.side is G else ("items", "items")
+        request_key, response_key = (
+            ("operations", "results") if self.side is Side.GOSUSLUGI else ("items", "items")
+        )
         results = [
             {
                 "status": 200 if "id" in item else 201,

@@ -28,7 +28,6 @@ from support.memory.app import MemoryEnv, mappings, memory_env
 
 pytestmark = pytest.mark.slow
 Workers = tuple[MemoryEnv, MemoryEnv]
-G, E = Side.GOSUSLUGI, Side.EMIAS
 
 
 @pytest.fixture
@@ -98,7 +97,7 @@ async def test_different_records_are_created_concurrently(
     workers: Workers, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     works = [
-        ingest(worker, "slot", E, name, sample("slot", E, schedule_id=name))
+        ingest(worker, "slot", Side.EMIAS, name, sample("slot", Side.EMIAS, schedule_id=name))
         for worker, name in zip(workers, "12", strict=True)
     ]
     assert await race(workers, monkeypatch, *works) == [True, True]
@@ -106,22 +105,26 @@ async def test_different_records_are_created_concurrently(
 
 
 @pytest.mark.parametrize(("kind", "changes"), [("slot", {}), ("visit", {"status": "cancelled"})])
-@pytest.mark.parametrize("second_side", [G, E], ids=["both copies", "the same record"])
+@pytest.mark.parametrize("second_side", [Side.GOSUSLUGI, Side.EMIAS], ids=["both copies", "the same record"])
 async def test_concurrent_workers_create_one_pair(
     workers: Workers, monkeypatch: pytest.MonkeyPatch, kind: str, changes: dict[str, str], second_side: Side
 ) -> None:
     """The key of a canceled visit is not live, so no unique index protects it."""
     works = [
         ingest(worker, kind, side, side.value, sample(kind, side, **changes))
-        for worker, side in zip(workers, (E, second_side), strict=True)
+        for worker, side in zip(workers, (Side.EMIAS, second_side), strict=True)
     ]
     await race(workers, monkeypatch, *works)
-    assert await refs_of_pairs(workers[0]) == [("gosuslugi" if second_side is G else None, "emias")]
+    assert await refs_of_pairs(workers[0]) == [
+        ("gosuslugi" if second_side is Side.GOSUSLUGI else None, "emias")
+    ]
 
 
 async def test_record_without_a_key_gets_one_pair(workers: Workers, monkeypatch: pytest.MonkeyPatch) -> None:
     await race(
-        workers, monkeypatch, *(ingest(worker, "slot", E, "1", {"status": "FREE"}) for worker in workers)
+        workers,
+        monkeypatch,
+        *(ingest(worker, "slot", Side.EMIAS, "1", {"status": "FREE"}) for worker in workers),
     )
     assert await refs_of_pairs(workers[0]) == [(None, "1")]
 
@@ -132,7 +135,7 @@ async def test_delivering_a_create_takes_no_exclusive_lock(workers: Workers, url
         other.execute(
             f"SELECT pg_advisory_xact_lock_shared({WRITE_LOCK})"
         )  # another writer's open transaction
-        first.emias.put("organization", sample("organization", E))
+        first.emias.put("organization", sample("organization", Side.EMIAS))
         async with asyncio.timeout(30):
             await first.synchronize()
     assert await first.states("organization") == {"level": 1}
@@ -189,7 +192,7 @@ async def test_old_release_can_share_the_database_until_it_is_excluded(url: str,
         async with memory_env(tmp_path, database=database) as worker:
             await database.use_compact_format()
             assert not await database.write(
-                ingest(worker, "slot", E, "1", sample("slot", E, schedule_id="1"))
+                ingest(worker, "slot", Side.EMIAS, "1", sample("slot", Side.EMIAS, schedule_id="1"))
             )
             cipher, author = worker.context.cipher, rotation.RotationAuthor("officer", "main", 1.0)
             with pytest.raises(Fatal, match="earlier release"):
@@ -198,7 +201,9 @@ async def test_old_release_can_share_the_database_until_it_is_excluded(url: str,
                 )
             old.execute("SELECT pg_advisory_unlock_all()")
             await database.use_compact_format()
-            assert await database.write(ingest(worker, "slot", E, "2", sample("slot", E, schedule_id="2")))
+            assert await database.write(
+                ingest(worker, "slot", Side.EMIAS, "2", sample("slot", Side.EMIAS, schedule_id="2"))
+            )
             assert [body[:1] == compression.MARKER for body in await database.read(bodies)] == [False, True]
         assert old.execute("SELECT obj_description('alembic_version'::regclass) > '0034'").fetchone() == (
             True,

@@ -15,7 +15,7 @@ import psycopg
 import pytest
 
 from medmost.domain.errors import Unusable
-from medmost.domain.record import BOTH, Side
+from medmost.domain.record import Side
 from medmost.features.checks.standbys import check_standbys
 from medmost.store import settings, switchover
 from medmost.store.backends.postgresql import WRITE_LOCK, PostgresqlDatabase
@@ -43,7 +43,6 @@ from support.memory.systems import MemorySystem, both_systems
 from support.standby import PRIMARY, STANDBY, Cluster, cluster
 
 pytestmark = pytest.mark.slow
-G, E = BOTH
 
 
 @pytest.fixture
@@ -63,18 +62,18 @@ async def test_a_promoted_standby_loses_and_duplicates_no_write(servers: Cluster
     systems = both_systems()
     async with process(servers.url, tmp_path, systems) as here:
         await register_patients(here)
-        cancelled = here.emias.put("visit", visit(E, ANNA, 9))
+        cancelled = here.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
         await here.synchronize()
         servers.stop_replication()
-        here.gosuslugi.put("visit", visit(G, ANNA, 10))
-        here.emias.put("visit", visit(E, ANNA, 9, "cancelled"), cancelled)
+        here.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 10))
+        here.emias.put("visit", visit(Side.EMIAS, ANNA, 9, "cancelled"), cancelled)
         here.emias.put("result", result(BORIS, "delivered"))
         await here.synchronize()
         assert await withdraw_durably(here.context, here.database, 3, "citizen")
         servers.fail_over()
         with pytest.raises(Unusable, match="MM-STATE-ROLLBACK"):
             await here.database.write(pairs.next_id)
-    here.gosuslugi.put("visit", visit(G, BORIS, 11))
+    here.gosuslugi.put("visit", visit(Side.GOSUSLUGI, BORIS, 11))
     here.emias.put("result", result(VERA, "after-withdrawal"))
     before = {side: len(system.written()) for side, system in systems.items()}
 
@@ -85,8 +84,8 @@ async def test_a_promoted_standby_loses_and_duplicates_no_write(servers: Cluster
         await release_stops(here)
         await here.synchronize()
         expected = [(ANNA, 9, "cancelled"), (ANNA, 10, "booked"), (BORIS, 11, "booked")]
-        assert visits(here, G) == visits(here, E) == expected
-        assert results(here, G) == [("delivered", BORIS)]
+        assert visits(here, Side.GOSUSLUGI) == visits(here, Side.EMIAS) == expected
+        assert results(here, Side.GOSUSLUGI) == [("delivered", BORIS)]
         assert [len(system.written()) - before[side] for side, system in systems.items()] == [0, 1]
         assert await here.states("visit") == {"level": 3}
     async with process(servers.url, tmp_path, systems) as here:
@@ -103,7 +102,7 @@ async def test_a_switchover_keeps_the_cursors_and_continues_sending(servers: Clu
         assert servers.sql(STANDBY, query) == cursors > 0
         here.emias.put("result", result(BORIS, "after"))
         await here.synchronize()
-        assert (await stops(here), results(here, G)) == ([], [("after", BORIS)])
+        assert (await stops(here), results(here, Side.GOSUSLUGI)) == ([], [("after", BORIS)])
 
 
 @pytest.mark.parametrize("verdict", ["complete", "unproven"])

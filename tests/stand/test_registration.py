@@ -14,7 +14,7 @@ from stand.harness import Client, Reply, running_simulator
 from stand.http_browser import Visitor, new_session
 from stand.registration import INN, OGRN, ORGANIZATION, Applicant, basic
 
-G, E = "/api/partners/v1", "/api/integration/v1/points"
+GOSUSLUGI_API, EMIAS_API = "/api/partners/v1", "/api/integration/v1/points"
 ANNA, BORIS = basic("anna", "Demo-1"), basic("boris", "Demo-1")
 ADMIN, CLERK = basic("integrator", "Demo-1"), basic("registrar", "Demo-1")
 POINT = {"name": "Обмен", "organization": ORGANIZATION}
@@ -44,12 +44,14 @@ def applicant(request: pytest.FixtureRequest, tmp_path: Path) -> Applicant:
 
 async def register_system(client: Client, applicant: Applicant) -> tuple[str, str]:
     """Register an organization and its system, and return the certificate and the API key."""
-    assert (await client.call("PUT", f"{G}/organization", ORGANIZATION, ANNA)).status == 200
-    issued = await client.call("POST", f"{G}/certificates", {"request": applicant.request()}, ANNA)
+    assert (await client.call("PUT", f"{GOSUSLUGI_API}/organization", ORGANIZATION, ANNA)).status == 200
+    issued = await client.call(
+        "POST", f"{GOSUSLUGI_API}/certificates", {"request": applicant.request()}, ANNA
+    )
     assert issued.status == 201, issued.raw.decode()
     system = {"name": "Обмен", "certificate": issued.json["certificate"], "scopes": ["openid"]}
-    assert (await client.call("PUT", f"{G}/systems/OUR_MIS", system, ANNA)).status == 201
-    created = await client.call("POST", f"{G}/systems/OUR_MIS/api-keys", {}, ANNA)
+    assert (await client.call("PUT", f"{GOSUSLUGI_API}/systems/OUR_MIS", system, ANNA)).status == 201
+    created = await client.call("POST", f"{GOSUSLUGI_API}/systems/OUR_MIS/api-keys", {}, ANNA)
     return str(issued.json["certificate"]), str(created.json["api_key"])
 
 
@@ -65,25 +67,25 @@ async def test_registered_system_gets_its_token(gosuslugi: Client, applicant: Ap
     assert granted.status == 200, granted.raw.decode()
     headers = {"Authorization": "Bearer " + granted.json["accessTkn"]}
     assert (await gosuslugi.call("GET", "/api/exchange/v1/policies", headers=headers)).status == 200
-    registration = (await gosuslugi.call("GET", f"{G}/registration", headers=ANNA)).json
+    registration = (await gosuslugi.call("GET", f"{GOSUSLUGI_API}/registration", headers=ANNA)).json
     assert registration["organization"] == ORGANIZATION
     assert [system["missing"] for system in registration["systems"]] == [[]]
     assert key not in str(registration)
     key_id = registration["systems"][0]["api_keys"][0]["id"]
     assert (
-        await gosuslugi.call("DELETE", f"{G}/systems/OUR_MIS/api-keys/{key_id}", headers=ANNA)
+        await gosuslugi.call("DELETE", f"{GOSUSLUGI_API}/systems/OUR_MIS/api-keys/{key_id}", headers=ANNA)
     ).status == 200
     assert (await token(gosuslugi, applicant, certificate, key)).status == 401
 
 
 async def test_empty_system_rejects_every_client(gosuslugi: Client) -> None:
     assert (await gosuslugi.list("policies")).status == 403
-    assert (await gosuslugi.call("GET", f"{G}/registration", headers=ANNA)).json["systems"] == []
+    assert (await gosuslugi.call("GET", f"{GOSUSLUGI_API}/registration", headers=ANNA)).json["systems"] == []
 
 
 async def test_registered_integration_point_gets_its_token(emias: Client) -> None:
-    created = (await emias.call("PUT", f"{E}/our-mis", POINT, ADMIN)).json
-    key = (await emias.call("POST", f"{E}/our-mis/api-keys", {}, ADMIN)).json["api_key"]
+    created = (await emias.call("PUT", f"{EMIAS_API}/our-mis", POINT, ADMIN)).json
+    key = (await emias.call("POST", f"{EMIAS_API}/our-mis/api-keys", {}, ADMIN)).json["api_key"]
     form = {
         "grant_type": "client_credentials",
         "client_id": "our-mis",
@@ -92,17 +94,17 @@ async def test_registered_integration_point_gets_its_token(emias: Client) -> Non
     granted = await emias.call("POST", "/oauth/token", form, {"Content-Type": "application/json"})
     headers = {"Authorization": "Bearer " + granted.json["access_token"], "X-API-Key": key}
     assert (await emias.call("GET", "/api/v1/policies", headers=headers)).status == 200
-    hook = await emias.call("POST", f"{E}/our-mis/webhooks", HOOK, ADMIN)
+    hook = await emias.call("POST", f"{EMIAS_API}/our-mis/webhooks", HOOK, ADMIN)
     assert hook.status == 201
-    repeated = await emias.call("PUT", f"{E}/our-mis", POINT, ADMIN)
+    repeated = await emias.call("PUT", f"{EMIAS_API}/our-mis", POINT, ADMIN)
     assert (repeated.status, repeated.json["client_secret"]["end"]) == (
         200,
         "…" + created["client_secret"][-4:],
     )
-    listed = (await emias.call("GET", E, headers=ADMIN)).json["points"]
+    listed = (await emias.call("GET", EMIAS_API, headers=ADMIN)).json["points"]
     assert [point["webhooks"][0]["url"] for point in listed] == [HOOK["url"]]
     assert created["client_secret"] not in str(listed)
-    new = (await emias.call("POST", f"{E}/our-mis/secret", {}, ADMIN)).json["client_secret"]
+    new = (await emias.call("POST", f"{EMIAS_API}/our-mis/secret", {}, ADMIN)).json["client_secret"]
     old = await emias.call("POST", "/oauth/token", form, {"Content-Type": "application/json"})
     assert old.status == 401
     renewed = await emias.call(
@@ -126,29 +128,31 @@ async def test_registered_integration_point_gets_its_token(emias: Client) -> Non
 async def test_invalid_registration_is_rejected_with_a_reason(
     gosuslugi: Client, path: str, body: Any, headers: dict[str, str], status: int, message: str
 ) -> None:
-    response = await gosuslugi.call("PUT", f"{G}/{path}", body, headers)
+    response = await gosuslugi.call("PUT", f"{GOSUSLUGI_API}/{path}", body, headers)
     assert (response.status, message in response.json["message"]) == (status, True), response.raw.decode()
 
 
 async def test_foreign_or_invalid_mnemonic_is_rejected() -> None:
     async with running_simulator(only="gosuslugi") as simulator:
         client = simulator["gosuslugi"]
-        await client.call("PUT", f"{G}/organization", ORGANIZATION, ANNA)
+        await client.call("PUT", f"{GOSUSLUGI_API}/organization", ORGANIZATION, ANNA)
         conflict = await client.call(
-            "PUT", f"{G}/systems/MEDMOST", {}, ANNA
+            "PUT", f"{GOSUSLUGI_API}/systems/MEDMOST", {}, ANNA
         )  # the simulator's preregistered client
         assert (conflict.status, "другой организации" in conflict.json["message"]) == (409, True)
-        invalid = await client.call("PUT", f"{G}/systems/our", {}, ANNA)
+        invalid = await client.call("PUT", f"{GOSUSLUGI_API}/systems/our", {}, ANNA)
         assert (invalid.status, "Мнемоника" in invalid.json["message"]) == (400, True)
 
 
 async def test_invalid_or_foreign_certificate_request_is_rejected(gosuslugi: Client, tmp_path: Path) -> None:
     applicant = Applicant(tmp_path, gost=False)
-    await gosuslugi.call("PUT", f"{G}/organization", ORGANIZATION, ANNA)
+    await gosuslugi.call("PUT", f"{GOSUSLUGI_API}/organization", ORGANIZATION, ANNA)
     for request, expected in ((applicant.request("1037739877295"), "ОГРН"), ("не запрос", "PEM")):
-        response = await gosuslugi.call("POST", f"{G}/certificates", {"request": request}, ANNA)
+        response = await gosuslugi.call("POST", f"{GOSUSLUGI_API}/certificates", {"request": request}, ANNA)
         assert (response.status, expected in response.json["message"]) == (400, True)
-    response = await gosuslugi.call("PUT", f"{G}/systems/OUR_MIS", {"certificate": "не сертификат"}, ANNA)
+    response = await gosuslugi.call(
+        "PUT", f"{GOSUSLUGI_API}/systems/OUR_MIS", {"certificate": "не сертификат"}, ANNA
+    )
     assert (response.status, "PEM" in response.json["message"]) == (400, True)
 
 
@@ -166,7 +170,7 @@ async def test_invalid_integration_point_is_rejected_with_a_reason(
     path: str, body: Any, headers: dict[str, str], status: int
 ) -> None:
     async with running_simulator(only="emias") as simulator:
-        response = await simulator["emias"].call("PUT", E + path, body, headers)
+        response = await simulator["emias"].call("PUT", EMIAS_API + path, body, headers)
         assert (response.status, bool(response.json["error"]["description"])) == (status, True)
 
 
@@ -174,7 +178,7 @@ async def test_registration_survives_a_restart(tmp_path: Path) -> None:
     applicant, state = Applicant(tmp_path, gost=False), tmp_path / "stand.db"
     async with running_simulator(empty=True, state=state) as simulator:
         certificate, key = await register_system(simulator["gosuslugi"], applicant)
-        created = (await simulator["emias"].call("PUT", f"{E}/our-mis", POINT, ADMIN)).json
+        created = (await simulator["emias"].call("PUT", f"{EMIAS_API}/our-mis", POINT, ADMIN)).json
     async with running_simulator(empty=True, state=state) as simulator:
         assert (await token(simulator["gosuslugi"], applicant, certificate, key)).status == 200
         form = {

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-G, E = "gosuslugi", "emias"
-OTHER = {G: E, E: G}
+GOSUSLUGI, EMIAS = "gosuslugi", "emias"
+OTHER = {GOSUSLUGI: EMIAS, EMIAS: GOSUSLUGI}
 UNSET = "<no baseline>"
 WHOLE_RECORD = "*"
 KEY = "f"  # the key field of every generated record
@@ -67,9 +67,9 @@ MOVES = {
     (True, True): "both moved",
 }
 WINNER = {
-    "gosuslugi": dict.fromkeys((G, E, None), G),
-    "emias": dict.fromkeys((G, E, None), E),
-    "latest": {G: G, E: E, None: E},
+    "gosuslugi": dict.fromkeys((GOSUSLUGI, EMIAS, None), GOSUSLUGI),
+    "emias": dict.fromkeys((GOSUSLUGI, EMIAS, None), EMIAS),
+    "latest": {GOSUSLUGI: GOSUSLUGI, EMIAS: EMIAS, None: EMIAS},
 }
 """Owner -> the side whose timestamp is more than two seconds later -> the winning side."""
 
@@ -104,8 +104,8 @@ def change(
     if spec.style == "grow":
         merged, source = union(state.g or [], state.e or []), spec.source or kind_source
         return FieldResult(
-            to_g=UNSET if covers(state.g, merged) or source == G else merged,
-            to_e=UNSET if covers(state.e, merged) or source == E else merged,
+            to_g=UNSET if covers(state.g, merged) or source == GOSUSLUGI else merged,
+            to_e=UNSET if covers(state.e, merged) or source == EMIAS else merged,
         )
     if moves == (True, True):  # an echo of medmost's own write is not a change
         moves = state.g not in state.late_g, state.e not in state.late_e
@@ -119,7 +119,7 @@ def change(
         return propagate(source, state, moves)
     if spec.style == "forward":
         mover, value, baseline = (
-            (G, state.g, state.baseline_g) if moves[0] else (E, state.e, state.baseline_e)
+            (GOSUSLUGI, state.g, state.baseline_g) if moves[0] else (EMIAS, state.e, state.baseline_e)
         )
         if change_type != "both moved" and spec.owner == mover and value and baseline not in (None, UNSET):
             return propagate(mover, state, moves)
@@ -134,21 +134,21 @@ def change(
         ):
             return FieldResult(to_g=state.e) if state.g is None else FieldResult(to_e=state.g)
         return CONFLICT if spec.owner == "person" else propagate(WINNER[spec.owner][later], state, moves)
-    return propagate(G if change_type == "g moved" else E, state, moves)
+    return propagate(GOSUSLUGI if change_type == "g moved" else EMIAS, state, moves)
 
 
 def propagate(winner: str, state: FieldState, moves: tuple[bool, bool]) -> FieldResult:
     """Copy the winner's value to the other side. If that side changed too, record its value as lost."""
-    if winner == G:
-        return FieldResult(to_e=state.g, lost=(G, state.e) if moves[1] else None)
-    return FieldResult(to_g=state.e, lost=(E, state.g) if moves[0] else None)
+    if winner == GOSUSLUGI:
+        return FieldResult(to_e=state.g, lost=(GOSUSLUGI, state.e) if moves[1] else None)
+    return FieldResult(to_g=state.e, lost=(EMIAS, state.g) if moves[0] else None)
 
 
 def advance(state: FieldState, moves: tuple[bool, bool]) -> FieldResult:
     if state.g is None or (state.g, state.e) in FORWARD:
-        return propagate(E, state, moves)
+        return propagate(EMIAS, state, moves)
     if state.e is None or (state.e, state.g) in FORWARD:
-        return propagate(G, state, moves)
+        return propagate(GOSUSLUGI, state, moves)
     return CONFLICT
 
 
@@ -194,11 +194,11 @@ def merge_record(
     for name, spec, state, result in fields:
         if result is None:
             add_result(out, name, state, follower(spec, state, out[0], out[1], later, kind_source))
-    if clinical and kind_source == E and any(is_superseded(state) for _, _, state, _ in fields):
+    if clinical and kind_source == EMIAS and any(is_superseded(state) for _, _, state, _ in fields):
         for name, spec, state, _ in fields:  # the clinic's correction does not wait for an operator
-            if name in out[1] and (name == KEY or spec.owner == E):
+            if name in out[1] and (name == KEY or spec.owner == EMIAS):
                 del out[1][name]
-                add_result(out, name, state, FieldResult(to_g=state.e, lost=(E, state.g)))
+                add_result(out, name, state, FieldResult(to_g=state.e, lost=(EMIAS, state.g)))
     elif clinical and out[1]:
         return {}, out[1], [], *out[3:]
     return out
@@ -216,9 +216,9 @@ def add_result(out: Outcome, name: str, state: FieldState, result: FieldResult) 
     if result.conflict:
         conflicts[name] = (state.g, state.e)
     if result.to_g is not UNSET:
-        puts.setdefault(G, {})[name] = result.to_g
+        puts.setdefault(GOSUSLUGI, {})[name] = result.to_g
     if result.to_e is not UNSET:
-        puts.setdefault(E, {})[name] = result.to_e
+        puts.setdefault(EMIAS, {})[name] = result.to_e
     if result.lost is not None:
         decided.append((name, *result.lost))
     if result.void:
@@ -242,7 +242,7 @@ def follower(
         return NOTHING
     if state.g == state.e:
         return IN_SYNC
-    target = next((side for side in (G, E) if spec.leader in puts.get(side, ())), None)
+    target = next((side for side in (GOSUSLUGI, EMIAS) if spec.leader in puts.get(side, ())), None)
     if target and state.wanted == UNSET:
         moves = moved(state.g, state.baseline_g), moved(state.e, state.baseline_e)
         return propagate(OTHER[target], state, moves)

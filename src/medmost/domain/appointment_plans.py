@@ -30,7 +30,6 @@ from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import summary_of
 from medmost.translation import Message
 
-G, E = BOTH
 _DOUBTS = HOLDS - {Reason.DUPLICATE} | {Reason.DISPUTED, Reason.DISOWNED}
 
 
@@ -40,7 +39,7 @@ def merge_appointment(pair: Pair, kind: Kind, now: float) -> MergeResult:
 
     Such a rejection stops only the writes to EMIAS, because the portal must still show the clinic's value.
     """
-    is_held = pair.is_rejected_by(E)
+    is_held = pair.is_rejected_by(Side.EMIAS)
     mergeable = replace(pair, rejection=None) if is_held else pair
     flow = Flow.OPEN if _accepts_request(pair, kind) else Flow.READ_ONLY
     is_trivial = (
@@ -55,16 +54,16 @@ def merge_appointment(pair: Pair, kind: Kind, now: float) -> MergeResult:
         plan_single = _plan_portal_record if pair.gosuslugi.presence == Presence.HERE else _plan_clinic_record
         plan_single(pair, kind, situation, now, result)
     if is_held:
-        result.writes.pop(E, None)
+        result.writes.pop(Side.EMIAS, None)
     return result
 
 
 def _accepts_request(pair: Pair, kind: Kind) -> bool:
     """Return whether the mapping allows the portal's change of the appointment to reach EMIAS."""
-    if kind.source is E or pair.emias.presence == Presence.NEVER:
-        return kind.source is not E and E in kind.creates
+    if kind.source is Side.EMIAS or pair.emias.presence == Presence.NEVER:
+        return kind.source is not Side.EMIAS and Side.EMIAS in kind.creates
     return pair.gosuslugi.current is None or not any(
-        kind.field(name).source is E
+        kind.field(name).source is Side.EMIAS
         and name in (pair.gosuslugi.baseline or {})
         and changed(pair.gosuslugi, name)
         for name in kind.decisive_fields
@@ -78,7 +77,10 @@ def _merge_records(pair: Pair, kind: Kind, situation: Situation) -> MergeResult:
     decided = [name for name in governed if _has_pending_decision(pair, name)]
     is_attended = situation.clinic.phase is Phase.ATTENDED  # the portal cannot change any of its fields
     merge_fields(
-        pair, replace(kind, source=E) if is_attended else kind, result, skip=set(governed) - {*decided}
+        pair,
+        replace(kind, source=Side.EMIAS) if is_attended else kind,
+        result,
+        skip=set(governed) - {*decided},
     )
     if kind.clinical and result.conflicts:
         result.writes.clear()
@@ -95,9 +97,9 @@ def _merge_records(pair: Pair, kind: Kind, situation: Situation) -> MergeResult:
             )
         elif differing:
             _show(pair, kind, differing, result)
-            result.writes[G].note = _note(pair, kind, situation)
-    if pair.is_rejected_by(E):
-        result.writes.pop(E, None)
+            result.writes[Side.GOSUSLUGI].note = _note(pair, kind, situation)
+    if pair.is_rejected_by(Side.EMIAS):
+        result.writes.pop(Side.EMIAS, None)
     replace_copy(pair, result)
     return result
 
@@ -133,7 +135,12 @@ def _is_left_to_merge(pair: Pair, kind: Kind, name: str, *, is_contested: bool) 
     """Return whether a field is not propagated, has an omitted value or has its own rule in the mapping."""
     field, clinic_gap = kind.field(name), pair.emias.gap_in(name)
     is_omitted = pair.gosuslugi.gap_in(name) or (clinic_gap and clinic_gap.reason != "missing")
-    return bool(field.only or field.source is G or is_omitted or (is_contested and kind.has_own_owner(name)))
+    return bool(
+        field.only
+        or field.source is Side.GOSUSLUGI
+        or is_omitted
+        or (is_contested and kind.has_own_owner(name))
+    )
 
 
 def _differs(pair: Pair, kind: Kind, name: str) -> bool:
@@ -150,20 +157,22 @@ def _has_pending_decision(pair: Pair, name: str) -> bool:
 def _grant(pair: Pair, kind: Kind, names: list[str], result: MergeResult) -> None:
     """Send the portal's values together, unless the mapping requires a review of one of them."""
     portal, clinic = pair.gosuslugi.current or {}, pair.emias.current or {}
-    reviewed = [name for name in names if G in kind.review and name in kind.review[G].fields]
+    reviewed = [
+        name for name in names if Side.GOSUSLUGI in kind.review and name in kind.review[Side.GOSUSLUGI].fields
+    ]
     for name in reviewed:
         result.conflicts[name] = (portal.get(name), clinic.get(name))
     for name in () if reviewed else names:
-        result.add_write(E, name, portal.get(name))
+        result.add_write(Side.EMIAS, name, portal.get(name))
 
 
 def _show(pair: Pair, kind: Kind, names: list[str], result: MergeResult) -> None:
     """Write the clinic's values to the portal, and record the citizen's values that they replace."""
     portal, clinic = pair.gosuslugi.current or {}, pair.emias.current or {}
     for name in names:
-        result.add_write(G, name, clinic.get(name))
+        result.add_write(Side.GOSUSLUGI, name, clinic.get(name))
         if changed(pair.gosuslugi, name) and not answers.is_own_ending(kind, portal):
-            result.decided.append(AutoResolution(name, E, portal.get(name)))
+            result.decided.append(AutoResolution(name, Side.EMIAS, portal.get(name)))
 
 
 def _note(pair: Pair, kind: Kind, situation: Situation) -> str | None:
@@ -197,17 +206,17 @@ def _plan_portal_record(
         return
     # Without a baseline, the deletion may concern another record that had the same ID.
     is_uncertain = Hold.REASSIGNED in pair.holds or kind.start_field not in (pair.gosuslugi.baseline or {})
-    is_review = is_uncertain or awaits_delete_review(pair, kind, E, now)
+    is_review = is_uncertain or awaits_delete_review(pair, kind, Side.EMIAS, now)
     if is_review and (starts_at(kind, pair.gosuslugi.current or {}) or 0) <= now:
         return
     if is_false_booking and (result.conflicts or situation.has_request):
-        result.writes = {G: _cancellation(kind, answers.CANCELLED_BY_CLINIC)}
+        result.writes = {Side.GOSUSLUGI: _cancellation(kind, answers.CANCELLED_BY_CLINIC)}
         replace_copy(pair, result)
     elif situation.action is Action.END and not is_review:
-        result.writes = {G: PlannedWrite("delete", {})}
+        result.writes = {Side.GOSUSLUGI: PlannedWrite("delete", {})}
         edits = (pair.gosuslugi.current or {}).items()
         result.decided = [
-            AutoResolution(name, E, value) for name, value in edits if changed(pair.gosuslugi, name)
+            AutoResolution(name, Side.EMIAS, value) for name, value in edits if changed(pair.gosuslugi, name)
         ]
     if not is_review:
         result.conflicts.pop(WHOLE_RECORD, None)
@@ -220,18 +229,18 @@ def _plan_clinic_record(
 
     The ordinary rules apply to the deletion of a past visit, and if it is unknown what the portal had.
     """
-    if G in result.writes:
-        result.writes[G].note = pair.note
-    if situation.portal == NONE or Hold.REASSIGNED in pair.holds or kind.source is E:
+    if Side.GOSUSLUGI in result.writes:
+        result.writes[Side.GOSUSLUGI].note = pair.note
+    if situation.portal == NONE or Hold.REASSIGNED in pair.holds or kind.source is Side.EMIAS:
         return
     agreed, declined = last_agreed(kind, pair.emias), pair.current_decline
-    is_review = awaits_delete_review(pair, kind, G, now)
+    is_review = awaits_delete_review(pair, kind, Side.GOSUSLUGI, now)
     if situation.clinic == ENDED:
         if not (is_review and last_agreed(kind, pair.gosuslugi) == ENDED):
             result.conflicts.clear()
     elif situation.action is Action.CANCEL:
         if not is_review and (result.conflicts or declined):  # a record with unseen changes is not deleted
-            result.writes, result.conflicts = {E: _cancellation(kind)}, {}
+            result.writes, result.conflicts = {Side.EMIAS: _cancellation(kind)}, {}
     elif agreed != NONE and (agreed.phase is not Phase.ATTENDED or declined):
         result.writes, result.conflicts = {}, {}
         result.restores_copy = situation.action is not Action.READ_BACK
@@ -243,17 +252,19 @@ def answer_blocked(
     pair: Pair, kind: Kind, reasons: frozenset[Reason], now: float
 ) -> dict[Side, PlannedWrite]:
     """Return the write that keeps a blocked appointment true without disclosing new data."""
-    flow = Flow.SHUT if reasons & _DOUBTS or kind.source is E else Flow.CLOSED
+    flow = Flow.SHUT if reasons & _DOUBTS or kind.source is Side.EMIAS else Flow.CLOSED
     if (situation := assess(pair, kind, flow)) is None:
         return {}
     if situation.action is Action.CANCEL:
-        return {} if _is_removal_reviewed(pair, kind, now) else {E: _cancellation(kind)}
+        return {} if _is_removal_reviewed(pair, kind, now) else {Side.EMIAS: _cancellation(kind)}
     if situation.action in (Action.NOTHING, Action.READ_BACK):
         return {}
     is_booking = situation.portal.phase is Phase.BOOKED
     if situation.clinic == ENDED and is_booking:
-        return {G: _cancellation(kind, answers.CANCELLED_BY_CLINIC)}
-    if not kind.is_remote(G):  # the hub was told the result of each request, and has no copy to delete
+        return {Side.GOSUSLUGI: _cancellation(kind, answers.CANCELLED_BY_CLINIC)}
+    if not kind.is_remote(
+        Side.GOSUSLUGI
+    ):  # the hub was told the result of each request, and has no copy to delete
         return {}
     if situation.clinic == NONE:
         return _rejection(pair, kind, _blocked_reason(reasons), now) if is_booking else {}
@@ -261,16 +272,18 @@ def answer_blocked(
     if situation.action is Action.RESTORE and last_agreed(kind, pair.gosuslugi).slot == situation.clinic.slot:
         slot = {name: baseline[name] for name in kind.slot_fields if name in baseline}
         if slot:
-            return {G: PlannedWrite("put", slot, answers.move_note(None, _blocked_reason(reasons)))}
+            return {
+                Side.GOSUSLUGI: PlannedWrite("put", slot, answers.move_note(None, _blocked_reason(reasons)))
+            }
     # The appointment is not canceled, so its copy is withdrawn until the clinic's value can be shown.
-    return {G: PlannedWrite("delete", {})}
+    return {Side.GOSUSLUGI: PlannedWrite("delete", {})}
 
 
 def _is_removal_reviewed(pair: Pair, kind: Kind, now: float) -> bool:
     """Return whether the citizen has deleted a past booking, or one whose deletion needs an operator."""
     summary = summary_of(kind, pair.emias)
     is_past = summary is None or (summary.booked_until or 0) <= now
-    is_reviewed = G in kind.review and kind.review[G].deletes == "all"
+    is_reviewed = Side.GOSUSLUGI in kind.review and kind.review[Side.GOSUSLUGI].deletes == "all"
     return pair.gosuslugi.presence == Presence.GONE and (is_past or is_reviewed)
 
 
@@ -294,7 +307,9 @@ def _cancellation(kind: Kind, reason: Message | None = None) -> PlannedWrite:
 
 def rejection_values(kind: Kind, code: str, meaning: str | None) -> dict[str, str | None] | None:
     """Return the mapping's `on_refused` entry for a request that does not reach the clinic, or None."""
-    return kind.write_back_fields(E, code, meaning) or kind.write_back_fields(E, ANY_REJECTION, None)
+    return kind.write_back_fields(Side.EMIAS, code, meaning) or kind.write_back_fields(
+        Side.EMIAS, ANY_REJECTION, None
+    )
 
 
 def _rejection(pair: Pair, kind: Kind, reason: Message, now: float) -> dict[Side, PlannedWrite]:
@@ -309,4 +324,4 @@ def _rejection(pair: Pair, kind: Kind, reason: Message, now: float) -> dict[Side
         )
         values = rejection_values(kind, "", "slot_taken") if is_upcoming and not awaits_source else None
     fields = {name: reason.ru if value is None else value for name, value in (values or {}).items()}
-    return {G: PlannedWrite("put", fields)} if fields else {}
+    return {Side.GOSUSLUGI: PlannedWrite("put", fields)} if fields else {}

@@ -18,6 +18,7 @@ import pytest
 
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
+from medmost.domain.record import Side
 from medmost.features.audit import sliced
 from medmost.features.double_entry import review
 from medmost.features.migration.cli import print_audit
@@ -26,7 +27,7 @@ from medmost.store.controls import comparisons
 from medmost.terminal.output import out
 from support.console.server import app_of
 from support.memory.app import memory_env
-from support.memory.double_entry import Clerks, E, G, clerks
+from support.memory.double_entry import Clerks, clerks
 
 NUMBER = "7756410834123459"
 
@@ -56,9 +57,9 @@ async def test_equal_entries_produce_one_matching_comparison(team: Clerks) -> No
 
 
 async def test_mismatch_awaits_review_after_grace_period(team: Clerks) -> None:
-    team.enter(G, "policy")
+    team.enter(Side.GOSUSLUGI, "policy")
     await team.read()
-    team.enter(E, "policy", phone="+79990000000")
+    team.enter(Side.EMIAS, "policy", phone="+79990000000")
     await team.read()
     assert await team.comparisons() == []  # still within the grace period
     await team.expire_grace_period()
@@ -72,7 +73,7 @@ async def test_mismatch_awaits_review_after_grace_period(team: Clerks) -> None:
 
 async def test_audit_repair_requests_manual_entry(team: Clerks, tmp_path: Path) -> None:
     """A repair sends nothing at this stage. It reports which record to enter, and in which system."""
-    team.enter(G, "policy")
+    team.enter(Side.GOSUSLUGI, "policy")
     await team.read()
     app = app_of(team.env, tmp_path)
     for repair in (False, True):
@@ -93,7 +94,7 @@ async def test_audit_reports_that_stage_does_not_send(tmp_path: Path) -> None:
     async with memory_env(tmp_path, stage="shadow") as env:
         mapping = env.context.mappings["organization"]
         fields = {rule.name: rule.example for rule in mapping.rule.fields}
-        env.emias.put("organization", mapping.write(E, fields, None))
+        env.emias.put("organization", mapping.write(Side.EMIAS, fields, None))
         request = {"kind": "organization", "repair": True, "lang": "en"}
         _, result = await operate(app_of(env, tmp_path), "audit", request, lambda *_: None)
         assert [row["stage"] for row in result["unsent"]] == ["shadow"]
@@ -104,21 +105,21 @@ async def test_audit_reports_that_stage_does_not_send(tmp_path: Path) -> None:
 
 
 async def test_typo_corrected_in_time_is_not_a_mismatch(team: Clerks) -> None:
-    team.enter(G, "policy")
-    ref = team.enter(E, "policy", phone="+79990000000")
+    team.enter(Side.GOSUSLUGI, "policy")
+    ref = team.enter(Side.EMIAS, "policy", phone="+79990000000")
     await team.read()
-    team.change(E, "policy", ref, phone="+79102206415")
+    team.change(Side.EMIAS, "policy", ref, phone="+79102206415")
     await team.read()
     await team.expire_grace_period()
     assert [comparison.differing for comparison in await team.comparisons("equal")] == [()]
 
 
 async def test_update_is_compared_by_changed_fields(team: Clerks) -> None:
-    refs = {side: team.enter(side, "policy") for side in (G, E)}
+    refs = {side: team.enter(side, "policy") for side in (Side.GOSUSLUGI, Side.EMIAS)}
     await team.read()
-    team.change(E, "policy", refs[E], phone="+79161112233")
+    team.change(Side.EMIAS, "policy", refs[Side.EMIAS], phone="+79161112233")
     await team.read()
-    team.change(G, "policy", refs[G], phone="+79161112233")
+    team.change(Side.GOSUSLUGI, "policy", refs[Side.GOSUSLUGI], phone="+79161112233")
     await team.read()
     assert [(comparison.direction, comparison.fields) for comparison in await team.comparisons("equal")][
         1:
@@ -126,20 +127,20 @@ async def test_update_is_compared_by_changed_fields(team: Clerks) -> None:
 
 
 async def test_record_entered_once_is_reported_missing(team: Clerks) -> None:
-    team.enter(E, "policy")
+    team.enter(Side.EMIAS, "policy")
     await team.read()
     await team.expire_grace_period()
     (comparison,) = await team.comparisons()
     assert (comparison.direction, comparison.differing) == ("create e->g", ("*",))
-    team.enter(G, "policy")  # late, but correct
+    team.enter(Side.GOSUSLUGI, "policy")  # late, but correct
     await team.read()
     assert await team.comparisons() == []
     assert len(await team.comparisons("equal")) == 1
 
 
 async def test_typo_in_key_is_one_mismatch(team: Clerks) -> None:
-    team.enter(E, "policy")
-    team.enter(G, "policy", policy_number="7756410834123467")
+    team.enter(Side.EMIAS, "policy")
+    team.enter(Side.GOSUSLUGI, "policy", policy_number="7756410834123467")
     await team.read()
     await team.expire_grace_period()
     (comparison,) = await team.comparisons()
@@ -147,7 +148,10 @@ async def test_typo_in_key_is_one_mismatch(team: Clerks) -> None:
 
 
 async def test_clerk_verdict_creates_correction(team: Clerks) -> None:
-    refs = {side: team.enter(side, "policy", phone=f"+7999000000{side == E:d}") for side in (G, E)}
+    refs = {
+        side: team.enter(side, "policy", phone=f"+7999000000{side == Side.EMIAS:d}")
+        for side in (Side.GOSUSLUGI, Side.EMIAS)
+    }
     await team.read()
     await team.expire_grace_period()
     (comparison,) = await team.comparisons()
@@ -165,7 +169,7 @@ async def test_clerk_verdict_creates_correction(team: Clerks) -> None:
         lambda tx: review.corrections(tx, team.env.context, ["policy"], limit=1)
     )
     assert next_cursor == corrections[0].id, "a full page returns the cursor for the next page"
-    team.change(G, "policy", refs[G], phone="+79990000001")
+    team.change(Side.GOSUSLUGI, "policy", refs[Side.GOSUSLUGI], phone="+79990000001")
     await team.read()
     corrections, _ = await team.env.database.read(
         lambda tx: review.corrections(tx, team.env.context, ["policy"])
@@ -175,8 +179,8 @@ async def test_clerk_verdict_creates_correction(team: Clerks) -> None:
 
 async def test_corrections_are_exported_to_file(team: Clerks, tmp_path: Path) -> None:
     """The values are masked, and only the owner can read the file."""
-    team.enter(E, "policy")
-    team.enter(G, "policy", phone="+79990000000")
+    team.enter(Side.EMIAS, "policy")
+    team.enter(Side.GOSUSLUGI, "policy", phone="+79990000000")
     await team.read()
     await team.expire_grace_period()
     await team.record_verdict((await team.comparisons())[0], "gosuslugi")
@@ -197,7 +201,7 @@ async def test_corrections_are_exported_to_file(team: Clerks, tmp_path: Path) ->
 
 
 async def test_clerk_reviews_only_own_organization(team: Clerks) -> None:
-    team.enter(E, "policy")
+    team.enter(Side.EMIAS, "policy")
     await team.read()
     await team.expire_grace_period()
     (comparison,) = await team.comparisons()
@@ -218,10 +222,13 @@ async def test_clerk_reviews_only_own_organization(team: Clerks) -> None:
 
 
 async def test_correcting_a_record_marks_that_side_as_wrong(team: Clerks) -> None:
-    refs = {side: team.enter(side, "policy", phone=f"+7999000000{side == E:d}") for side in (G, E)}
+    refs = {
+        side: team.enter(side, "policy", phone=f"+7999000000{side == Side.EMIAS:d}")
+        for side in (Side.GOSUSLUGI, Side.EMIAS)
+    }
     await team.read()
     await team.expire_grace_period()
-    team.change(E, "policy", refs[E], phone="+79990000000")
+    team.change(Side.EMIAS, "policy", refs[Side.EMIAS], phone="+79990000000")
     await team.read()
     (comparison,) = await team.comparisons("emias")
     assert (comparison.judged_by, comparison.mended_at is None) == ("mended", False)
@@ -232,7 +239,7 @@ async def test_invalid_verdicts_are_rejected(team: Clerks) -> None:
     (comparison,) = await team.comparisons("equal")
     with pytest.raises(Fatal, match="MM-ENTRY-NONE"):
         await team.record_verdict(comparison, "medmost")
-    team.enter(E, "policy", policy_number="7756410834123467")
+    team.enter(Side.EMIAS, "policy", policy_number="7756410834123467")
     await team.read()
     await team.expire_grace_period()
     with pytest.raises(Fatal, match="MM-ENTRY-VERDICT"):
@@ -241,12 +248,12 @@ async def test_invalid_verdicts_are_rejected(team: Clerks) -> None:
 
 async def test_entries_before_trial_are_not_counted(tmp_path: Path) -> None:
     async with clerks(tmp_path) as team:
-        team.enter(E, "policy", phone="+79990000000")
-        team.enter(G, "policy")
+        team.enter(Side.EMIAS, "policy", phone="+79990000000")
+        team.enter(Side.GOSUSLUGI, "policy")
         await team.read()
         team.env.context.clock.ahead += 10  # type: ignore[attr-defined]  # the test clock is adjustable
         await team.stage("policy", "double-entry")
-        team.enter(E, "policy", policy_number="7756410834123467")  # timestamped before the trial
+        team.enter(Side.EMIAS, "policy", policy_number="7756410834123467")  # timestamped before the trial
         await team.read()
         await team.expire_grace_period()
         assert await team.comparisons("waiting", "equal", "undecided") == []
@@ -256,13 +263,13 @@ async def test_other_patients_policy_number_is_an_entry_error(tmp_path: Path) ->
     """The mismatch puts the pair on hold, but does not count as an error by medmost."""
     async with clerks(tmp_path) as team:
         for number in (NUMBER, "7756410834123467"):
-            team.enter(E, "policy", policy_number=number)
+            team.enter(Side.EMIAS, "policy", policy_number=number)
         await team.read()
         await team.env.link(NUMBER, "7756410834123467")
         await team.stage("request", "double-entry")
-        team.enter(G, "request", policy_number=NUMBER)
+        team.enter(Side.GOSUSLUGI, "request", policy_number=NUMBER)
         await team.read()
-        team.enter(E, "request", policy_number="7756410834123467")
+        team.enter(Side.EMIAS, "request", policy_number="7756410834123467")
         await team.read()
         await team.expire_grace_period()
         (comparison,) = await team.comparisons()

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.record import Side
-from support.memory.double_entry import Clerks, E, G, clerks
+from support.memory.double_entry import Clerks, clerks
 
 VALUES = {
     "phone": ("+79161112233", "+79161112234"),
@@ -42,7 +42,7 @@ class DataEntryDay:
         """
         self.number += 1
         number = f"77564108341{self.number:05}"
-        first, second = self.rng.sample((G, E), 2)
+        first, second = self.rng.sample((Side.GOSUSLUGI, Side.EMIAS), 2)
         birth_date = f"19{30 + self.number}-0{1 + self.number % 9}-15"
         fields = {
             "policy_number": number,
@@ -76,8 +76,8 @@ class DataEntryDay:
         if not self.matching:
             return
         refs = self.matching.pop(self.rng.randrange(len(self.matching)))
-        number = self.clerks.env.emias.doc("policy", refs[E])["policyNumber"][-5:]
-        first, second = self.rng.sample((G, E), 2)
+        number = self.clerks.env.emias.doc("policy", refs[Side.EMIAS])["policyNumber"][-5:]
+        first, second = self.rng.sample((Side.GOSUSLUGI, Side.EMIAS), 2)
         field = self.rng.choice(("email", "insurer_name", "valid_to"))
         await self.clerks.read()
         self.clerks.change(first, "policy", refs[first], **{field: VALUES[field][0]})
@@ -103,7 +103,7 @@ async def test_every_mistake_is_found_once(tmp_path: Path, seed: int | None) -> 
         await team.expire_grace_period()
         numbers = {
             row[0]: row[1]
-            for side, name in ((G, "Номер полиса"), (E, "policyNumber"))
+            for side, name in ((Side.GOSUSLUGI, "Номер полиса"), (Side.EMIAS, "policyNumber"))
             for ref in team.env.systems[side].refs("policy")
             for row in [((side, ref), team.env.systems[side].doc("policy", ref)[name][-5:])]
         }
@@ -113,7 +113,11 @@ async def test_every_mistake_is_found_once(tmp_path: Path, seed: int | None) -> 
         detected: dict[str, set[str]] = {}
         for comparison in await team.comparisons():
             gosuslugi_ref, emias_ref = refs[comparison.pair]
-            number = numbers[(G, gosuslugi_ref)] if gosuslugi_ref else numbers[(E, emias_ref)]
+            number = (
+                numbers[(Side.GOSUSLUGI, gosuslugi_ref)]
+                if gosuslugi_ref
+                else numbers[(Side.EMIAS, emias_ref)]
+            )
             assert number not in detected, (seed, comparison)
             detected[number] = set(comparison.differing)
         assert detected == day.planted, f"seed {seed}"

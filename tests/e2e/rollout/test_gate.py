@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from medmost.config.settings import GateSettings
 from medmost.domain.errors import Fatal
-from medmost.domain.record import Observation
+from medmost.domain.record import Observation, Side
 from medmost.domain.rollout.stages import Stage
 from medmost.features.double_entry.scope import needed
 from medmost.features.stages import monitor, transitions
@@ -21,7 +21,7 @@ from medmost.store.history import events as event_log
 from medmost.store.history import journal
 from medmost.systems.contract import Write
 from support.e2e.clerks import FAULTY_MAPPING
-from support.memory.double_entry import DEMO, Clerks, E, G, clerks
+from support.memory.double_entry import DEMO, Clerks, clerks
 
 TWO_APPROVERS = GateSettings(profile="demo", people=2, patience=0)
 REQUIRED_MATCHES = 50
@@ -30,7 +30,7 @@ REQUIRED_MATCHES = 50
 
 async def enter_policies(team: Clerks, count: int, first: int = 0) -> None:
     for number in range(first, first + count):
-        for side in (G, E):
+        for side in (Side.GOSUSLUGI, Side.EMIAS):
             team.enter(side, "policy", policy_number=f"77564108341{number:05}", snils=None)
     await team.read()
 
@@ -129,8 +129,10 @@ async def test_kind_with_errors_is_rolled_back_automatically(tmp_path: Path) -> 
     async with clerks(tmp_path) as team:
         await pass_trial(team)
         for number in range(200, 203):
-            team.enter(G, "policy", policy_number=f"77564108341{number:05}", snils=None)
-            team.enter(E, "policy", policy_number=f"77564108341{number:05}", snils=None, sex="female")
+            team.enter(Side.GOSUSLUGI, "policy", policy_number=f"77564108341{number:05}", snils=None)
+            team.enter(
+                Side.EMIAS, "policy", policy_number=f"77564108341{number:05}", snils=None, sex="female"
+            )
         await team.read()
         await team.expire_grace_period()
         await team.trials.check()
@@ -158,12 +160,17 @@ async def test_other_patient_in_response_triggers_rollback(tmp_path: Path) -> No
             observation = await original_write(write)
             assert isinstance(observation, Observation)
             other = team.doc(
-                G, "policy", last_name="Другова", first_name="Вера", birth_date="1951-01-02", snils=None
+                Side.GOSUSLUGI,
+                "policy",
+                last_name="Другова",
+                first_name="Вера",
+                birth_date="1951-01-02",
+                snils=None,
             )
             return replace(observation, doc={**(observation.doc or {}), **other})
 
         team.env.gosuslugi.write = mixed_up_write  # type: ignore[method-assign]  # inject a wrong response
-        team.enter(E, "policy", policy_number="7756410834100777", snils=None)
+        team.enter(Side.EMIAS, "policy", policy_number="7756410834100777", snils=None)
         await team.env.synchronize()
         await team.trials.check()
         assert await current_stage(team) == "double-entry"
@@ -177,7 +184,7 @@ async def test_only_rollout_percentage_is_written(tmp_path: Path) -> None:
         await team.stage("policy", "roll-out:5")
         await team.stage("policy", "roll-out:25")
         for number in range(300, 400):
-            team.enter(E, "policy", policy_number=f"77564108341{number:05}", snils=None)
+            team.enter(Side.EMIAS, "policy", policy_number=f"77564108341{number:05}", snils=None)
         await team.env.synchronize()
         written = len(team.env.gosuslugi.refs("policy")) - REQUIRED_MATCHES
         context, numbers = team.env.context, [f"77564108341{number:05}" for number in range(300, 400)]
@@ -195,7 +202,7 @@ async def test_own_writes_do_not_count_as_comparisons(tmp_path: Path) -> None:
         await pass_trial(team)
         for stage in ("roll-out:5", "roll-out:25"):
             await team.stage("policy", stage)
-        team.enter(E, "policy", policy_number="7756410834100301", snils=None)
+        team.enter(Side.EMIAS, "policy", policy_number="7756410834100301", snils=None)
         await team.read()
         assert len(await team.comparisons("waiting")) == 1
         for stage in ("roll-out:100", "full"):
@@ -217,7 +224,7 @@ async def test_shadow_stage_requests_review_of_a_sample(tmp_path: Path) -> None:
     async with clerks(tmp_path, GateSettings(profile="demo", people=1, sample=9, patience=0)) as team:
         await team.stage("organization", "shadow")
         for number in range(40):
-            team.enter(E, "organization", oid=f"1.2.643.5.1.13.13.12.2.77.{number}", parent_oid=None)
+            team.enter(Side.EMIAS, "organization", oid=f"1.2.643.5.1.13.13.12.2.77.{number}", parent_oid=None)
         await team.read()
         await team.trials.check()
         sample = await team.comparisons()

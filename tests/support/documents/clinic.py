@@ -29,7 +29,6 @@ from support.memory.systems import MemorySystem
 from support.memory.visits import ANNA, register_anna
 from support.signing_keys import ecdsa_files
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 DOCTOR = "08765430300"
 CHANNELS = {"result": "remd", "vaccination": "remd"}
 NEWEST = {"result": ("186", "174"), "vaccination": ("170",)}
@@ -76,7 +75,7 @@ async def clinic(
             emias=emias,
         )
         router = ChannelRouter(env.gosuslugi, dict.fromkeys(CHANNELS, channel))
-        env.engine.deliverers[G].system = env.engine.pollers[G].system = router
+        env.engine.deliverers[Side.GOSUSLUGI].system = env.engine.pollers[Side.GOSUSLUGI].system = router
         if systems is not None:
             await env.database.write(deliveries.release_in_flight)
             yield env
@@ -88,20 +87,20 @@ async def clinic(
         organization = mappings()["organization"]
         clinic = {field.name: field.example for field in organization.rule.fields}
         clinic |= {"oid": "1.2.643.5.1.13.13.12.2.77.10425", "parent_oid": None}
-        env.emias.put("organization", organization.write(E, clinic, None))
+        env.emias.put("organization", organization.write(Side.EMIAS, clinic, None))
         await register_anna(env)
         yield env
 
 
 def record(kind: str, **overrides: Any) -> dict[str, Any]:
     mapping = mappings()[kind]
-    fields = mapping.read(E, mapping.rule.sample.wire_value(E)).fields
-    return mapping.write(E, fields | {"policy_number": ANNA} | overrides, None)
+    fields = mapping.read(Side.EMIAS, mapping.rule.sample.wire_value(Side.EMIAS)).fields
+    return mapping.write(Side.EMIAS, fields | {"policy_number": ANNA} | overrides, None)
 
 
 async def deliver(env: MemoryEnv) -> None:
     await env.engine.poll_once()
-    while await env.engine.deliverers[G]._run_once():
+    while await env.engine.deliverers[Side.GOSUSLUGI]._run_once():
         pass
 
 

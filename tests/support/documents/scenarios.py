@@ -34,7 +34,6 @@ from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv, mappings
 from support.memory.visits import ANNA
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 LINKED, WITHDRAWN, UNLINKED = ANNA, "7756410834100002", "7756410834100003"
 FAULT_PROBABILITY = 0.2
 """The probability of each fault, at each point where it can occur."""
@@ -115,7 +114,7 @@ class _Patients:
         self.consenting = {_digits(number) for number in (example["snils"], snils(2))}
         for number, patient in enumerate((WITHDRAWN, UNLINKED), 2):
             person = example | {"policy_number": patient, "snils": snils(number)}
-            env.emias.put("policy", policy.write(E, person, None))
+            env.emias.put("policy", policy.write(Side.EMIAS, person, None))
         await env.synchronize()
         await env.link(WITHDRAWN)
         for patient in (LINKED, WITHDRAWN, UNLINKED):
@@ -206,7 +205,7 @@ async def run_scenario(seed: int, folder: Path, steps: int = 40) -> ScenarioResu
                 ]
                 return day
             except Killed:
-                for task in env.engine.deliverers[G]._in_flight:
+                for task in env.engine.deliverers[Side.GOSUSLUGI]._in_flight:
                     task.cancel()
 
 

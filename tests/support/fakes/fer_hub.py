@@ -36,7 +36,6 @@ from medmost.systems.soap.envelope import IncomingCall, SoapResponse, Templates,
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 from support.memory.systems import both_systems
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 V1, V2 = "http://www.rt-eu.ru/med/er/", "http://www.rt-eu.ru/med/er/v2_0"
 CHANNELS = dict.fromkeys(("organization", "schedule", "slot", "visit"), "fer")
 CLINIC, OTHER_CLINIC = "1.2.643.5.1.13.13.12.2.77.10425", "1.2.643.5.1.13.13.12.2.77.10426"
@@ -55,7 +54,7 @@ def at(clock: ManualClock | None, hours: float = 24.0) -> str:
 def record(kind: str, **fields: Any) -> dict[str, Any]:
     """Return an EMIAS document built from the mapping's example, with `fields` replaced."""
     example = {field.name: field.example for field in mappings()[kind].rule.fields}
-    return mappings()[kind].write(E, example | fields, None)
+    return mappings()[kind].write(Side.EMIAS, example | fields, None)
 
 
 class FakeHubClient:
@@ -166,7 +165,7 @@ def connect_hub(
     """Create the booking endpoint for `env` and return a client for it."""
     directory = Directory(env.context, load_posts())
     bookings = BookingHandler(
-        env.context, env.database, directory, env.engine.deliverers[E], env.engine.wakeup
+        env.context, env.database, directory, env.engine.deliverers[Side.EMIAS], env.engine.wakeup
     )
     renderer, throttle = ResponseRenderer(Templates(), load_codes()), AttemptThrottle(env.context.clock.now)
     endpoint = FerEndpoint(
@@ -183,7 +182,7 @@ def connect_hub(
 
 
 def _read_fields(kind: str, doc: Any) -> Any:
-    return mappings()[kind].read(G, doc).fields
+    return mappings()[kind].read(Side.GOSUSLUGI, doc).fields
 
 
 @asynccontextmanager
@@ -202,7 +201,12 @@ async def booking_env(
     line, channels = FakeHubClient(), dict[str, FerChannel]()
     memory = systems or both_systems()
     env_options = options | ({} if clock is None else {"clock": clock})
-    routed_systems = {G: ChannelRouter(getattr(memory[G], "exchange", memory[G]), channels), E: memory[E]}
+    routed_systems = {
+        Side.GOSUSLUGI: ChannelRouter(
+            getattr(memory[Side.GOSUSLUGI], "exchange", memory[Side.GOSUSLUGI]), channels
+        ),
+        Side.EMIAS: memory[Side.EMIAS],
+    }
     async with memory_env(
         folder, systems=routed_systems, channels=CHANNELS, booking_enabled=True, **env_options
     ) as env:
@@ -233,4 +237,4 @@ def visits(env: MemoryEnv) -> list[dict[str, Any]]:
 
 async def at_gosuslugi(env: MemoryEnv, booking: str) -> Observation | None:
     """Return the visit as Gosuslugi reports it to the citizen."""
-    return await env.engine.systems[G].read("visit", booking)
+    return await env.engine.systems[Side.GOSUSLUGI].read("visit", booking)

@@ -25,9 +25,10 @@ from typing import Any
 
 import structlog
 
+from medmost.domain.record import Side
 from medmost.store.database import Database
 from support.e2e import hub_workers
-from support.fakes.fer_hub import E, G, HubCalls, HubResponse, booking_env, record
+from support.fakes.fer_hub import HubCalls, HubResponse, booking_env, record
 from support.memory.app import ManualClock, MemoryEnv
 
 PATIENTS = [f"775641083420{number:04d}" for number in range(6)]
@@ -218,7 +219,7 @@ def _kill(hub: HubCalls, call: asyncio.Task[HubResponse]) -> None:
 async def _run_engine(env: MemoryEnv, rng: random.Random, stop: asyncio.Event) -> None:
     """Poll and deliver in the background until `stop` is set."""
     while not stop.is_set():
-        for side in (E, G):
+        for side in (Side.EMIAS, Side.GOSUSLUGI):
             await env.engine.deliverers[side]._commit_and_dispatch()
         if rng.random() < 0.2:
             await env.engine.poll_once(["visit", "slot"])
@@ -233,7 +234,7 @@ async def _run_idle(clock: ManualClock, envs: list[MemoryEnv]) -> None:
         for _ in range(12):
             clock.at += 40
             for env in envs:
-                for side in (E, G):
+                for side in (Side.EMIAS, Side.GOSUSLUGI):
                     while await env.engine.deliverers[side]._run_once():
                         continue
 
@@ -263,7 +264,7 @@ def _check_invariants(day: ScenarioResult, envs: list[MemoryEnv], slots: list[st
 
 
 def _notifications(env: MemoryEnv) -> list[tuple[str, str, str]]:
-    channel: Any = env.engine.systems[G]
+    channel: Any = env.engine.systems[Side.GOSUSLUGI]
     return list(channel._channels["visit"]._hub.notifications)
 
 

@@ -18,7 +18,6 @@ from medmost.store.controls import comparisons
 from medmost.store.controls.comparisons import EntryComparison
 from support.memory.app import MemoryEnv, mappings, memory_env
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 DEMO = GateSettings(profile="demo", people=1, patience=0)
 
 
@@ -43,7 +42,9 @@ class Clerks:
         """Build a document with the built-in mapping, because users are not affected by a faulty overlay."""
         sample = mappings()[kind].rule.sample
         assert sample is not None
-        return mappings()[kind].write(side, fields, sample.gosuslugi if side is G else sample.emias)
+        return mappings()[kind].write(
+            side, fields, sample.gosuslugi if side is Side.GOSUSLUGI else sample.emias
+        )
 
     def enter(self, side: Side, kind: str, **fields: Any) -> str:
         return self.env.systems[side].put(kind, self.doc(side, kind, **fields))
@@ -56,7 +57,7 @@ class Clerks:
         )
 
     async def enter_in_both(self, kind: str, **fields: Any) -> None:
-        for side in (G, E):
+        for side in (Side.GOSUSLUGI, Side.EMIAS):
             self.enter(side, kind, **fields)
             await self.read()
 

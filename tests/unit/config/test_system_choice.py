@@ -17,8 +17,6 @@ from medmost.mapping import load_mappings
 from medmost.sync.engine.live_settings import RELEASED, record_layout_fingerprint, system_fingerprints
 from medmost.systems.adapter.definition.load import SHIPPED, shipped
 
-E = Side.EMIAS
-
 
 def folder_with(folder: Path, system: str) -> Path:
     (folder / "systems.toml").write_text(f'[emias]\nsystem = "{system}"\n', encoding="utf-8")
@@ -39,7 +37,7 @@ def test_system_kinds_override_built_in_kinds_and_deployment_kinds_override_both
     (directory / "kinds" / "policy.yaml").write_text(override, encoding="utf-8")
     mappings = load_mappings(kind_folders(directory, systems_in(directory)))
     assert mappings["policy"].kind.collection == "insured"
-    assert mappings["policy"].write(E, {"last_name": "Иванова"}, None)["resourceType"] == "Patient"
+    assert mappings["policy"].write(Side.EMIAS, {"last_name": "Иванова"}, None)["resourceType"] == "Patient"
 
 
 def test_kinds_that_the_system_does_not_support_are_omitted(tmp_path: Path) -> None:

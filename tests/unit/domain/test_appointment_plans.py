@@ -11,14 +11,13 @@ from medmost.domain.appointment_plans import answer_blocked, merge_appointment
 from medmost.domain.appointment_values import retained_baseline, unknown_sides
 from medmost.domain.kinds import Owner, Review
 from medmost.domain.reasons import Reason
-from medmost.domain.record import BOTH, Decline, Pair, Problem, Reading, Rejection, SideState
+from medmost.domain.record import BOTH, Decline, Pair, Problem, Reading, Rejection, Side, SideState
 from medmost.domain.retractions import plan_retractions
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import summarize
 from medmost.domain.visibility import Consent, visibility
 from support.memory.app import mappings
 
-G, E = BOTH
 VISIT = mappings()["visit"].kind
 AGREED = {field.name: field.example for field in mappings()["visit"].rule.fields} | {"cancel_reason": None}
 BEFORE, AFTER = 1_795_000_000.0, 1_796_000_000.0
@@ -73,32 +72,32 @@ def with_field(name, **changes):
     ("portal", "clinic", "writes"),
     [
         ({}, {}, {}),
-        (ELEVEN | {"room": "1"}, {}, {E: ELEVEN | {"room": "1"}}),
-        (ELEVEN, {"comment": "a"}, {E: ELEVEN, G: {"comment": "a"}}),
-        ({}, ELEVEN, {G: ELEVEN}),
-        (ELEVEN, DONE, {G: TEN | DONE}),
+        (ELEVEN | {"room": "1"}, {}, {Side.EMIAS: ELEVEN | {"room": "1"}}),
+        (ELEVEN, {"comment": "a"}, {Side.EMIAS: ELEVEN, Side.GOSUSLUGI: {"comment": "a"}}),
+        ({}, ELEVEN, {Side.GOSUSLUGI: ELEVEN}),
+        (ELEVEN, DONE, {Side.GOSUSLUGI: TEN | DONE}),
         (
             {"comment": "a", "room": "1"},
             DONE,
-            {G: DONE | {name: AGREED[name] for name in ("comment", "room")}},
+            {Side.GOSUSLUGI: DONE | {name: AGREED[name] for name in ("comment", "room")}},
         ),
-        (OTHER_DOCTOR | ELEVEN, NOON, {G: DOCTOR | NOON}),
-        (ELEVEN, {"room": "1"}, {G: TEN | {"room": "1"}}),
-        (ELEVEN, CANCELLED, {G: TEN | CANCELLED}),
-        (CANCELLED | ELEVEN, NOON, {E: CANCELLED}),
-        (CANCELLED | ELEVEN, CANCELLED, {G: TEN}),
-        (CANCELLED, {"status": "noshow"}, {G: {"status": "noshow"}}),
-        (ENDED_BY_CLINIC, {}, {G: BOOKED | {"cancel_reason": None}}),
+        (OTHER_DOCTOR | ELEVEN, NOON, {Side.GOSUSLUGI: DOCTOR | NOON}),
+        (ELEVEN, {"room": "1"}, {Side.GOSUSLUGI: TEN | {"room": "1"}}),
+        (ELEVEN, CANCELLED, {Side.GOSUSLUGI: TEN | CANCELLED}),
+        (CANCELLED | ELEVEN, NOON, {Side.EMIAS: CANCELLED}),
+        (CANCELLED | ELEVEN, CANCELLED, {Side.GOSUSLUGI: TEN}),
+        (CANCELLED, {"status": "noshow"}, {Side.GOSUSLUGI: {"status": "noshow"}}),
+        (ENDED_BY_CLINIC, {}, {Side.GOSUSLUGI: BOOKED | {"cancel_reason": None}}),
         (CANCELLED, DELETED, {}),
-        ({}, DELETED, {G: "delete"}),
-        (DONE, DELETED, {G: "delete"}),
-        (ELEVEN, DELETED, {G: ENDED_BY_CLINIC}),
-        ({"comment": "a"}, DELETED, {G: ENDED_BY_CLINIC}),
-        (DELETED, {}, {E: "delete"}),
-        (DELETED, {"room": "1"}, {E: CANCELLED}),
+        ({}, DELETED, {Side.GOSUSLUGI: "delete"}),
+        (DONE, DELETED, {Side.GOSUSLUGI: "delete"}),
+        (ELEVEN, DELETED, {Side.GOSUSLUGI: ENDED_BY_CLINIC}),
+        ({"comment": "a"}, DELETED, {Side.GOSUSLUGI: ENDED_BY_CLINIC}),
+        (DELETED, {}, {Side.EMIAS: "delete"}),
+        (DELETED, {"room": "1"}, {Side.EMIAS: CANCELLED}),
         (DELETED, CANCELLED, {}),
-        ({}, NEVER, {E: "create"}),
-        (NEVER, {}, {G: "create"}),
+        ({}, NEVER, {Side.EMIAS: "create"}),
+        (NEVER, {}, {Side.GOSUSLUGI: "create"}),
     ],
 )
 def test_ordinary_events_need_no_operator(portal, clinic, writes):
@@ -111,20 +110,23 @@ def test_ordinary_events_need_no_operator(portal, clinic, writes):
         (visit(ELEVEN, DONE), VISIT, answers.ALREADY_ATTENDED),
         (visit(ELEVEN, NOON), VISIT, answers.CHANGED_BY_CLINIC),
         (visit(ELEVEN, declined=DECLINED), VISIT, answers.SLOT_TAKEN),
-        (visit(ELEVEN), replace(VISIT, source=E), answers.READ_ONLY),
-        (visit(ELEVEN), with_field("starts_at", source=E), answers.READ_ONLY),
+        (visit(ELEVEN), replace(VISIT, source=Side.EMIAS), answers.READ_ONLY),
+        (visit(ELEVEN), with_field("starts_at", source=Side.EMIAS), answers.READ_ONLY),
     ],
 )
 def test_declined_move_is_explained(pair, kind, reason):
     writes = merge_appointment(pair, kind, BEFORE).writes
-    assert (list(writes), writes[G].note) == ([G], f"[Перенос на 23.11.2026 11:00 отклонён: {reason.ru}]")
+    assert (list(writes), writes[Side.GOSUSLUGI].note) == (
+        [Side.GOSUSLUGI],
+        f"[Перенос на 23.11.2026 11:00 отклонён: {reason.ru}]",
+    )
 
 
 @pytest.mark.parametrize(
     ("portal", "clinic"), [({}, NOON), (DONE, NOON), ({"status": "rejected"}, CANCELLED)]
 )
 def test_only_a_request_gets_a_note(portal, clinic):
-    assert merge_appointment(visit(portal, clinic), VISIT, BEFORE).writes[G].note is None
+    assert merge_appointment(visit(portal, clinic), VISIT, BEFORE).writes[Side.GOSUSLUGI].note is None
 
 
 def test_note_replaces_the_previous_one_and_is_not_part_of_the_comment():
@@ -137,13 +139,23 @@ def test_note_replaces_the_previous_one_and_is_not_part_of_the_comment():
 @pytest.mark.parametrize(
     ("pair", "kind", "now", "writes"),
     [
-        (visit({}, NEVER, declined=DECLINED), VISIT, AFTER, {G: rejected(answers.SLOT_TAKEN)}),
-        (visit({}, NEVER, declined=replace(DECLINED, version=1)), VISIT, BEFORE, {E: "create"}),
-        (visit({}, NEVER), replace(VISIT, source=E), BEFORE, {G: rejected(answers.READ_ONLY)}),
-        (visit({}, NEVER), replace(VISIT, source=E), AFTER, {}),
-        (visit(DELETED, declined=replace(DECLINED, was_delete=True)), VISIT, BEFORE, {E: CANCELLED}),
-        (visit(CANCELLED, declined=DECLINED), VISIT, BEFORE, {G: BOOKED}),
-        (visit({"comment": "a"}, NOON, rejection=Rejection("emias", "X")), VISIT, BEFORE, {G: NOON}),
+        (visit({}, NEVER, declined=DECLINED), VISIT, AFTER, {Side.GOSUSLUGI: rejected(answers.SLOT_TAKEN)}),
+        (visit({}, NEVER, declined=replace(DECLINED, version=1)), VISIT, BEFORE, {Side.EMIAS: "create"}),
+        (
+            visit({}, NEVER),
+            replace(VISIT, source=Side.EMIAS),
+            BEFORE,
+            {Side.GOSUSLUGI: rejected(answers.READ_ONLY)},
+        ),
+        (visit({}, NEVER), replace(VISIT, source=Side.EMIAS), AFTER, {}),
+        (visit(DELETED, declined=replace(DECLINED, was_delete=True)), VISIT, BEFORE, {Side.EMIAS: CANCELLED}),
+        (visit(CANCELLED, declined=DECLINED), VISIT, BEFORE, {Side.GOSUSLUGI: BOOKED}),
+        (
+            visit({"comment": "a"}, NOON, rejection=Rejection("emias", "X")),
+            VISIT,
+            BEFORE,
+            {Side.GOSUSLUGI: NOON},
+        ),
     ],
 )
 def test_request_that_the_clinic_does_not_accept_is_answered(pair, kind, now, writes):
@@ -163,7 +175,11 @@ def test_removed_booking_returns_if_it_cannot_be_canceled(pair):
         (visit(DELETED, agreed=DONE), BEFORE, {}),
         (visit(DELETED), AFTER, {}),
         (visit(DELETED, agreed=CANCELLED), AFTER, {}),
-        (visit({"comment": "a"}, DELETED, holds={Hold.REASSIGNED}), BEFORE, {G: ENDED_BY_CLINIC}),
+        (
+            visit({"comment": "a"}, DELETED, holds={Hold.REASSIGNED}),
+            BEFORE,
+            {Side.GOSUSLUGI: ENDED_BY_CLINIC},
+        ),
         (visit({"comment": "a"}, DELETED, holds={Hold.REASSIGNED}), AFTER, {}),
     ],
 )
@@ -174,14 +190,14 @@ def test_deleted_history_and_reassignments_are_reviewed(pair, now, writes):
 def test_mapping_can_override_the_table():
     moved_twice = visit(ELEVEN, NOON | OTHER_DOCTOR)
     assert outcome(moved_twice, with_field("starts_at", owner=Owner.GOSUSLUGI)) == (
-        {E: ELEVEN, G: OTHER_DOCTOR},
+        {Side.EMIAS: ELEVEN, Side.GOSUSLUGI: OTHER_DOCTOR},
         [],
     )
     assert outcome(visit(ELEVEN, DONE), with_field("starts_at", owner=Owner.GOSUSLUGI)) == (
-        {G: TEN | DONE},
+        {Side.GOSUSLUGI: TEN | DONE},
         [],
     )
-    reviewed = replace(VISIT, review={G: Review(fields=("starts_at",))})
+    reviewed = replace(VISIT, review={Side.GOSUSLUGI: Review(fields=("starts_at",))})
     assert outcome(visit(ELEVEN | OTHER_DOCTOR), reviewed) == ({}, ["starts_at"])
 
 
@@ -189,15 +205,17 @@ def test_operators_choice_is_delivered_first():
     pair = visit()
     decisions.decide(pair, "starts_at", NOON["starts_at"])
     pair.gosuslugi.current |= OTHER_DOCTOR
-    assert outcome(pair) == ({G: NOON, E: NOON}, [])
+    assert outcome(pair) == ({Side.GOSUSLUGI: NOON, Side.EMIAS: NOON}, [])
 
 
 def test_attended_visit_has_no_field_under_review():
     pair = visit({"comment": "a"}, agreed=DONE, review_fields=["comment"])
-    assert outcome(pair) == ({G: {"comment": AGREED["comment"]}}, [])
+    assert outcome(pair) == ({Side.GOSUSLUGI: {"comment": AGREED["comment"]}}, [])
 
 
-@pytest.mark.parametrize(("portal", "writes"), [(CANCELLED, {E: CANCELLED}), (ELEVEN, {G: TEN})])
+@pytest.mark.parametrize(
+    ("portal", "writes"), [(CANCELLED, {Side.EMIAS: CANCELLED}), (ELEVEN, {Side.GOSUSLUGI: TEN})]
+)
 def test_first_comparison_grants_only_a_later_status(portal, writes):
     pair = visit(portal)
     pair.gosuslugi.baseline = pair.emias.baseline = None
@@ -212,16 +230,16 @@ def record_write(pair, side, op, fields):
 
 def test_nothing_is_decided_until_a_write_is_read_back():
     pair = visit(ELEVEN, DONE)
-    record_write(pair, E, "put", ELEVEN)
+    record_write(pair, Side.EMIAS, "put", ELEVEN)
     assert (outcome(pair), answer_blocked(pair, VISIT, frozenset(), BEFORE)) == (({}, []), {})
 
 
 def test_copy_that_the_portal_cannot_update_is_deleted_after_its_edits_are_sent():
     pair = visit({"comment": "a"}, NOON)
     pair.gosuslugi.must_recreate = True
-    assert outcome(pair) == ({E: {"comment": "a"}}, [])
+    assert outcome(pair) == ({Side.EMIAS: {"comment": "a"}}, [])
     pair.emias.current["comment"] = "a"
-    assert outcome(pair) == ({G: "delete"}, [])
+    assert outcome(pair) == ({Side.GOSUSLUGI: "delete"}, [])
 
 
 # ---------------------------------------------------------------- blocked pairs
@@ -232,40 +250,40 @@ def blocked(pair, consent=Consent.MISSING, kind=VISIT):
 @pytest.mark.parametrize(
     ("portal", "clinic", "writes"),
     [
-        ({}, NEVER, {G: rejected(answers.NOT_LINKED)}),
+        ({}, NEVER, {Side.GOSUSLUGI: rejected(answers.NOT_LINKED)}),
         (DONE, NEVER, {}),
-        (CANCELLED, NOON, {E: CANCELLED}),
+        (CANCELLED, NOON, {Side.EMIAS: CANCELLED}),
         (CANCELLED, DONE, {}),
-        (ELEVEN, NOON, {G: "delete"}),
-        (ELEVEN, DONE, {G: {name: AGREED[name] for name in VISIT.slot_fields}}),
+        (ELEVEN, NOON, {Side.GOSUSLUGI: "delete"}),
+        (ELEVEN, DONE, {Side.GOSUSLUGI: {name: AGREED[name] for name in VISIT.slot_fields}}),
     ],
 )
 def test_request_without_a_link_discloses_nothing_new(portal, clinic, writes):
-    assert blocked(unstore(unstore(visit(portal, clinic), G), E)) == writes
+    assert blocked(unstore(unstore(visit(portal, clinic), Side.GOSUSLUGI), Side.EMIAS)) == writes
 
 
 def test_move_is_withdrawn_if_the_agreed_slot_is_not_stored():
-    pair = unstore(unstore(visit(ELEVEN), G), E)
+    pair = unstore(unstore(visit(ELEVEN), Side.GOSUSLUGI), Side.EMIAS)
     pair.gosuslugi.baseline = pair.emias.baseline = None
-    assert blocked(pair) == {G: "delete"}
+    assert blocked(pair) == {Side.GOSUSLUGI: "delete"}
 
 
 def test_cancellation_that_the_clinic_took_back_is_not_sent_again():
-    pair = unstore(visit(CANCELLED, CANCELLED), E)
+    pair = unstore(visit(CANCELLED, CANCELLED), Side.EMIAS)
     pair.emias.current = AGREED
-    assert blocked(unstore(pair, E)) == {}
+    assert blocked(unstore(pair, Side.EMIAS)) == {}
 
 
 @pytest.mark.parametrize(
     ("field", "reason", "writes"),
     [
-        ("status", "unknown_code", {G: "delete"}),
-        ("participant[1].status", "unmapped", {G: "delete"}),
+        ("status", "unknown_code", {Side.GOSUSLUGI: "delete"}),
+        ("participant[1].status", "unmapped", {Side.GOSUSLUGI: "delete"}),
         ("booked_by", "unknown_code", {}),
     ],
 )
 def test_booking_that_the_clinic_no_longer_confirms_is_withdrawn(field, reason, writes):
-    pair = unstore(visit(), E, problem := Problem(field, reason, "text"))
+    pair = unstore(visit(), Side.EMIAS, problem := Problem(field, reason, "text"))
     pair.emias.problems = (problem,)
     assert blocked(pair, Consent.GIVEN) == writes
     assert (Reason.OUTDATED in visibility(pair, VISIT, Consent.GIVEN).reasons) is bool(writes)
@@ -283,15 +301,18 @@ def test_only_the_slot_of_an_upcoming_booking_survives_a_withdrawal(clinic, now,
 def test_only_a_record_that_decides_a_booking_is_read_again():
     unknown_visit, unknown_booking = visit(), visit({}, NEVER)
     unknown_visit.emias.current = unknown_booking.gosuslugi.current = None
-    assert unknown_sides(unknown_visit, VISIT, is_linked=False) == [E]
-    assert [unknown_sides(unknown_booking, VISIT, is_linked=linked) for linked in (True, False)] == [[G], []]
+    assert unknown_sides(unknown_visit, VISIT, is_linked=False) == [Side.EMIAS]
+    assert [unknown_sides(unknown_booking, VISIT, is_linked=linked) for linked in (True, False)] == [
+        [Side.GOSUSLUGI],
+        [],
+    ]
 
 
 @pytest.mark.parametrize(("clinic", "agreed"), [(ELEVEN, ELEVEN), (NOON, TEN), (None, TEN)])
 def test_unconfirmed_move_is_resolved_without_the_clinics_values(clinic, agreed):
     pair = visit(ELEVEN, clinic or {})
-    record_write(pair, E, "put", ELEVEN).expected = 1
-    unstore(pair, E)
+    record_write(pair, Side.EMIAS, "put", ELEVEN).expected = 1
+    unstore(pair, Side.EMIAS)
     pair.emias.summary = pair.emias.summary if clinic else None
-    pairing.resolve_unconfirmed_write(pair, VISIT, E, in_flight=False, deadline_passed=False)
+    pairing.resolve_unconfirmed_write(pair, VISIT, Side.EMIAS, in_flight=False, deadline_passed=False)
     assert (pair.emias.sent, pair.gosuslugi.baseline["starts_at"]) == (None, agreed["starts_at"])

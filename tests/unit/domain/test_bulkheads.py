@@ -18,7 +18,6 @@ from medmost.mapping import load_mappings
 from medmost.systems.contract import Write
 from support.memory.app import MemoryEnv, memory_env
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
 
 
@@ -107,7 +106,7 @@ def policies(env: MemoryEnv, number: int) -> None:
     example = {rule.name: rule.example for rule in MAPPINGS["policy"].rule.fields}
     for index in range(number):
         fields = example | {"policy_number": f"77564108341{index:05}", "snils": None}
-        env.emias.put("policy", MAPPINGS["policy"].write(E, fields, None))
+        env.emias.put("policy", MAPPINGS["policy"].write(Side.EMIAS, fields, None))
 
 
 async def test_hanging_kind_does_not_block_others(tmp_path: Path) -> None:
@@ -126,13 +125,14 @@ async def test_hanging_kind_does_not_block_others(tmp_path: Path) -> None:
             return await original_write(write)
 
         env.gosuslugi.write = slow  # type: ignore[method-assign]  # same signature, with a delay
-        stop, deliverer = asyncio.Event(), env.engine.deliverers[G]
+        stop, deliverer = asyncio.Event(), env.engine.deliverers[Side.GOSUSLUGI]
         delivery_task = asyncio.create_task(deliverer.run(stop))
         async with asyncio.timeout(30):
             while peak < 12:
                 await asyncio.sleep(0.01)
             env.emias.put(
-                "organization", MAPPINGS["organization"].write(E, example | {"parent_oid": None}, None)
+                "organization",
+                MAPPINGS["organization"].write(Side.EMIAS, example | {"parent_oid": None}, None),
             )
             await env.engine.poll_once(["organization"])
             while not env.gosuslugi.refs("organization"):

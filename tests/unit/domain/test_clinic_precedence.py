@@ -8,13 +8,12 @@ from msgspec.structs import replace
 from medmost.domain.appointment_plans import merge_appointment
 from medmost.domain.kinds import Owner
 from medmost.domain.merge import merge
-from medmost.domain.record import BOTH, Pair, SideState
+from medmost.domain.record import Pair, Side, SideState
 from medmost.domain.retractions import plan_retractions
 from medmost.domain.states import Hold, Presence
 from medmost.domain.visibility import Consent, visibility
 from support.memory.app import mappings
 
-G, E = BOTH
 BEFORE_VISIT, AFTER_VISIT = 1_795_000_000.0, 1_796_000_000.0
 
 
@@ -41,9 +40,9 @@ def outcome(pair, kind, now=BEFORE_VISIT):
     [
         ("policy", None, {}, {}, ["*"]),
         ("policy", {"policy_number": "1"}, {}, {}, ["policy_number"]),
-        ("policy", {}, {"policy_number": "1"}, {G: {"policy_number": "1"}}, []),
-        ("visit", None, {}, {E: "delete"}, []),
-        ("visit", {"doctor_snils": "1"}, {"doctor_snils": "2"}, {G: {"doctor_snils": "2"}}, []),
+        ("policy", {}, {"policy_number": "1"}, {Side.GOSUSLUGI: {"policy_number": "1"}}, []),
+        ("visit", None, {}, {Side.EMIAS: "delete"}, []),
+        ("visit", {"doctor_snils": "1"}, {"doctor_snils": "2"}, {Side.GOSUSLUGI: {"doctor_snils": "2"}}, []),
     ],
 )
 def test_changes_before_the_visit(name, portal, clinic, writes, conflicts):
@@ -56,23 +55,26 @@ def test_past_visit_is_not_deleted():
 
 def test_reviewed_field_does_not_block_the_fields_before_it():
     pair, kind = edited("policy", {"policy_number": "1", "phone": "2"}, {})
-    assert outcome(pair, replace(kind, fields=kind.fields[::-1])) == ({E: {"phone": "2"}}, ["policy_number"])
+    assert outcome(pair, replace(kind, fields=kind.fields[::-1])) == (
+        {Side.EMIAS: {"phone": "2"}},
+        ["policy_number"],
+    )
 
 
 def test_cancellation_passes_an_open_conflict():
     pair, kind = edited("visit", {"comment": "a"}, {"status": "cancelled"}, review_fields=["comment"])
-    assert outcome(pair, kind) == ({G: {"status": "cancelled"}}, ["comment"])
+    assert outcome(pair, kind) == ({Side.GOSUSLUGI: {"status": "cancelled"}}, ["comment"])
 
 
 def test_correction_ends_a_conflict():
     pair, kind = edited("result", {"title": "a"}, {"title": "b"}, review_fields=["title"])
-    assert outcome(pair, kind) == ({G: {"title": "b"}}, [])
+    assert outcome(pair, kind) == ({Side.GOSUSLUGI: {"title": "b"}}, [])
 
 
 def test_correction_leaves_the_conflict_on_a_field_that_the_clinic_does_not_own():
     pair, kind = edited("result", {"conclusion": "a"}, {"title": "b"}, review_fields=["conclusion"])
     fields = tuple(replace(f, owner=Owner.PERSON) if f.name == "conclusion" else f for f in kind.fields)
-    assert outcome(pair, replace(kind, fields=fields)) == ({G: {"title": "b"}}, ["conclusion"])
+    assert outcome(pair, replace(kind, fields=fields)) == ({Side.GOSUSLUGI: {"title": "b"}}, ["conclusion"])
 
 
 def test_two_numbers_of_a_patient_match_on_the_first_comparison():

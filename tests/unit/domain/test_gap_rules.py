@@ -9,17 +9,17 @@ from msgspec.structs import replace
 
 from medmost.domain.horizon import Horizon
 from medmost.domain.record import UNKNOWN_PARENT, Problem, Reading, Side, SideState
-from unit.domain.test_restore_rules import KIND, STORED, E, G, in_sync, outcome
+from unit.domain.test_restore_rules import KIND, STORED, in_sync, outcome
 
 
 @pytest.mark.parametrize(
     ("side", "name", "reason", "other_value", "writes"),
     [
-        (E, "phone", "format", "1", {}),
-        (G, "phone", "format", "2", {}),
-        (E, "phone", "format", "2", {"emias": {"phone": "2"}}),
-        (E, "room", "missing", "1", {"gosuslugi": {"room": None}}),
-        (G, "room", "missing", "1", {"gosuslugi": {"room": "1"}}),
+        (Side.EMIAS, "phone", "format", "1", {}),
+        (Side.GOSUSLUGI, "phone", "format", "2", {}),
+        (Side.EMIAS, "phone", "format", "2", {"emias": {"phone": "2"}}),
+        (Side.EMIAS, "room", "missing", "1", {"gosuslugi": {"room": None}}),
+        (Side.GOSUSLUGI, "room", "missing", "1", {"gosuslugi": {"room": "1"}}),
     ],
 )
 def test_gap_yields_only_to_the_owner(

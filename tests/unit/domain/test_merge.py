@@ -19,7 +19,6 @@ from medmost.domain.states import Hold
 from medmost.features.conflicts.service import _decide_presence
 from medmost.store.records.pairs import PairRow
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 NOON = datetime(2026, 11, 23, 12, tzinfo=UTC)
 ORDER = {"booked": ("arrived", "fulfilled", "noshow", "cancelled"), "arrived": ("fulfilled", "noshow")}
 
@@ -183,11 +182,11 @@ def test_status_only_moves_forward(before: str, g: str, e: str, _: str, expected
 @pytest.mark.parametrize(
     ("g_after_e", "winner"),
     [
-        (timedelta(seconds=3), G),
-        (timedelta(seconds=2), E),
-        (timedelta(0), E),
-        (timedelta(seconds=-3), E),
-        (None, E),
+        (timedelta(seconds=3), Side.GOSUSLUGI),
+        (timedelta(seconds=2), Side.EMIAS),
+        (timedelta(0), Side.EMIAS),
+        (timedelta(seconds=-3), Side.EMIAS),
+        (None, Side.EMIAS),
     ],
 )
 def test_latest_change_wins_unless_within_two_seconds(g_after_e: timedelta | None, winner: Side) -> None:
@@ -200,15 +199,19 @@ def test_latest_change_wins_unless_within_two_seconds(g_after_e: timedelta | Non
         emias=live({"f": "y"}, {"f": "a"}, stamp=NOON),
     )
     merged = merge(pair, record_kind)
-    assert merged.writes[winner.other].fields == {"f": "x" if winner is G else "y"}
-    assert [(d.winner, d.losing_value) for d in merged.decided] == [(winner, "y" if winner is G else "x")]
+    assert merged.writes[winner.other].fields == {"f": "x" if winner is Side.GOSUSLUGI else "y"}
+    assert [(d.winner, d.losing_value) for d in merged.decided] == [
+        (winner, "y" if winner is Side.GOSUSLUGI else "x")
+    ]
 
 
 def test_copy_is_deleted_after_reassignment() -> None:
     """The copy is deleted regardless of its content, even if it is unreadable (rule: patient-stays)."""
     pair = Pair(id=1, kind="thing", emias=deleted(), gosuslugi=SideState(ref="r", presence="here"))
     pair.holds = {Hold.REASSIGNED}
-    assert merge(pair, kind(Field(name="f"), source=E)).writes == {G: PlannedWrite("delete", {})}
+    assert merge(pair, kind(Field(name="f"), source=Side.EMIAS)).writes == {
+        Side.GOSUSLUGI: PlannedWrite("delete", {})
+    }
 
 
 # ---------------------------------------------------------------- a reason follows its status
@@ -241,25 +244,25 @@ def test_operator_chosen_reason_survives_status_change() -> None:
         kind="thing",
         gosuslugi=g,
         emias=e,
-        pending_decisions={"reason": PendingDecision("moved", [G, E])},
+        pending_decisions={"reason": PendingDecision("moved", [Side.GOSUSLUGI, Side.EMIAS])},
     )
-    assert merge(pair, VISIT).writes[E].fields == {"state": "cancelled", "reason": "moved"}
+    assert merge(pair, VISIT).writes[Side.EMIAS].fields == {"state": "cancelled", "reason": "moved"}
 
 
 def test_reason_is_sent_with_its_status() -> None:
     merged = visit(("cancelled", "ill"), ("booked", None), ("booked", None))
-    assert merged.writes[E].fields == {"state": "cancelled", "reason": "ill"}
+    assert merged.writes[Side.EMIAS].fields == {"state": "cancelled", "reason": "ill"}
 
 
 def test_reason_on_losing_side_is_replaced() -> None:
     merged = visit(("booked", "late"), ("cancelled", "ill"), ("booked", None))
-    assert merged.writes[G].fields == {"state": "cancelled", "reason": "ill"}
+    assert merged.writes[Side.GOSUSLUGI].fields == {"state": "cancelled", "reason": "ill"}
 
 
 def test_reason_alone_merges_like_any_field() -> None:
     merged = visit(("cancelled", "ill"), ("cancelled", None), ("cancelled", None))
-    assert merged.writes == {E: merged.writes[E]}
-    assert merged.writes[E].fields == {"reason": "ill"}
+    assert merged.writes == {Side.EMIAS: merged.writes[Side.EMIAS]}
+    assert merged.writes[Side.EMIAS].fields == {"reason": "ill"}
 
 
 def test_reason_is_not_sent_during_status_conflict() -> None:
@@ -277,14 +280,14 @@ def test_reason_in_unconfirmed_write_is_not_merged() -> None:
         emias=live({"state": "cancelled", "reason": "late"}, {"state": "booked"}, sent=pending),
     )
     merged = merge(pair, VISIT)
-    assert merged.writes[G].fields == {"state": "cancelled"}
+    assert merged.writes[Side.GOSUSLUGI].fields == {"state": "cancelled"}
     assert merged.in_sync == []
 
 
 def test_losing_reason_is_recorded() -> None:
     merged = visit(("booked", "late"), ("cancelled", "ill"), ("booked", None))
     assert [(decision.field, decision.winner, decision.losing_value) for decision in merged.decided] == [
-        ("reason", E, "late")
+        ("reason", Side.EMIAS, "late")
     ]
 
 
@@ -310,8 +313,8 @@ def test_new_rows_are_sent_in_both_directions() -> None:
         emias=live({"f": [old, e_row]}, {"f": [old]}),
     )
     merged = merge(pair, GROWING)
-    assert [r["id"] for r in merged.writes[G].fields["f"]] == ["1", "2", "3"]
-    assert [r["id"] for r in merged.writes[E].fields["f"]] == ["1", "2", "3"]
+    assert [r["id"] for r in merged.writes[Side.GOSUSLUGI].fields["f"]] == ["1", "2", "3"]
+    assert [r["id"] for r in merged.writes[Side.EMIAS].fields["f"]] == ["1", "2", "3"]
 
 
 def test_row_is_sent_even_if_baseline_contains_it() -> None:
@@ -324,7 +327,7 @@ def test_row_is_sent_even_if_baseline_contains_it() -> None:
         emias=live({"f": [row(1), row(3)]}, {"f": [row(1), row(3)]}),
     )
     merged = merge(pair, GROWING)
-    assert set(merged.writes) == {E}
+    assert set(merged.writes) == {Side.EMIAS}
 
 
 def test_equivalent_rows_are_in_sync() -> None:
@@ -339,7 +342,7 @@ def test_equivalent_rows_are_in_sync() -> None:
 
 # ---------------------------------------------------------------- records without a counterpart
 PLAIN = kind(Field(name="f", owner=Owner.EMIAS))
-TO_G = kind(Field(name="f"), source=E, creates=(G,))
+TO_G = kind(Field(name="f"), source=Side.EMIAS, creates=(Side.GOSUSLUGI,))
 
 
 def presence(g: SideState, e: SideState, record_kind: Kind = PLAIN, **overrides: Any) -> str:
@@ -385,10 +388,10 @@ def test_create_or_delete_is_propagated_or_conflicts(
     assert presence(g, e, record_kind) == expected
 
 
-@pytest.mark.parametrize("winner", [G, E])
+@pytest.mark.parametrize("winner", [Side.GOSUSLUGI, Side.EMIAS])
 def test_undelivered_decision_causes_only_one_conflict(winner: Side) -> None:
     """An operator chose the EMIAS value, but the Gosuslugi record was deleted before the update."""
-    decisions = {"f": PendingDecision("b", [G])}
+    decisions = {"f": PendingDecision("b", [Side.GOSUSLUGI])}
     pair = Pair(
         id=1,
         kind="thing",
@@ -399,12 +402,12 @@ def test_undelivered_decision_causes_only_one_conflict(winner: Side) -> None:
     assert presence(pair.gosuslugi, pair.emias, pending_decisions=decisions) == "edit/delete"
     _decide_presence(PairRow(pair), winner)
     decided = presence(pair.gosuslugi, pair.emias, pending_decisions=pair.pending_decisions)
-    assert decided == ("delete emias" if winner is G else "create gosuslugi")
+    assert decided == ("delete emias" if winner is Side.GOSUSLUGI else "create gosuslugi")
 
 
 def test_pending_decision_for_remaining_side_does_not_block_delete() -> None:
     assert (
-        presence(deleted(BASE), live(BASE, BASE), pending_decisions={"f": PendingDecision("b", [E])})
+        presence(deleted(BASE), live(BASE, BASE), pending_decisions={"f": PendingDecision("b", [Side.EMIAS])})
         == "delete emias"
     )
 
@@ -420,31 +423,31 @@ def test_rejection_is_written_back_before_retry() -> None:
         id=1,
         kind="thing",
         gosuslugi=live({"f": "booked"}, {"f": "booked"}),
-        pending_decisions={"f": PendingDecision("rejected", [G])},
+        pending_decisions={"f": PendingDecision("rejected", [Side.GOSUSLUGI])},
     )
     merged = merge(pair, PLAIN)
-    assert merged.writes[G].fields == {"f": "rejected"}
-    assert E not in merged.writes
+    assert merged.writes[Side.GOSUSLUGI].fields == {"f": "rejected"}
+    assert Side.EMIAS not in merged.writes
 
 
 # ---------------------------------------------------------------- source rules, writes, decisions
 def test_change_on_receiving_side_is_reverted() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "mine"}, BASE), emias=live(BASE, BASE))
     merged = merge(pair, TO_G)
-    assert merged.writes[G].fields == BASE
-    assert [(d.winner, d.losing_value) for d in merged.decided] == [(E, "mine")]
+    assert merged.writes[Side.GOSUSLUGI].fields == BASE
+    assert [(d.winner, d.losing_value) for d in merged.decided] == [(Side.EMIAS, "mine")]
 
 
 def test_one_way_field_of_two_way_kind_is_reverted() -> None:
-    record_kind = kind(Field(name="f", owner=Owner.GOSUSLUGI, source=G))
+    record_kind = kind(Field(name="f", owner=Owner.GOSUSLUGI, source=Side.GOSUSLUGI))
     pair = Pair(id=1, kind="thing", gosuslugi=live(BASE, BASE), emias=live({"f": "mine"}, BASE))
     merged = merge(pair, record_kind)
-    assert merged.writes[E].fields == BASE
-    assert [(d.winner, d.losing_value) for d in merged.decided] == [(G, "mine")]
+    assert merged.writes[Side.EMIAS].fields == BASE
+    assert [(d.winner, d.losing_value) for d in merged.decided] == [(Side.GOSUSLUGI, "mine")]
 
 
 def test_single_side_field_is_never_propagated() -> None:
-    record_kind = kind(Field(name="f", only=G))
+    record_kind = kind(Field(name="f", only=Side.GOSUSLUGI))
     pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "b"}, BASE), emias=live({}, {}))
     assert merge(pair, record_kind) == MergeResult()
 
@@ -457,7 +460,7 @@ def test_field_in_unconfirmed_write_is_not_merged() -> None:
         gosuslugi=live({"f": "b", "g": "b"}, {"f": "a", "g": "a"}),
         emias=live({"f": "a", "g": "a"}, {"f": "a", "g": "a"}, sent=sent("put", f="b")),
     )
-    assert merge(pair, record_kind).writes[E].fields == {"g": "b"}
+    assert merge(pair, record_kind).writes[Side.EMIAS].fields == {"g": "b"}
 
 
 def test_late_write_is_not_treated_as_a_change() -> None:
@@ -494,14 +497,17 @@ def test_decision_is_sent_to_outdated_sides() -> None:
         kind="thing",
         gosuslugi=live({"f": "x"}, {"f": "x"}),
         emias=live({"f": "y"}, {"f": "y"}),
-        pending_decisions={"f": PendingDecision("z", [G, E])},
+        pending_decisions={"f": PendingDecision("z", [Side.GOSUSLUGI, Side.EMIAS])},
     )
     merged = merge(pair, PLAIN)
-    assert {side: plan.fields["f"] for side, plan in merged.writes.items()} == {G: "z", E: "z"}
+    assert {side: plan.fields["f"] for side, plan in merged.writes.items()} == {
+        Side.GOSUSLUGI: "z",
+        Side.EMIAS: "z",
+    }
 
 
 def test_restored_value_replaces_value_shared_by_both_sides() -> None:
-    decisions = {"f": PendingDecision("z", [G, E])}
+    decisions = {"f": PendingDecision("z", [Side.GOSUSLUGI, Side.EMIAS])}
     pair = Pair(
         id=1,
         kind="thing",
@@ -510,7 +516,10 @@ def test_restored_value_replaces_value_shared_by_both_sides() -> None:
         pending_decisions=decisions,
     )
     merged = merge(pair, PLAIN)
-    assert {side: plan.fields["f"] for side, plan in merged.writes.items()} == {G: "z", E: "z"}
+    assert {side: plan.fields["f"] for side, plan in merged.writes.items()} == {
+        Side.GOSUSLUGI: "z",
+        Side.EMIAS: "z",
+    }
     pair.emias = live(BASE, {"f": "older"})
     assert describe(merge(pair, PLAIN)) == "level"
 
@@ -521,7 +530,7 @@ def test_newer_change_cancels_decision() -> None:
         kind="thing",
         gosuslugi=live({"f": "n"}, {"f": "x"}),
         emias=live({"f": "y"}, {"f": "y"}),
-        pending_decisions={"f": PendingDecision("z", [G, E])},
+        pending_decisions={"f": PendingDecision("z", [Side.GOSUSLUGI, Side.EMIAS])},
     )
     merged = merge(pair, PLAIN)
     update_baselines(pair, merged)
@@ -565,7 +574,7 @@ def test_in_sync_fields_update_their_baselines() -> None:
     )
     pair.review_fields, pair.pending_decisions = (
         ["f", "h"],
-        {"g": PendingDecision("z", [G]), "h": PendingDecision("z", [E])},
+        {"g": PendingDecision("z", [Side.GOSUSLUGI]), "h": PendingDecision("z", [Side.EMIAS])},
     )
     update_baselines(pair, merge(pair, fields))
     assert (pair.review_fields, set(pair.pending_decisions)) == (["h"], {"h"})
@@ -588,7 +597,7 @@ def test_single_timestamp_does_not_determine_latest() -> None:
 def test_equal_reason_is_in_sync_while_status_changes() -> None:
     merged = visit(("cancelled", "ill"), ("booked", "ill"), ("booked", None))
     assert merged.in_sync == ["reason"]
-    assert merged.writes[E].fields == {"state": "cancelled"}
+    assert merged.writes[Side.EMIAS].fields == {"state": "cancelled"}
 
 
 def test_conflict_blocks_entire_clinical_record() -> None:
@@ -640,15 +649,15 @@ def test_invalid_or_unread_side_is_not_merged() -> None:
 # ---------------------------------------------------------------- options of individual kinds
 def test_decision_ends_when_both_sides_agree() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=live(BASE, BASE), emias=live(BASE, BASE))
-    pair.pending_decisions = {"f": PendingDecision(value="b", pending_sides=[E])}
+    pair.pending_decisions = {"f": PendingDecision(value="b", pending_sides=[Side.EMIAS])}
     update_baselines(pair, merge(pair, kind(Field(name="f"))))
     assert pair.pending_decisions == {}
 
 
 def test_side_that_requests_records_receives_no_creates() -> None:
     pair = Pair(id=1, kind="thing", emias=live({"f": "a"}))
-    assert merge(pair, kind(Field(name="f"))).writes.keys() == {G}
-    merged = merge(pair, kind(Field(name="f"), on_demand_sides=(G,)))
+    assert merge(pair, kind(Field(name="f"))).writes.keys() == {Side.GOSUSLUGI}
+    merged = merge(pair, kind(Field(name="f"), on_demand_sides=(Side.GOSUSLUGI,)))
     assert (merged.writes, merged.foreign, merged.finished) == ({}, False, False)
 
 
@@ -661,5 +670,5 @@ def test_trailing_zeros_of_amount_are_ignored() -> None:
 def test_authoritative_side_receives_no_history_rows() -> None:
     first, second = {"id": "1", "at": "2026-11-23T10:00"}, {"id": "2", "at": "2026-11-23T11:00"}
     pair = Pair(id=1, kind="thing", gosuslugi=live({"f": [first, second]}), emias=live({"f": [first]}))
-    assert merge(pair, kind(Field(name="f", style=Style.GROW))).writes.keys() == {E}
-    assert merge(pair, kind(Field(name="f", style=Style.GROW), source=E)).writes == {}
+    assert merge(pair, kind(Field(name="f", style=Style.GROW))).writes.keys() == {Side.EMIAS}
+    assert merge(pair, kind(Field(name="f", style=Style.GROW), source=Side.EMIAS)).writes == {}

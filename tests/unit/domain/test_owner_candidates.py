@@ -7,14 +7,13 @@ import pytest
 from medmost.domain import attribution
 from medmost.domain.attribution import FIRST_HOLDER, INHERITED, OPEN, Assignment
 from medmost.domain.identity import Person
-from medmost.domain.record import BOTH, Filing
+from medmost.domain.record import Filing, Side
 from support.memory.clinic import ANNA, VERA, ZOYA
 
-G, E = BOTH
 A, Z, V = (Person(**person) for person in (ANNA, ZOYA, VERA))
 PERIODS = [(A, FIRST_HOLDER, 10), (Z, 10, 20), (A, 20, 30), (V, 40, OPEN), (None, 50, 60)]
 HISTORY = [
-    Assignment(id=id_, pair=1, side=E, number=b"", person=person, start=start, end=end)
+    Assignment(id=id_, pair=1, side=Side.EMIAS, number=b"", person=person, start=start, end=end)
     for id_, (person, start, end) in enumerate(PERIODS, 1)
 ]
 
@@ -23,16 +22,16 @@ HISTORY = [
     ("filing", "owners"),
     [
         (INHERITED, {A}),
-        (Filing(E, 5, 5), {A}),
-        (Filing(E, 10, 10), {A, Z}),
-        (Filing(E, 15, 15), {Z}),
-        (Filing(G, 15, 15), {Z}),
-        (Filing(E, 5, 25), {A, Z}),
-        (Filing(E, 15, 15, decided_assignment=3), {A}),
-        (Filing(E, 35, 35), {A, Z, V}),
-        (Filing(E, 25, 35), {A, Z, V}),
-        (Filing(E, 55, 55), {V, None}),
-        (Filing(E, 61, 99), {V}),
+        (Filing(Side.EMIAS, 5, 5), {A}),
+        (Filing(Side.EMIAS, 10, 10), {A, Z}),
+        (Filing(Side.EMIAS, 15, 15), {Z}),
+        (Filing(Side.GOSUSLUGI, 15, 15), {Z}),
+        (Filing(Side.EMIAS, 5, 25), {A, Z}),
+        (Filing(Side.EMIAS, 15, 15, decided_assignment=3), {A}),
+        (Filing(Side.EMIAS, 35, 35), {A, Z, V}),
+        (Filing(Side.EMIAS, 25, 35), {A, Z, V}),
+        (Filing(Side.EMIAS, 55, 55), {V, None}),
+        (Filing(Side.EMIAS, 61, 99), {V}),
     ],
 )
 def test_candidates(filing, owners):
@@ -42,7 +41,7 @@ def test_candidates(filing, owners):
 def test_erased_person_contests_a_number_but_a_returning_holder_does_not():
     assert attribution.is_contested(HISTORY[4:])
     assert not attribution.is_contested([HISTORY[0], HISTORY[2]])
-    assert (attribution.shown(HISTORY, E), attribution.shown(HISTORY, G)) == ([V], [])
+    assert (attribution.shown(HISTORY, Side.EMIAS), attribution.shown(HISTORY, Side.GOSUSLUGI)) == ([V], [])
 
 
 def test_only_a_small_difference_can_be_a_correction():

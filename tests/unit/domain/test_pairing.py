@@ -28,8 +28,6 @@ from medmost.domain.record import (
     packed,
 )
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
-
 
 def kind(owner: Owner = Owner.PERSON, **overrides: Any) -> Kind:
     field = Field(name="f", owner=owner, **overrides)
@@ -40,13 +38,13 @@ def make_observation(
     version: int, value: Any = "a", ref: str = "e1", origin: str | None = None
 ) -> tuple[Observation, Reading]:
     doc = {"f": value}
-    return Observation(side=E, kind="thing", ref=ref, version=version, doc=doc, origin=origin), Reading(
-        {"f": value}
-    )
+    return Observation(
+        side=Side.EMIAS, kind="thing", ref=ref, version=version, doc=doc, origin=origin
+    ), Reading({"f": value})
 
 
 def tombstone(version: int) -> Observation:
-    return Observation(side=E, kind="thing", ref="e1", version=version, doc=None)
+    return Observation(side=Side.EMIAS, kind="thing", ref="e1", version=version, doc=None)
 
 
 def side(value: Any, baseline: Any = "a", version: int = 1, ref: str = "e1", **overrides: Any) -> SideState:
@@ -129,7 +127,7 @@ def observe_version(pair: Pair, version: int, author: str, **fields: Any) -> dic
     """Apply an EMIAS version dated December `version` and return the recorded edits."""
     stamp = datetime(2026, 12, version, tzinfo=UTC) if author else None
     record = Observation(
-        side=E, kind="thing", ref="e1", version=version, doc=fields, stamp=stamp, author=author
+        side=Side.EMIAS, kind="thing", ref="e1", version=version, doc=fields, stamp=stamp, author=author
     )
     pairing.apply_version(pair, kind(), record, Reading(fields))
     return pair.emias.edits
@@ -174,7 +172,7 @@ def test_edits_survive_reread_until_record_is_deleted() -> None:
 # ---------------------------------------------------------------- write responses
 def test_response_sets_separate_baseline_for_each_side() -> None:
     pair = pending_pair(value="b", source="b")
-    pairing.apply_write_response(pair, kind(), E, *make_observation(2, "B"))
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, *make_observation(2, "B"))
     assert (pair.gosuslugi.baseline, pair.emias.baseline) == ({"f": "b"}, {"f": "B"})
     assert pair.emias.sent is None
     assert not merge(pair, kind()).writes
@@ -182,16 +180,18 @@ def test_response_sets_separate_baseline_for_each_side() -> None:
 
 def test_response_confirms_sent_value_not_current_value() -> None:
     pair = pending_pair(current="newer")
-    pairing.apply_write_response(pair, kind(), E, *make_observation(2, "b"))
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, *make_observation(2, "b"))
     assert pair.gosuslugi.baseline == {"f": "b"}
-    assert merge(pair, kind()).writes[E].fields == {"f": "newer"}
+    assert merge(pair, kind()).writes[Side.EMIAS].fields == {"f": "newer"}
 
 
 def test_valid_response_replaces_the_time_and_the_validation_errors() -> None:
     pair, stamp = pending_pair(), datetime(2026, 11, 23, tzinfo=UTC)
     pair.emias.problems = (Problem("f", "format", "text"),)
     response, reading = make_observation(2, "b")
-    pairing.apply_write_response(pair, kind(), E, msgspec.structs.replace(response, stamp=stamp), reading)
+    pairing.apply_write_response(
+        pair, kind(), Side.EMIAS, msgspec.structs.replace(response, stamp=stamp), reading
+    )
     assert (pair.emias.stamp, pair.emias.problems) == (stamp, ())
 
 
@@ -219,9 +219,9 @@ def test_readable_copy_of_a_reassigned_record_confirms_its_update() -> None:
 def test_older_response_updates_baseline_but_not_version() -> None:
     pair = pending_pair()
     pairing.apply_version(pair, kind(), *make_observation(3, "person"), in_flight=True)
-    pairing.apply_write_response(pair, kind(), E, *make_observation(2, "b"))
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, *make_observation(2, "b"))
     assert (pair.emias.version, pair.emias.current, pair.emias.baseline) == (3, {"f": "person"}, {"f": "b"})
-    assert merge(pair, kind()).writes[G].fields == {"f": "person"}
+    assert merge(pair, kind()).writes[Side.GOSUSLUGI].fields == {"f": "person"}
 
 
 def read_back(version: int, value: str) -> tuple[Observation, Reading]:
@@ -232,19 +232,19 @@ def read_back(version: int, value: str) -> tuple[Observation, Reading]:
 def test_edit_in_read_back_is_not_treated_as_response() -> None:
     """A user's edit between the write and the read-back is not EMIAS's formatting of the sent value."""
     pair = pending_pair()
-    pairing.apply_write_response(pair, kind(), E, *read_back(3, "person"))
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, *read_back(3, "person"))
     assert pair.emias.baseline == {"f": "a"}
     assert merge(pair, kind()).conflicts == {"f": ("b", "person")}
 
 
 @pytest.mark.parametrize(
-    ("version", "remote_value", "writes"), [(2, "b", set()), (2, "a", {E}), (1, "a", {E})]
+    ("version", "remote_value", "writes"), [(2, "b", set()), (2, "a", {Side.EMIAS}), (1, "a", {Side.EMIAS})]
 )
 def test_read_back_determines_whether_write_was_applied(
     version: int, remote_value: str, writes: set[Side]
 ) -> None:
     pair = pending_pair()
-    pairing.apply_write_response(pair, kind(), E, *read_back(version, remote_value))
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, *read_back(version, remote_value))
     assert pair.emias.sent is None
     assert set(merge(pair, kind()).writes) == writes
 
@@ -253,7 +253,7 @@ def test_invalid_response_does_not_update_baseline() -> None:
     pair = pending_pair()
     response, _ = make_observation(2, "?")
     pairing.apply_write_response(
-        pair, kind(), E, response, Reading({"f": None}, (Problem("f", "format", "text"),))
+        pair, kind(), Side.EMIAS, response, Reading({"f": None}, (Problem("f", "format", "text"),))
     )
     assert (pair.emias.baseline, pair.emias.sent) == ({"f": "a"}, None)
     assert (pair.emias.version, len(pair.emias.problems)) == (2, 1)
@@ -267,7 +267,7 @@ def test_accepted_but_missing_rows_cause_conflict(remote_value: list[Any] | None
         id=1, kind="thing", gosuslugi=side(rows, ref="g1"), emias=side([], baseline=[], sent=put(rows, rows))
     )
     growing = kind(style=Style.GROW)
-    pairing.apply_write_response(pair, growing, E, *make_observation(2, remote_value))
+    pairing.apply_write_response(pair, growing, Side.EMIAS, *make_observation(2, remote_value))
     merged = merge(pair, growing)
     assert not merged.writes
     assert set(merged.conflicts) == {"f"}
@@ -306,9 +306,9 @@ def test_remote_value_resolves_unconfirmed_write(
 
 def test_unchanged_version_is_inconclusive_before_deadline() -> None:
     pair = pending_pair()
-    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=False)
+    pairing.resolve_unconfirmed_write(pair, kind(), Side.EMIAS, in_flight=False, deadline_passed=False)
     assert pair.emias.sent is not None
-    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=True)
+    pairing.resolve_unconfirmed_write(pair, kind(), Side.EMIAS, in_flight=False, deadline_passed=True)
     assert pair.emias.sent is None
     assert pair.emias.late_values == {"f": ["b"]}
 
@@ -349,7 +349,7 @@ def test_own_delete_closes_pair_unless_source_reappears() -> None:
         pair.emias.sent = Sent(
             op="delete", fields={}, source={}, doc=None, expected=1, ref="e1", key="k", origin=None
         )
-        pairing.confirm_delete(pair, E, 2)
+        pairing.confirm_delete(pair, Side.EMIAS, 2)
         merged = merge(pair, kind())
         assert merged.finished is not reappears
         assert [plan.op for plan in merged.writes.values()] == (["create"] if reappears else [])
@@ -362,7 +362,7 @@ def test_tombstone_confirms_own_delete() -> None:
         op="delete", fields={}, source={}, doc=None, expected=1, ref="e1", key="k", origin=None
     )
     pairing.apply_version(pair, kind(), tombstone(2), None)
-    assert merge(pair, kind()).writes[E].op == "create"
+    assert merge(pair, kind()).writes[Side.EMIAS].op == "create"
 
 
 def test_created_record_replaces_previous_record_with_higher_version() -> None:
@@ -382,14 +382,14 @@ def test_created_record_replaces_previous_record_with_higher_version() -> None:
         key="k",
         origin="mark",
     )
-    pairing.apply_write_response(pair, kind(), E, *make_observation(1, "b", ref="e2", origin="mark"))
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, *make_observation(1, "b", ref="e2", origin="mark"))
     assert (pair.emias.ref, pair.emias.version, pair.emias.presence) == ("e2", 1, "here")
     assert pair.emias.incarnation == 1
 
 
 def test_discarding_unconfirmed_write_starts_new_incarnation() -> None:
     pair = pending_pair()
-    pairing.discard_unconfirmed_write(pair, E)
+    pairing.discard_unconfirmed_write(pair, Side.EMIAS)
     assert (pair.emias.sent, pair.emias.incarnation) == (None, 1)
 
 
@@ -399,7 +399,7 @@ def test_decision_is_written_only_to_sides_that_differ(chosen_value: str) -> Non
     decisions.decide(pair, "f", chosen_value)
     merged = merge(pair, kind())
     assert {s for s in BOTH if s in merged.writes} == {
-        s for s, v in ((G, "x"), (E, "y")) if v != chosen_value
+        s for s, v in ((Side.GOSUSLUGI, "x"), (Side.EMIAS, "y")) if v != chosen_value
     }
     assert all(plan.fields == {"f": chosen_value} for plan in merged.writes.values())
     assert pair.review_fields == []
@@ -411,7 +411,7 @@ def test_accepted_difference_is_not_propagated() -> None:
         pair.emias.presence, pair.emias.current, pair.pending_decisions["f"] = (
             presence,
             now,
-            PendingDecision("z", [E]),
+            PendingDecision("z", [Side.EMIAS]),
         )
         for _ in range(2):
             decisions.accept_difference(pair, "f")
@@ -425,22 +425,22 @@ def test_response_clears_pending_decision() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("x", ref="g1"), emias=side("y"))
     decisions.decide(pair, "f", "x")
     pairing.record_pending_write(
-        pair, E, op="put", fields={"f": "x"}, doc={}, key="k", origin=None, until=1.0
+        pair, Side.EMIAS, op="put", fields={"f": "x"}, doc={}, key="k", origin=None, until=1.0
     )
-    pairing.apply_write_response(pair, kind(), E, *make_observation(2, "x"))
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, *make_observation(2, "x"))
     assert pair.pending_decisions == {}
 
 
 def test_rejection_is_written_back_to_source() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("booked", ref="g1"))
-    decisions.write_back(pair, G, {"f": "rejected"})
-    assert pair.pending_decisions == {"f": PendingDecision("rejected", [G])}
-    assert merge(pair, kind()).writes[G].fields == {"f": "rejected"}
+    decisions.write_back(pair, Side.GOSUSLUGI, {"f": "rejected"})
+    assert pair.pending_decisions == {"f": PendingDecision("rejected", [Side.GOSUSLUGI])}
+    assert merge(pair, kind()).writes[Side.GOSUSLUGI].fields == {"f": "rejected"}
 
 
 def test_rejection_of_deleted_record_closes_pair() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=SideState(ref="g1", version=2, presence="gone"))
-    decisions.write_back(pair, G, {"f": "rejected"})
+    decisions.write_back(pair, Side.GOSUSLUGI, {"f": "rejected"})
     assert merge(pair, kind()).finished
 
 
@@ -468,7 +468,10 @@ def test_rejection_applies_only_to_sent_values(
     sent = msgspec.structs.replace(put("b"), op=op, source={"f": "b", "g": "b"})
     if remote_value is None:
         sent = msgspec.structs.replace(sent, source={"f": None})
-    assert decisions.source_has_changed(Pair(id=1, kind="thing", gosuslugi=source), G, sent) is moved
+    assert (
+        decisions.source_has_changed(Pair(id=1, kind="thing", gosuslugi=source), Side.GOSUSLUGI, sent)
+        is moved
+    )
 
 
 # ---------------------------------------------------------------- dropped fields and reset sides
@@ -482,7 +485,7 @@ def test_value_dropped_by_write_is_sent_again() -> None:
     pairing.record_dropped_fields(state, {"f": None})
     assert state.dropped_fields == ("f",)
     state.current, state.omitted_fields = {"f": None}, ("f",)
-    pairing.field_visible_again(pair, kind(), E)
+    pairing.field_visible_again(pair, kind(), Side.EMIAS)
     assert (state.baseline, pair.gosuslugi.baseline, state.dropped_fields, pair.review_fields) == (
         {"f": None},
         {},
@@ -504,9 +507,9 @@ def test_field_missing_from_created_record_does_not_clear_source(owner: Owner) -
     assert merge(pair, kind(owner)).writes == {}
     assert pair.emias.dropped_fields == ("f",)
     pair.emias.omitted_fields = ("f",)
-    pairing.field_visible_again(pair, kind(owner), E)
+    pairing.field_visible_again(pair, kind(owner), Side.EMIAS)
     if owner is not Owner.PERSON:
-        assert merge(pair, kind(owner)).writes[E].fields == {"f": "b"}
+        assert merge(pair, kind(owner)).writes[Side.EMIAS].fields == {"f": "b"}
 
 
 @pytest.mark.parametrize(("now", "lost"), [({"f": "a", "g": "z", "h": None, "i": 1}, ("g",)), (None, ())])
@@ -554,7 +557,7 @@ def test_only_writes_with_values_drop_fields(sent: Sent | None) -> None:
 def test_resetting_side_clears_its_rejection(rejected: str | None, remaining: str | None) -> None:
     pair = pending_pair()
     pair.rejection, pair.review_fields = rejected and Rejection.parse(rejected), ["f"]
-    pairing.reset_side(pair, E)
+    pairing.reset_side(pair, Side.EMIAS)
     assert (pair.emias.presence, pair.rejection, pair.review_fields) == (
         "never",
         remaining and Rejection.parse(remaining),
@@ -600,7 +603,7 @@ def test_value_that_the_system_did_not_clear_needs_review(
     pair = pair_with_update(value, before)
     response, reading = make_observation(2, remote_value)
     response = msgspec.structs.replace(response, read_back=read_back)
-    pairing.apply_write_response(pair, kind(), E, response, reading)
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, response, reading)
     assert pair.review_fields == review_fields
 
 
@@ -611,13 +614,15 @@ def test_read_back_adds_no_review_if_unchanged_or_already_marked(
     pair = pair_with_update(None)
     pair.review_fields = list(review_fields)
     response, reading = make_observation(version, "a")
-    pairing.apply_write_response(pair, kind(), E, msgspec.structs.replace(response, read_back=True), reading)
+    pairing.apply_write_response(
+        pair, kind(), Side.EMIAS, msgspec.structs.replace(response, read_back=True), reading
+    )
     assert pair.review_fields == review_fields
 
 
 def test_time_of_a_confirmed_write_is_stored() -> None:
     by_response, by_poll = pair_with_update("b"), pair_with_update("b")
-    pairing.apply_write_response(by_response, kind(), E, *make_observation(2, "b"))
+    pairing.apply_write_response(by_response, kind(), Side.EMIAS, *make_observation(2, "b"))
     pairing.apply_version(by_poll, kind(), *make_observation(2, "b"))
     assert by_response.emias.sent_at == by_poll.emias.sent_at == 1_000
 
@@ -634,7 +639,7 @@ def test_only_a_tombstone_retains_the_mark_for_recreation(marked: bool, deleted:
 def test_successful_update_clears_the_mark_for_recreation() -> None:
     pair = pair_with_update("b")
     pair.emias.must_recreate = True
-    pairing.apply_write_response(pair, kind(), E, *make_observation(2, "b"))
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, *make_observation(2, "b"))
     assert pair.emias.must_recreate is False
 
 

@@ -10,12 +10,11 @@ import pytest
 from medmost.domain import decisions, pairing
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import merge
-from medmost.domain.record import BOTH, ListedVersions, Observation, Pair, SideState, epoch_ms
+from medmost.domain.record import BOTH, ListedVersions, Observation, Pair, Side, SideState, epoch_ms
 from medmost.domain.restores import compare_times, rewind_side
 from medmost.domain.states import Presence
 from support.memory.records import START
 
-G, E = BOTH
 KIND = Kind(
     name="visit",
     collection="visits",
@@ -66,12 +65,14 @@ def test_times_are_compared_at_the_lower_precision(stored: int | None, observed:
 
 
 def test_modification_time_is_independent_of_skew_correction() -> None:
-    observation = Observation(side=E, kind="visit", ref="r", version=1, doc={}, stamp=START, skew_ms=250)
+    observation = Observation(
+        side=Side.EMIAS, kind="visit", ref="r", version=1, doc={}, stamp=START, skew_ms=250
+    )
     listed = ListedVersions()
     listed.add("r", 1, observation.modified_ms)
     assert listed.modified_ms["r"] == SideState(stamp=START, skew_ms=250).modified_ms == epoch_ms(START, 250)
     assert epoch_ms(START, 250) == START.timestamp() * 1000 + 250
-    assert KIND.is_remote(G)
+    assert KIND.is_remote(Side.GOSUSLUGI)
 
 
 @pytest.mark.parametrize(
@@ -86,7 +87,7 @@ def test_modification_time_is_independent_of_skew_correction() -> None:
 )
 def test_restored_record_is_merged(change: dict[str, Any], edited: bool, expected: Any) -> None:
     pair = in_sync()
-    rewind_side(pair, KIND, E, 2, STORED | change, edited=edited)
+    rewind_side(pair, KIND, Side.EMIAS, 2, STORED | change, edited=edited)
     pair.emias.current = STORED | change
     assert (pair.emias.version, outcome(pair)) == (1, expected)
 
@@ -94,14 +95,15 @@ def test_restored_record_is_merged(change: dict[str, Any], edited: bool, expecte
 def test_restore_discards_unconfirmed_update() -> None:
     pair = in_sync()
     pairing.record_pending_write(
-        pair, E, op="put", fields={"room": "2"}, doc={}, key="k", origin=None, until=0
+        pair, Side.EMIAS, op="put", fields={"room": "2"}, doc={}, key="k", origin=None, until=0
     )
-    rewind_side(pair, KIND, E, 3, None, edited=True)
+    rewind_side(pair, KIND, Side.EMIAS, 3, None, edited=True)
     assert (pair.emias.sent, pair.emias.late_values) == (None, {"room": ["2"]})
 
 
 @pytest.mark.parametrize(
-    ("side", "expected"), [(E, ({}, ["status"])), (G, ({"gosuslugi": {"status": "cancelled"}}, []))]
+    ("side", "expected"),
+    [(Side.EMIAS, ({}, ["status"])), (Side.GOSUSLUGI, ({"gosuslugi": {"status": "cancelled"}}, []))],
 )
 def test_only_owner_can_reverse_status(side: Any, expected: Any) -> None:
     pair = in_sync()
@@ -122,9 +124,9 @@ def test_field_left_empty_is_not_a_lost_write() -> None:
     pair = in_sync()
     pair.emias.current = STORED | {"phone": None}
     decisions.accept_difference(pair, "phone")
-    assert pairing.was_never_stored(pair, E, "phone") is False
+    assert pairing.was_never_stored(pair, Side.EMIAS, "phone") is False
     pairing.set_baseline(pair.emias, "phone", None)  # a later write was not stored
-    assert pairing.was_never_stored(pair, E, "phone")
+    assert pairing.was_never_stored(pair, Side.EMIAS, "phone")
 
 
 def test_accepted_difference_marks_only_the_empty_side() -> None:
@@ -144,7 +146,7 @@ def test_copy_is_recreated_only_for_an_update_without_obstacles() -> None:
     assert outcome(pair) == ({"gosuslugi": {"room": "2"}}, ["phone"])
     pair.review_fields = []
     pairing.record_pending_write(
-        pair, E, op="put", fields={"phone": "2"}, doc={}, key="k", origin=None, until=0
+        pair, Side.EMIAS, op="put", fields={"phone": "2"}, doc={}, key="k", origin=None, until=0
     )
     assert outcome(pair) == ({}, [])
 
@@ -175,5 +177,5 @@ def test_reversed_status_is_followed_only_if_it_is_the_only_change(
 
 
 def test_field_of_one_system_is_never_reported_as_in_sync() -> None:
-    fields = (Field(name="room", owner=Owner.EMIAS), Field(name="phone", owner=Owner.EMIAS, only=E))
+    fields = (Field(name="room", owner=Owner.EMIAS), Field(name="phone", owner=Owner.EMIAS, only=Side.EMIAS))
     assert merge(in_sync(), msgspec.structs.replace(KIND, fields=fields)).in_sync == ["room"]

@@ -22,8 +22,6 @@ from medmost.domain.record import (
     packed,
 )
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
-
 
 def kind(**overrides: Any) -> Kind:
     field = Field(name="f", **{"owner": Owner.PERSON, **overrides})
@@ -119,7 +117,7 @@ def test_unconfirmed_write_is_resolved_as_early_as_possible(
 ) -> None:
     in_flight, ended = PHASES[phase]
     pair = make_pair(side("?", **remote), write(op))
-    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=in_flight, deadline_passed=ended)
+    pairing.resolve_unconfirmed_write(pair, kind(), Side.EMIAS, in_flight=in_flight, deadline_passed=ended)
     state = pair.emias
     is_resolved = ("ended" if ended else phase) in resolved_in.split()
     assert (state.sent is None) is is_resolved
@@ -151,7 +149,9 @@ def test_deferred_write_is_confirmed_once_visible(
     style: Style, sent: Any, remote_value: Any, resolved: bool
 ) -> None:
     pair = make_pair(side(remote_value), write("put", sent))
-    pairing.resolve_unconfirmed_write(pair, kind(style=style), E, in_flight=True, deadline_passed=False)
+    pairing.resolve_unconfirmed_write(
+        pair, kind(style=style), Side.EMIAS, in_flight=True, deadline_passed=False
+    )
     assert (pair.emias.sent is None) is resolved
     assert ((pair.emias.baseline or {}).get("f") == remote_value) is resolved
 
@@ -168,7 +168,9 @@ def test_partly_applied_update_leaves_other_fields_unconfirmed() -> None:
     for in_flight in (True, False):
         emias_state = side("b", current={"f": "b", "g": "x"}, baseline={"f": "a", "g": "a"})
         pair = make_pair(emias_state, write("put", fields={"f": "b", "g": "b"}, source={"f": "B", "g": "B"}))
-        pairing.resolve_unconfirmed_write(pair, two_field_kind, E, in_flight=in_flight, deadline_passed=False)
+        pairing.resolve_unconfirmed_write(
+            pair, two_field_kind, Side.EMIAS, in_flight=in_flight, deadline_passed=False
+        )
         assert (pair.emias.baseline, pair.gosuslugi.baseline) == ({"f": "b", "g": "a"}, {"f": "B"})
         assert (pair.emias.sent is not None) is in_flight
         assert pair.review_fields == ([] if in_flight else ["g"])
@@ -179,7 +181,7 @@ def test_partly_applied_update_leaves_other_fields_unconfirmed() -> None:
 def test_pair_without_pending_write_is_unchanged() -> None:
     pair = make_pair(side("x"), None)
     before = repr(pair)
-    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=True)
+    pairing.resolve_unconfirmed_write(pair, kind(), Side.EMIAS, in_flight=False, deadline_passed=True)
     assert repr(pair) == before
 
 
@@ -194,7 +196,7 @@ THIRD_VALUE_CASES: dict[str, tuple[dict[str, Any], dict[str, Any], bool]] = {
     "the latest's": ({"owner": Owner.LATEST}, {}, False),
     "a state's": ({"style": Style.FORWARD}, {}, False),
     "a follower's": ({"style": Style.FOLLOWS}, {}, False),
-    "ruled by one side": ({"source": G}, {}, False),
+    "ruled by one side": ({"source": Side.GOSUSLUGI}, {}, False),
 }
 
 
@@ -206,7 +208,9 @@ def test_third_value_requires_review_unless_a_rule_is_safe(
     for name, value in source.items():
         setattr(pair.gosuslugi, name, value)
     for _ in range(2):  # resolving the same field twice adds nothing
-        pairing.resolve_unconfirmed_write(pair, kind(**field), E, in_flight=False, deadline_passed=False)
+        pairing.resolve_unconfirmed_write(
+            pair, kind(**field), Side.EMIAS, in_flight=False, deadline_passed=False
+        )
         assert pair.review_fields == (["f"] if persons else [])
         assert pair.emias.late_values == {}
         pair.emias.sent = write("put")
@@ -219,24 +223,24 @@ def test_one_way_kind_has_no_suspect_fields() -> None:
         title_ru="",
         title_en="",
         key=("key",),
-        source=G,
+        source=Side.GOSUSLUGI,
         fields=(Field(name="f", owner=Owner.PERSON),),
     )
     pair = make_pair(side("x"), write("put"))
-    pairing.resolve_unconfirmed_write(pair, one_way_kind, E, in_flight=False, deadline_passed=False)
+    pairing.resolve_unconfirmed_write(pair, one_way_kind, Side.EMIAS, in_flight=False, deadline_passed=False)
     assert (pair.review_fields, pair.emias.late_values, pair.emias.sent) == ([], {}, None)
 
 
 def test_value_from_before_write_is_not_a_third_value() -> None:
     """The value at the time the write was built is known even without a baseline."""
     pair = make_pair(side("x", baseline=None), write("put", before={"f": "x"}))
-    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=False)
+    pairing.resolve_unconfirmed_write(pair, kind(), Side.EMIAS, in_flight=False, deadline_passed=False)
     assert (pair.review_fields, pair.emias.late_values, pair.emias.baseline) == ([], {"f": ["b"]}, {})
 
 
 def test_created_record_sets_source_baseline_to_sent_value() -> None:
     pair = make_pair(side("x", baseline=None, origin="mark"), write("create", "b", source={"f": "B"}), g="c")
-    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=True)
+    pairing.resolve_unconfirmed_write(pair, kind(), Side.EMIAS, in_flight=False, deadline_passed=True)
     assert (pair.emias.baseline, pair.gosuslugi.baseline) == ({"f": "b"}, {"f": "B"})
     assert pair.review_fields == []
 
@@ -249,17 +253,17 @@ def test_reformatted_value_confirms_write(op: Any) -> None:
         side("IVANOVA ANNA ", origin="mark"),
         sent,
         g="petrova anna",
-        pending_decisions={"f": PendingDecision("x", [G, E])},
+        pending_decisions={"f": PendingDecision("x", [Side.GOSUSLUGI, Side.EMIAS])},
     )
-    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=False)
+    pairing.resolve_unconfirmed_write(pair, kind(), Side.EMIAS, in_flight=False, deadline_passed=False)
     assert (pair.emias.baseline, pair.gosuslugi.baseline) == ({"f": "IVANOVA ANNA "}, {"f": "ivanova anna"})
-    assert (pair.review_fields, pair.pending_decisions["f"].pending_sides) == ([], [G])
+    assert (pair.review_fields, pair.pending_decisions["f"].pending_sides) == ([], [Side.GOSUSLUGI])
 
 
 @pytest.mark.parametrize(("sent", "remote_value"), [("anna", "anne"), (7, "7"), ("7", 7), ("anna", None)])
 def test_different_value_is_not_treated_as_reformatting(sent: Any, remote_value: Any) -> None:
     pair = make_pair(side(remote_value), write("put", sent, source={"f": sent}))
-    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=False)
+    pairing.resolve_unconfirmed_write(pair, kind(), Side.EMIAS, in_flight=False, deadline_passed=False)
     assert pair.review_fields == ["f"]
 
 
@@ -267,7 +271,9 @@ def test_different_value_is_not_treated_as_reformatting(sent: Any, remote_value:
 def response(
     version: int = 3, value: Any = "b", ref: str = "r", **overrides: Any
 ) -> tuple[Observation, Reading]:
-    observation = Observation(side=E, kind="thing", ref=ref, version=version, doc={"f": value}, **overrides)
+    observation = Observation(
+        side=Side.EMIAS, kind="thing", ref=ref, version=version, doc={"f": value}, **overrides
+    )
     return observation, Reading({"f": value})
 
 
@@ -276,10 +282,13 @@ def test_response_clears_suspect_field_and_decision() -> None:
         side("a"),
         write("put"),
         review_fields=["f", "other"],
-        pending_decisions={"f": PendingDecision("b", [G, E])},
+        pending_decisions={"f": PendingDecision("b", [Side.GOSUSLUGI, Side.EMIAS])},
     )
-    pairing.apply_write_response(pair, kind(), E, *response(origin="mark"))
-    assert (pair.review_fields, pair.pending_decisions) == (["other"], {"f": PendingDecision("b", [G])})
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, *response(origin="mark"))
+    assert (pair.review_fields, pair.pending_decisions) == (
+        ["other"],
+        {"f": PendingDecision("b", [Side.GOSUSLUGI])},
+    )
     assert (pair.emias.version, pair.emias.current, pair.emias.doc, pair.emias.origin) == (
         3,
         {"f": "b"},
@@ -291,13 +300,13 @@ def test_response_clears_suspect_field_and_decision() -> None:
 
 def test_response_without_origin_id_preserves_it() -> None:
     pair = make_pair(side("a", origin="mark"), write("put"))
-    pairing.apply_write_response(pair, kind(), E, *response())
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, *response())
     assert pair.emias.origin == "mark"
 
 
 def test_response_with_known_version_does_not_replace_record() -> None:
     pair = make_pair(side("person", origin="theirs"), write("put"))
-    pairing.apply_write_response(pair, kind(), E, *response(version=2))
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, *response(version=2))
     assert (pair.emias.current, pair.emias.origin, pair.emias.sent) == ({"f": "person"}, "theirs", None)
     assert (pair.emias.baseline, pair.gosuslugi.baseline) == ({"f": "b"}, {"f": "b"})
 
@@ -305,14 +314,14 @@ def test_response_with_known_version_does_not_replace_record() -> None:
 def test_create_response_does_not_replace_newer_version() -> None:
     """The record was read before the response arrived, so the response is older than the stored version."""
     pair = make_pair(side("person", version=5), write("create"))
-    pairing.apply_write_response(pair, kind(), E, *response(version=3))
+    pairing.apply_write_response(pair, kind(), Side.EMIAS, *response(version=3))
     assert (pair.emias.version, pair.emias.current, pair.emias.incarnation) == (5, {"f": "person"}, 1)
 
 
 def test_returned_rows_are_not_suspect() -> None:
     rows = [{"id": "1", "status_id": 2, "at": "2026-11-23T10:00"}]
     pair = make_pair(side([], baseline={"f": []}), write("put", rows))
-    pairing.apply_write_response(pair, kind(style=Style.GROW), E, *response(value=rows))
+    pairing.apply_write_response(pair, kind(style=Style.GROW), Side.EMIAS, *response(value=rows))
     assert pair.review_fields == []
 
 
@@ -321,20 +330,20 @@ def test_copy_deleted_by_user_counts_as_previously_in_sync() -> None:
         SideState(current={"f": "b"}, packed_doc=packed({})), write("create", "b", source={"f": "B"}), g="B"
     )
     pair.gosuslugi.baseline = {"other": 1}
-    tombstone = Observation(side=E, kind="thing", ref="e7", version=4, doc=None)
-    pairing.created_then_deleted(pair, E, tombstone)
+    tombstone = Observation(side=Side.EMIAS, kind="thing", ref="e7", version=4, doc=None)
+    pairing.created_then_deleted(pair, Side.EMIAS, tombstone)
     state = pair.emias
     assert (state.ref, state.version, state.presence, state.incarnation) == ("e7", 4, "gone", 1)
     assert (state.current, state.doc, state.sent) == (None, None, None)
     assert (state.baseline, pair.gosuslugi.baseline) == ({"f": "b"}, {"other": 1, "f": "B"})
-    assert merge(pair, kind()).writes[G].op == "delete"
+    assert merge(pair, kind()).writes[Side.GOSUSLUGI].op == "delete"
     pair = make_pair(SideState(), write("create"))
     pair.gosuslugi.baseline = None
-    pairing.created_then_deleted(pair, E, tombstone)
+    pairing.created_then_deleted(pair, Side.EMIAS, tombstone)
     assert pair.gosuslugi.baseline == {"f": "b"}
 
 
-@pytest.mark.parametrize("target", [G, E])
+@pytest.mark.parametrize("target", [Side.GOSUSLUGI, Side.EMIAS])
 def test_recreated_side_is_reset(target: Side) -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("b", incarnation=4), emias=side("b", incarnation=4))
     pairing.recreate_side(pair, target)
@@ -348,22 +357,27 @@ def test_decision_for_the_remaining_side_is_written_before_the_copy_is_recreated
     """Otherwise, the copy would receive the losing value, and the systems would differ permanently."""
     pair = Pair(id=1, kind="thing", gosuslugi=side("a"), emias=side("b"))
     pair.gosuslugi.baseline = {"f": "a", "other": "x"}
-    pair.pending_decisions = {"f": PendingDecision("b", [G]), "other": PendingDecision("y", [E])}
-    pairing.recreate_side(pair, E)
+    pair.pending_decisions = {
+        "f": PendingDecision("b", [Side.GOSUSLUGI]),
+        "other": PendingDecision("y", [Side.EMIAS]),
+    }
+    pairing.recreate_side(pair, Side.EMIAS)
     assert pair.gosuslugi.baseline == {"f": "a"}
     writes = merge(pair, kind()).writes
-    assert {target: (plan.op, plan.fields) for target, plan in writes.items()} == {G: ("put", {"f": "b"})}
+    assert {target: (plan.op, plan.fields) for target, plan in writes.items()} == {
+        Side.GOSUSLUGI: ("put", {"f": "b"})
+    }
     for _ in range(2):  # the second reset finds no baseline
-        pairing.reset_side(pair, E)
+        pairing.reset_side(pair, Side.EMIAS)
         assert pair.gosuslugi.baseline is None
 
 
 def test_edit_of_the_remaining_side_supersedes_a_decision_before_the_copy_is_recreated() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("edited"), emias=side("b"))
-    pair.pending_decisions = {"f": PendingDecision("b", [G])}
-    pairing.recreate_side(pair, E)
+    pair.pending_decisions = {"f": PendingDecision("b", [Side.GOSUSLUGI])}
+    pairing.recreate_side(pair, Side.EMIAS)
     merged = merge(pair, kind())
-    assert (merged.superseded, merged.writes[E].fields) == (["f"], {"f": "edited"})
+    assert (merged.superseded, merged.writes[Side.EMIAS].fields) == (["f"], {"f": "edited"})
 
 
 @pytest.mark.parametrize("op", ["create", "put", None])
@@ -382,9 +396,9 @@ def test_created_record_replaces_adopted_record(op: str | None) -> None:
         side("a", **own_record, incarnation=2, late_values={"f": ["z"]}), write(op) if op else None
     )
     pair.review_fields, pair.rejection = ["f"], Rejection.parse("no")
-    pair.pending_decisions = {"f": PendingDecision("x", [G])}
+    pair.pending_decisions = {"f": PendingDecision("x", [Side.GOSUSLUGI])}
     sent = pair.emias.sent
-    assert pairing.replace_adopted(pair, E, "ours") == SideState(
+    assert pairing.replace_adopted(pair, Side.EMIAS, "ours") == SideState(
         presence="here", current={"f": "a"}, **own_record
     )
     pending = sent if op == "create" else None
@@ -402,7 +416,7 @@ def test_field_that_reappears_empty_is_matched_again(owner: Owner) -> None:
     """It is unknown who cleared the field, so its owner decides, unless the owner lost the value."""
     pair = Pair(id=1, kind="thing", gosuslugi=side("a"), emias=side(None, omitted_fields=("f",)))
     for _ in range(2):
-        pairing.field_visible_again(pair, kind(owner=owner), E)
+        pairing.field_visible_again(pair, kind(owner=owner), Side.EMIAS)
     assert (pair.gosuslugi.baseline, pair.emias.baseline, pair.emias.omitted_fields) == ({}, {}, ())
     assert pair.review_fields == ([] if owner is Owner.GOSUSLUGI else ["f"])
     pair = Pair(
@@ -412,12 +426,12 @@ def test_field_that_reappears_empty_is_matched_again(owner: Owner) -> None:
         emias=side(None, omitted_fields=("f",)),
         review_fields=["f"],
     )
-    pairing.field_visible_again(pair, kind(owner=owner), E)
+    pairing.field_visible_again(pair, kind(owner=owner), Side.EMIAS)
     assert pair.review_fields == ["f"]
 
 
 @pytest.mark.parametrize("baseline", [{"f": "a"}, None])
-@pytest.mark.parametrize(("ruler", "review_fields"), [(None, []), (G, []), (E, ["f"])])
+@pytest.mark.parametrize(("ruler", "review_fields"), [(None, []), (Side.GOSUSLUGI, []), (Side.EMIAS, ["f"])])
 def test_field_dropped_on_authoritative_side_requires_review(
     ruler: Side | None, review_fields: list[str], baseline: dict[str, Any] | None
 ) -> None:
@@ -428,7 +442,7 @@ def test_field_dropped_on_authoritative_side_requires_review(
         gosuslugi=side("a", baseline=baseline),
         emias=side(None, omitted_fields=("f",), dropped_fields=("f",)),
     )
-    pairing.field_visible_again(pair, kind(source=ruler), E)
+    pairing.field_visible_again(pair, kind(source=ruler), Side.EMIAS)
     assert (pair.review_fields, pair.emias.dropped_fields) == (review_fields, ())
     assert not pair.gosuslugi.baseline
 
@@ -441,14 +455,14 @@ def test_field_that_reappears_with_value_retains_baseline(
     pair = Pair(
         id=1, kind="thing", gosuslugi=side("a"), emias=side("?", current=current, omitted_fields=("f",))
     )
-    pairing.field_visible_again(pair, kind(), E)
+    pairing.field_visible_again(pair, kind(), Side.EMIAS)
     assert (pair.emias.omitted_fields, pair.emias.baseline, pair.review_fields) == (remaining, {"f": "a"}, [])
 
 
 def test_own_delete_clears_side() -> None:
     pair = make_pair(side("a", current={"f": "a"}), write("delete", fields={}, source={}))
     pair.gosuslugi = SideState(ref="g", version=3, presence="gone", baseline={"f": "a"})
-    pairing.confirm_delete(pair, E, 7)
+    pairing.confirm_delete(pair, Side.EMIAS, 7)
     state = pair.emias
     assert (state.presence, state.current, state.doc, state.sent, state.version) == (
         "gone",
@@ -464,7 +478,7 @@ def test_own_delete_clears_side() -> None:
 def test_pending_write_stores_data_needed_to_resolve_it() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("b"), emias=side("a", ref="e1", version=6))
     defaults = {"doc": {"f": "b"}, "key": "k", "origin": "mark", "until": 9.0}
-    put = pairing.record_pending_write(pair, E, op="put", fields={"f": "b"}, **defaults)
+    put = pairing.record_pending_write(pair, Side.EMIAS, op="put", fields={"f": "b"}, **defaults)
     assert put is pair.emias.sent
     assert (put.source, put.before, put.expected, put.ref) == ({"f": "b"}, {"f": "a"}, 6, "e1")
     assert (put.op, put.fields, put.doc, put.key, put.origin, put.until) == (
@@ -473,10 +487,10 @@ def test_pending_write_stores_data_needed_to_resolve_it() -> None:
         *defaults.values(),
     )
     pair.gosuslugi.current = pair.emias.current = None
-    assert pairing.record_pending_write(pair, E, op="put", fields={"f": "z"}, **defaults).before == {
+    assert pairing.record_pending_write(pair, Side.EMIAS, op="put", fields={"f": "z"}, **defaults).before == {
         "f": None
     }
-    create = pairing.record_pending_write(pair, E, op="create", fields={"f": "z"}, **defaults)
+    create = pairing.record_pending_write(pair, Side.EMIAS, op="create", fields={"f": "z"}, **defaults)
     assert (create.before, create.source) == ({}, {"f": None})
 
 
@@ -485,7 +499,7 @@ def test_decision_targets_only_existing_sides_that_differ() -> None:
         id=1, kind="thing", gosuslugi=side("x", baseline=None), emias=SideState(), review_fields=["other"]
     )
     decisions.decide(pair, "f", "z")
-    assert pair.pending_decisions == {"f": PendingDecision("z", [G])}
+    assert pair.pending_decisions == {"f": PendingDecision("z", [Side.GOSUSLUGI])}
     assert (pair.gosuslugi.baseline, pair.emias.baseline, pair.review_fields) == ({"f": "x"}, None, ["other"])
     pair.pending_decisions = {}
     decisions.decide(pair, "f", "x")
@@ -493,20 +507,22 @@ def test_decision_targets_only_existing_sides_that_differ() -> None:
 
 
 def test_decision_ends_after_last_delivery() -> None:
-    pair = Pair(id=1, kind="thing", pending_decisions={"f": PendingDecision("z", [G, E])})
-    pairing.mark_decision_delivered(pair, "g", G)
-    pairing.mark_decision_delivered(pair, "f", G)
-    pairing.mark_decision_delivered(pair, "f", G)
-    assert pair.pending_decisions == {"f": PendingDecision("z", [E])}
-    pairing.mark_decision_delivered(pair, "f", E)
+    pair = Pair(
+        id=1, kind="thing", pending_decisions={"f": PendingDecision("z", [Side.GOSUSLUGI, Side.EMIAS])}
+    )
+    pairing.mark_decision_delivered(pair, "g", Side.GOSUSLUGI)
+    pairing.mark_decision_delivered(pair, "f", Side.GOSUSLUGI)
+    pairing.mark_decision_delivered(pair, "f", Side.GOSUSLUGI)
+    assert pair.pending_decisions == {"f": PendingDecision("z", [Side.EMIAS])}
+    pairing.mark_decision_delivered(pair, "f", Side.EMIAS)
     assert pair.pending_decisions == {}
 
 
 def test_written_back_rejection_is_not_a_change() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("booked", baseline=None))
-    decisions.write_back(pair, G, {"f": "rejected"})
+    decisions.write_back(pair, Side.GOSUSLUGI, {"f": "rejected"})
     assert pair.gosuslugi.baseline == {"f": "booked"}
-    assert pair.pending_decisions == {"f": PendingDecision("rejected", [G])}
+    assert pair.pending_decisions == {"f": PendingDecision("rejected", [Side.GOSUSLUGI])}
 
 
 # ---------------------------------------------------------------- versions
@@ -534,8 +550,8 @@ def test_only_existing_record_can_become_valid() -> None:
 
 
 def test_decision_ends_when_its_value_is_observed() -> None:
-    pair = make_pair(side("b"), write("put"), pending_decisions={"f": PendingDecision("b", [E])})
-    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=True, deadline_passed=False)
+    pair = make_pair(side("b"), write("put"), pending_decisions={"f": PendingDecision("b", [Side.EMIAS])})
+    pairing.resolve_unconfirmed_write(pair, kind(), Side.EMIAS, in_flight=True, deadline_passed=False)
     assert pair.pending_decisions == {}
 
 
@@ -574,6 +590,6 @@ def test_record_from_earlier_create_attempt_is_updated() -> None:
     pair = make_pair(
         side("old", baseline=None, origin="mark", late_values={"f": ["old"]}), write("create", "b")
     )
-    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=True)
+    pairing.resolve_unconfirmed_write(pair, kind(), Side.EMIAS, in_flight=False, deadline_passed=True)
     assert ((pair.emias.baseline or {})["f"], (pair.gosuslugi.baseline or {})["f"]) == ("old", "old")
-    assert merge(pair, kind()).writes[E].fields == {"f": "b"}
+    assert merge(pair, kind()).writes[Side.EMIAS].fields == {"f": "b"}

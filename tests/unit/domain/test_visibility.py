@@ -7,14 +7,13 @@ from msgspec.structs import replace
 
 from medmost.domain import decisions, pairing
 from medmost.domain.appointment_answers import CANCELLED_BY_CLINIC
-from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, SideState
+from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, Side, SideState
 from medmost.domain.retractions import plan_retractions
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import apply_summary, summary_of
 from medmost.domain.visibility import Consent, shows_wrong_copy, visibility
 from support.memory.app import mappings
 
-G, E = BOTH
 RESULT, VISIT = (mappings()[name].kind for name in ("result", "visit"))
 FIELDS = {
     "result": {"status": "final", "conclusion": "4.1"},
@@ -51,26 +50,31 @@ def outcome(pair, kind):
     [
         (RESULT, {}, "current", {}),
         (RESULT, {"emias": {"doctor_name": "Иванова"}}, "current", {}),
-        (RESULT, {"emias": {"conclusion": "6.9"}}, "correcting", {G: "delete"}),
+        (RESULT, {"emias": {"conclusion": "6.9"}}, "correcting", {Side.GOSUSLUGI: "delete"}),
         (RESULT, {"gosuslugi": None, "superseded": True}, "correcting", {}),
         (RESULT, {"gosuslugi": None}, "nothing", {}),
-        (RESULT, {"emias": None}, "nothing", {G: "delete"}),
-        (RESULT, {"disowned": True}, "nothing", {G: "delete"}),
-        (RESULT, {"emias": CANCELLED}, "cancelled", {G: CANCELLED}),
+        (RESULT, {"emias": None}, "nothing", {Side.GOSUSLUGI: "delete"}),
+        (RESULT, {"disowned": True}, "nothing", {Side.GOSUSLUGI: "delete"}),
+        (RESULT, {"emias": CANCELLED}, "cancelled", {Side.GOSUSLUGI: CANCELLED}),
         (RESULT, {"emias": CANCELLED, "holds": {Hold.QUARANTINED}}, "cancelled", {}),
-        (replace(RESULT, channel="remd"), {"emias": CANCELLED}, "cancelled", {G: "delete"}),
-        (REQUEST, {"emias": CANCELLED}, "cancelled", {G: CANCELLED}),
+        (replace(RESULT, channel="remd"), {"emias": CANCELLED}, "cancelled", {Side.GOSUSLUGI: "delete"}),
+        (REQUEST, {"emias": CANCELLED}, "cancelled", {Side.GOSUSLUGI: CANCELLED}),
         (REQUEST, {"gosuslugi": CANCELLED}, "current", {}),
-        (REQUEST, {"emias": MOVED}, "correcting", {G: "delete"}),
-        (replace(VISIT, source=G), {"emias": CANCELLED}, "cancelled", {}),
+        (REQUEST, {"emias": MOVED}, "correcting", {Side.GOSUSLUGI: "delete"}),
+        (replace(VISIT, source=Side.GOSUSLUGI), {"emias": CANCELLED}, "cancelled", {}),
         (VISIT, {}, "current", {}),
-        (VISIT, {"emias": CANCELLED, "gosuslugi": {"status": "fulfilled"}}, "cancelled", {G: "delete"}),
-        (VISIT, {"misplaced": True}, "nothing", {G: "delete"}),
-        (VISIT, {"emias": CANCELLED}, "cancelled", {G: ENDED}),
+        (
+            VISIT,
+            {"emias": CANCELLED, "gosuslugi": {"status": "fulfilled"}},
+            "cancelled",
+            {Side.GOSUSLUGI: "delete"},
+        ),
+        (VISIT, {"misplaced": True}, "nothing", {Side.GOSUSLUGI: "delete"}),
+        (VISIT, {"emias": CANCELLED}, "cancelled", {Side.GOSUSLUGI: ENDED}),
         (VISIT, {"emias": CANCELLED, "gosuslugi": CANCELLED}, "cancelled", {}),
-        (VISIT, {"gosuslugi": CANCELLED}, "current", {E: CANCELLED}),
+        (VISIT, {"gosuslugi": CANCELLED}, "current", {Side.EMIAS: CANCELLED}),
         (VISIT, {"gosuslugi": CANCELLED, "owner_unclear": True}, "current", {}),
-        (VISIT, {"emias": MOVED}, "correcting", {G: "delete"}),
+        (VISIT, {"emias": MOVED}, "correcting", {Side.GOSUSLUGI: "delete"}),
         (replace(VISIT, channel="fer"), {"emias": MOVED}, "correcting", {}),
     ],
 )
@@ -83,10 +87,13 @@ def test_copy_without_a_baseline_is_compared_with_its_source():
     pair.emias.baseline = pair.gosuslugi.baseline = None
     assert outcome(pair, RESULT) == ("correcting", {}), "medmost did not make this copy"
     pair.gosuslugi.origin = "own"
-    assert outcome(pair, RESULT) == ("correcting", {G: "delete"})
+    assert outcome(pair, RESULT) == ("correcting", {Side.GOSUSLUGI: "delete"})
 
 
-@pytest.mark.parametrize(("change", "writes"), [((), {}), (CANCELLED, {G: ENDED}), (MOVED, {G: "delete"})])
+@pytest.mark.parametrize(
+    ("change", "writes"),
+    [((), {}), (CANCELLED, {Side.GOSUSLUGI: ENDED}), (MOVED, {Side.GOSUSLUGI: "delete"})],
+)
 def test_appointment_that_users_entered_twice_follows_the_clinic_despite_doubts(change, writes):
     pair = delivered(VISIT, emias=change, misplaced=True, owner_unclear=True)
     pair.emias.baseline = pair.gosuslugi.baseline = None
@@ -101,7 +108,7 @@ def test_copy_that_never_stored_the_doctor_is_not_taken_for_a_move():
 
 def test_blocked_move_is_reverted():
     assert outcome(delivered(VISIT, gosuslugi=MOVED), VISIT)[1] == {
-        G: {"starts_at": FIELDS["visit"]["starts_at"]}
+        Side.GOSUSLUGI: {"starts_at": FIELDS["visit"]["starts_at"]}
     }
 
 
@@ -109,10 +116,10 @@ def test_blocked_move_is_reverted():
 def test_retraction_is_resolved_without_the_values_of_the_record(shown, baseline):
     pair = delivered(VISIT, emias=CANCELLED, gosuslugi=shown, stored=False)
     sent = pairing.record_pending_write(
-        pair, G, op="put", fields=CANCELLED, doc=None, key="", origin=None, until=0
+        pair, Side.GOSUSLUGI, op="put", fields=CANCELLED, doc=None, key="", origin=None, until=0
     )
     sent.for_retraction, sent.expected = True, 1
-    pairing.resolve_unconfirmed_write(pair, VISIT, G, in_flight=False, deadline_passed=False)
+    pairing.resolve_unconfirmed_write(pair, VISIT, Side.GOSUSLUGI, in_flight=False, deadline_passed=False)
     assert (pair.gosuslugi.sent, pair.emias.baseline["status"]) == (None, baseline)
 
 
@@ -127,7 +134,7 @@ def test_a_wrong_copy_counts_until_it_is_withdrawn():
 
 @pytest.mark.parametrize(
     ("changes", "now", "writes"),
-    [({}, 0, [E]), ({}, 2e9, []), ({"emias": MOVED}, 0, [E]), ({"misplaced": True}, 0, [])],
+    [({}, 0, [Side.EMIAS]), ({}, 2e9, []), ({"emias": MOVED}, 0, [Side.EMIAS]), ({"misplaced": True}, 0, [])],
 )
 def test_removal_cancels_only_the_citizens_upcoming_visit(changes, now, writes):
     pair = delivered(VISIT, gosuslugi=None, **changes)
@@ -145,9 +152,9 @@ def test_existing_source_outdates_a_delete_unless_it_makes_way(makes_way):
     pair = delivered(VISIT)
     pair.gosuslugi.must_recreate = makes_way
     sent = pairing.record_pending_write(
-        pair, G, op="delete", fields={}, doc=None, key="", origin=None, until=0
+        pair, Side.GOSUSLUGI, op="delete", fields={}, doc=None, key="", origin=None, until=0
     )
-    assert decisions.source_has_changed(pair, E, sent) is not makes_way
+    assert decisions.source_has_changed(pair, Side.EMIAS, sent) is not makes_way
 
 
 def test_missing_consent_withholds_a_record_but_an_invalid_value_does_not():
@@ -162,5 +169,7 @@ def test_missing_consent_withholds_a_record_but_an_invalid_value_does_not():
 )
 def test_new_read_replaces_the_stored_version_with_its_summary(reading, writes):
     pair = delivered(VISIT)
-    apply_summary(VISIT, pair.emias, Observation(side=E, kind="visit", ref="e", version=3, doc=None), reading)
-    assert (pair.emias.current, outcome(pair, VISIT)[1]) == (None, {G: writes})
+    apply_summary(
+        VISIT, pair.emias, Observation(side=Side.EMIAS, kind="visit", ref="e", version=3, doc=None), reading
+    )
+    assert (pair.emias.current, outcome(pair, VISIT)[1]) == (None, {Side.GOSUSLUGI: writes})

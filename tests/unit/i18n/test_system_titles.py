@@ -30,13 +30,11 @@ from medmost.systems.error_mapping import (
 from medmost.translation import Message
 from support.memory.citizen import default_terms
 
-E = Side.EMIAS
-
 
 @pytest.fixture
 def fhir() -> Iterator[None]:
     """Configure another system instead of EMIAS."""
-    set_system_titles({E: Message("Сервер FHIR", "FHIR server")})
+    set_system_titles({Side.EMIAS: Message("Сервер FHIR", "FHIR server")})
     yield
     set_system_titles({})
 
@@ -58,17 +56,17 @@ def catalog_texts(label: type[Label]) -> list[str]:
 
 def user_facing_text() -> str:
     """Return the text of errors, pages, reports and tables in both languages."""
-    mappings, findings = load_mappings(), FindingsBuilder(E)
+    mappings, findings = load_mappings(), FindingsBuilder(Side.EMIAS)
     findings.add("REACH", "ok", Message("отвечает", "responds"))
     errors = [
-        rejection_error(E, RemoteError("X", "")),
-        stale_error(E),
-        invalid_response_error(E, Message("нет списка", "no list")),
-        unreachable_error(E, "refused"),
+        rejection_error(Side.EMIAS, RemoteError("X", "")),
+        stale_error(Side.EMIAS),
+        invalid_response_error(Side.EMIAS, Message("нет списка", "no list")),
+        unreachable_error(Side.EMIAS, "refused"),
     ]
     texts = [error.text(lang) for error in errors for lang in ("ru", "en")]
     texts += [findings.findings[0].ru, findings.findings[0].en]
-    texts += [system_name(E, lang) for lang in ("ru", "en")]
+    texts += [system_name(Side.EMIAS, lang) for lang in ("ru", "en")]
     texts += [describe_outcome("carry emias phone", mappings["policy"].kind, lang) for lang in ("ru", "en")]
     texts += [markdown(mappings, lang) for lang in ("ru", "en")]
     texts += [document(lang, default_terms()).text for lang in ("ru", "en")]
@@ -87,7 +85,7 @@ def test_another_system_is_never_called_emias() -> None:
 
 def test_built_in_titles_leave_texts_unchanged() -> None:
     texts = user_facing_text()
-    set_system_titles({E: SYSTEM_NAMES[E]})
+    set_system_titles({Side.EMIAS: SYSTEM_NAMES[Side.EMIAS]})
     assert user_facing_text() == texts
     assert "Единой медицинской" in document("ru", default_terms()).text
 

@@ -9,7 +9,6 @@ from medmost.domain.kinds import Field, Kind
 from medmost.domain.record import Side
 from medmost.translation import Message
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 VISIT = Kind(
     name="visit",
     collection="visits",
@@ -18,18 +17,18 @@ VISIT = Kind(
     fields=(),
     key=("key",),
     on_rejection={"slot_taken": {"status": "rejected"}, "CODE-7": {"status": "cancelled"}},
-    rejecting_sides={"slot_taken": E},
+    rejecting_sides={"slot_taken": Side.EMIAS},
 )
 
 
 @pytest.mark.parametrize(
     ("side", "code", "meaning", "status"),
     [
-        (E, "OTHER", "slot_taken", "rejected"),
-        (G, "OTHER", "slot_taken", None),  # applies only to rejections by EMIAS
-        (E, "CODE-7", "slot_taken", "cancelled"),  # the system's code takes precedence
-        (G, "CODE-7", None, "cancelled"),
-        (E, "OTHER", None, None),
+        (Side.EMIAS, "OTHER", "slot_taken", "rejected"),
+        (Side.GOSUSLUGI, "OTHER", "slot_taken", None),  # applies only to rejections by EMIAS
+        (Side.EMIAS, "CODE-7", "slot_taken", "cancelled"),  # the system's code takes precedence
+        (Side.GOSUSLUGI, "CODE-7", None, "cancelled"),
+        (Side.EMIAS, "OTHER", None, None),
     ],
 )
 def test_rejection_writes_back_configured_fields(

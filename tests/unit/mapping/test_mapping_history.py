@@ -9,7 +9,6 @@ from medmost.domain import history
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 REQUEST = load_mappings()["request"]
 DAY = "2026-11-20T"
 
@@ -47,16 +46,16 @@ def history_rows(side: Side, doc: dict[str, Any]) -> list[dict[str, Any]]:
 
 def test_rows_are_ordered_by_time_alone() -> None:
     doc = portal(portal_row(3, 2, "10:00:03"), portal_row(1, 17, "10:00:01"), portal_row(2, 21, "10:00:02"))
-    assert [row["status_id"] for row in history_rows(G, doc)] == [17, 21, 2]
+    assert [row["status_id"] for row in history_rows(Side.GOSUSLUGI, doc)] == [17, 21, 2]
 
 
 def test_missing_row_is_appended_to_portal() -> None:
     doc = portal(portal_row(1, 17, "10:00:01"))
     before = copy.deepcopy(doc)
     rows = history_rows(
-        E, clinic(clinic_row("a", 17, "10:00:30"), clinic_row("b", 3, "12:00:00", comment="Готово"))
+        Side.EMIAS, clinic(clinic_row("a", 17, "10:00:30"), clinic_row("b", 3, "12:00:00", comment="Готово"))
     )
-    written = REQUEST.write(G, {"history": rows}, doc)
+    written = REQUEST.write(Side.GOSUSLUGI, {"history": rows}, doc)
     assert doc == before
     assert written["order"]["statuses"] == [
         doc["order"]["statuses"][0],
@@ -69,15 +68,16 @@ def test_missing_row_is_appended_to_portal() -> None:
             "originRowId": "b",
         },
     ]
-    assert history.in_sync(history_rows(G, written), rows)
-    assert REQUEST.write(G, {"history": rows}, written) == written
+    assert history.in_sync(history_rows(Side.GOSUSLUGI, written), rows)
+    assert REQUEST.write(Side.GOSUSLUGI, {"history": rows}, written) == written
 
 
 def test_new_request_at_emias_shows_last_status() -> None:
     rows = history_rows(
-        G, portal(portal_row(1, 17, "10:00:01"), portal_row(2, 2, "10:00:09", comment="Получено"))
+        Side.GOSUSLUGI,
+        portal(portal_row(1, 17, "10:00:01"), portal_row(2, 2, "10:00:09", comment="Получено")),
     )
-    written = REQUEST.write(E, {"order_id": "7", "history": rows}, None)
+    written = REQUEST.write(Side.EMIAS, {"order_id": "7", "history": rows}, None)
     assert written == {
         "orderId": 7,
         "statusId": 2,
@@ -108,29 +108,32 @@ def test_top_level_status_counts_as_row() -> None:
     doc = clinic(
         clinic_row("a", 17, "10:00:01"), statusId=3, statusName="t3", statusAt=f"{DAY}12:00:00+03:00"
     )
-    assert [row["status_id"] for row in history_rows(E, doc)] == [17, 3]
-    assert history_rows(E, doc)[1]["final"] is True
-    later = [*history_rows(E, doc), *history_rows(G, portal(portal_row(9, 4, "13:00:00")))]
-    written = REQUEST.write(E, {"history": later}, doc)
+    assert [row["status_id"] for row in history_rows(Side.EMIAS, doc)] == [17, 3]
+    assert history_rows(Side.EMIAS, doc)[1]["final"] is True
+    later = [
+        *history_rows(Side.EMIAS, doc),
+        *history_rows(Side.GOSUSLUGI, portal(portal_row(9, 4, "13:00:00"))),
+    ]
+    written = REQUEST.write(Side.EMIAS, {"history": later}, doc)
     assert [row["statusId"] for row in written["history"]] == [17, 3, 4]
     assert (written["statusId"], written["statusName"]) == (4, "t4")
 
 
 def test_top_level_status_already_in_history_adds_no_row() -> None:
     doc = clinic(clinic_row("a", 17, "10:00:01"), statusId=17, statusAt=f"{DAY}10:00:59+03:00")
-    assert len(history_rows(E, doc)) == 1
+    assert len(history_rows(Side.EMIAS, doc)) == 1
 
 
 def test_earlier_row_leaves_top_level_status_unchanged() -> None:
     doc = clinic(clinic_row("a", 3, "12:00:00"), statusId=3, statusAt=f"{DAY}12:00:00+03:00")
-    rows = history_rows(G, portal(portal_row(1, 17, "10:00:01")))
-    written = REQUEST.write(E, {"history": rows}, doc)
+    rows = history_rows(Side.GOSUSLUGI, portal(portal_row(1, 17, "10:00:01")))
+    written = REQUEST.write(Side.EMIAS, {"history": rows}, doc)
     assert (written["statusId"], written["statusAt"]) == (3, f"{DAY}12:00:00+03:00")
 
 
 def test_request_without_any_status_is_invalid() -> None:
     for doc in (clinic(), clinic(statusId=17)):
-        problems = REQUEST.read(E, doc).problems
+        problems = REQUEST.read(Side.EMIAS, doc).problems
         assert [(problem.reason, problem.field.split(".")[0]) for problem in problems] == [
             ("missing", "history")
         ]
@@ -138,7 +141,7 @@ def test_request_without_any_status_is_invalid() -> None:
 
 def test_invalid_row_is_reported_by_index() -> None:
     doc = portal(portal_row(1, 17, "10:00:01"), {"id": 2, "statusId": "?", "date": "вчера"})
-    problems = REQUEST.read(G, doc).problems
+    problems = REQUEST.read(Side.GOSUSLUGI, doc).problems
     assert [(problem.field, problem.reason) for problem in problems] == [
         ("history[1].status_id", "format"),
         ("history[1].at", "format"),

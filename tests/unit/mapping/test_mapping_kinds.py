@@ -13,14 +13,13 @@ from medmost.domain.kinds import Owner, Style
 from medmost.domain.record import BOTH, Side
 from medmost.mapping import load_mappings, mapping_hash
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
 CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
 SUBMITTED, FIRST, LAST = "2026-11-20T14:23:02", "2026-11-20T14:23:09", "2026-11-23T10:00:07"
 
 DOCS: dict[str, dict[Side, dict[str, Any]]] = {
     "policy": {
-        G: {
+        Side.GOSUSLUGI: {
             "Номер полиса": "7756410834123459",
             "Вид полиса": "Полис ОМС единого образца",
             "Фамилия": "Воробьёв",
@@ -38,7 +37,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
             "Статус": "Действует",
             "Примечание портала": "проверено",
         },
-        E: {
+        Side.EMIAS: {
             "policyNumber": "7756410834123459",
             "policyType": "3",
             "lastName": "Воробьёв",
@@ -56,7 +55,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
         },
     },
     "organization": {
-        G: {
+        Side.GOSUSLUGI: {
             "OID": f"{CLINIC}.0.20901",
             "Полное наименование": "Филиал № 1",
             "Краткое наименование": "ГП 62 Ф 1",
@@ -72,7 +71,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
             "Долгота": "37,5",
             "Действует": "Нет",
         },
-        E: {
+        Side.EMIAS: {
             "oid": f"{CLINIC}.0.20901",
             "nameFull": "Филиал № 1",
             "lpuShortName": "ГП 62 Ф 1",
@@ -91,7 +90,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
         },
     },
     "schedule": {
-        G: {
+        Side.GOSUSLUGI: {
             "Расписание": "20417",
             "СНИЛС врача": "087-654-303 00",
             "Фамилия врача": "Зверев",
@@ -105,7 +104,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
             "Период по": "06.12.2026",
             "Самозапись": "Да",
         },
-        E: {
+        Side.EMIAS: {
             "scheduleId": 20417,
             "doctor": {
                 "snils": "08765430300",
@@ -123,14 +122,14 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
         },
     },
     "slot": {
-        G: {
+        Side.GOSUSLUGI: {
             "Расписание": "20417",
             "Начало": "23.11.2026 10:00",
             "Окончание": "23.11.2026 10:12",
             "Состояние": "Свободно",
             "Вид приёма": "1863",
         },
-        E: {
+        Side.EMIAS: {
             "scheduleId": "20417",
             "startTime": "2026-11-23T10:00:00+03:00",
             "endTime": "2026-11-23T10:12:00+0300",
@@ -139,7 +138,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
         },
     },
     "visit": {
-        G: {
+        Side.GOSUSLUGI: {
             "Номер полиса": "7756410834123459",
             "OID организации": CLINIC,
             "СНИЛС врача": "087-654-303 00",
@@ -152,7 +151,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
             "Причина отмены": "Пациент передумал",
             "Кем записан": "Пациент",
         },
-        E: {
+        Side.EMIAS: {
             "policyNumber": "7756410834123459",
             "lpuOid": CLINIC,
             "doctor": {"snils": "08765430300"},
@@ -168,7 +167,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
         },
     },
     "result": {
-        G: {
+        Side.GOSUSLUGI: {
             "Номер документа": "6f1b7c1e",
             "Номер полиса": "7756410834123459",
             "Категория": "Лабораторное",
@@ -193,7 +192,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
                 {"Код": "1017129", "Показатель": "Эритроциты", "Значение": "3,10", "Отклонение": "Ниже"},
             ],
         },
-        E: {
+        Side.EMIAS: {
             "documentId": "6f1b7c1e",
             "omsNumber": "7756410834123459",
             "type": "LAB",
@@ -221,7 +220,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
         },
     },
     "vaccination": {
-        G: {
+        Side.GOSUSLUGI: {
             "Номер полиса": "7756410834123459",
             "Инфекция": "Грипп",
             "Дата вакцинации": "05.10.2026",
@@ -231,7 +230,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
             "OID организации": CLINIC,
             "Реакция": "Без реакции",
         },
-        E: {
+        Side.EMIAS: {
             "unitedNumber": "7756410834123459",
             "infectionName": "Грипп",
             "dateVaccination": "2026-10-05",
@@ -244,7 +243,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
         },
     },
     "request": {
-        G: {
+        Side.GOSUSLUGI: {
             "Номер полиса": "7756410834123459",
             "order": {
                 "id": 2354270898,
@@ -285,7 +284,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
                 ],
             },
         },
-        E: {
+        Side.EMIAS: {
             "orderId": 2354270898,
             "serviceCode": "10000000109",
             "serviceName": "Прикрепление к поликлинике",
@@ -321,11 +320,15 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
 def test_both_documents_map_to_same_fields(kind: str) -> None:
     mapping = MAPPINGS[kind]
     by_side = {side: mapping.read(side, DOCS[kind][side]) for side in BOTH}
-    assert by_side[G].problems == by_side[E].problems == ()
+    assert by_side[Side.GOSUSLUGI].problems == by_side[Side.EMIAS].problems == ()
     for field in mapping.kind.fields:
-        g, e = by_side[G].fields[field.name], by_side[E].fields[field.name]
+        g, e = by_side[Side.GOSUSLUGI].fields[field.name], by_side[Side.EMIAS].fields[field.name]
         assert history.in_sync(g, e) if field.style is Style.GROW else field.same(g, e), field.name
-    assert mapping.kind.key_of(by_side[G].fields) == mapping.kind.key_of(by_side[E].fields) is not None
+    assert (
+        mapping.kind.key_of(by_side[Side.GOSUSLUGI].fields)
+        == mapping.kind.key_of(by_side[Side.EMIAS].fields)
+        is not None
+    )
 
 
 @pytest.mark.parametrize("side", BOTH)
@@ -371,9 +374,9 @@ def test_examples_round_trip(kind: str) -> None:
 
 
 def test_write_changes_only_specified_fields() -> None:
-    doc = DOCS["policy"][E]
+    doc = DOCS["policy"][Side.EMIAS]
     before = copy.deepcopy(doc)
-    written = MAPPINGS["policy"].write(E, {"insurer_name": "ООО «Другая»", "phone": None}, doc)
+    written = MAPPINGS["policy"].write(Side.EMIAS, {"insurer_name": "ООО «Другая»", "phone": None}, doc)
     assert doc == before
     expected = copy.deepcopy(doc)
     expected["insurer"]["name"] = "ООО «Другая»"
@@ -382,23 +385,25 @@ def test_write_changes_only_specified_fields() -> None:
 
 
 def test_cleared_field_is_blank_on_portal() -> None:
-    written = MAPPINGS["policy"].write(G, {"phone": None, "valid_to": None}, DOCS["policy"][G])
-    assert written == {**DOCS["policy"][G], "Телефон": ""}
+    written = MAPPINGS["policy"].write(
+        Side.GOSUSLUGI, {"phone": None, "valid_to": None}, DOCS["policy"][Side.GOSUSLUGI]
+    )
+    assert written == {**DOCS["policy"][Side.GOSUSLUGI], "Телефон": ""}
 
 
 def test_alias_in_use_is_preserved() -> None:
-    doc = DOCS["result"][E]
-    written = MAPPINGS["result"].write(E, {"policy_number": "7752700898000013"}, doc)
+    doc = DOCS["result"][Side.EMIAS]
+    written = MAPPINGS["result"].write(Side.EMIAS, {"policy_number": "7752700898000013"}, doc)
     assert written == {**doc, "omsNumber": "7752700898000013"}
-    assert "omsNumber" not in MAPPINGS["result"].write(E, {"policy_number": None}, doc)
+    assert "omsNumber" not in MAPPINGS["result"].write(Side.EMIAS, {"policy_number": None}, doc)
 
 
 def test_rows_keep_unmapped_members() -> None:
-    mapping, doc = MAPPINGS["result"], DOCS["result"][E]
-    rows = copy.deepcopy(mapping.read(E, doc).fields["observations"])
+    mapping, doc = MAPPINGS["result"], DOCS["result"][Side.EMIAS]
+    rows = copy.deepcopy(mapping.read(Side.EMIAS, doc).fields["observations"])
     rows[0]["value"] = "140"
     rows.append({**rows[1], "code": "1", "name": "Лейкоциты", "value": "5.5"})
-    written = mapping.write(E, {"observations": rows[::-1]}, doc)
+    written = mapping.write(Side.EMIAS, {"observations": rows[::-1]}, doc)
     assert written["observations"] == [
         {"code": "1", "name": "Лейкоциты", "value": 5.5, "interpretation": "L"},
         doc["observations"][1],
@@ -413,11 +418,11 @@ def test_visit_defines_states_and_rejection_rule() -> None:
     assert kind.key_released({"status": "cancelled"})
     assert not kind.key_released({"status": "fulfilled"})
     assert "fulfilled" in kind.final["status"]
-    assert kind.write_back_fields(E, "HOUR_GIVEN_AWAY", "slot_taken") == {
+    assert kind.write_back_fields(Side.EMIAS, "HOUR_GIVEN_AWAY", "slot_taken") == {
         "status": "rejected",
         "cancel_reason": None,
     }
-    assert kind.write_back_fields(G, "slot_taken", "slot_taken") is None
+    assert kind.write_back_fields(Side.GOSUSLUGI, "slot_taken", "slot_taken") is None
     assert "cancelled" not in kind.field("status").order["arrived"]
 
 
@@ -467,12 +472,14 @@ def test_hash_is_stable_and_depends_on_kinds() -> None:
 def test_measured_value_reaches_the_citizen_as_written(wire: Any, expected: str) -> None:
     mapping = MAPPINGS["result"]
     row = {"code": "1", "name": "Белок", "value": wire, "low": wire}
-    reading = mapping.read(E, {**DOCS["result"][E], "observations": [row]})
+    reading = mapping.read(Side.EMIAS, {**DOCS["result"][Side.EMIAS], "observations": [row]})
     assert reading.problems == ()
-    (portal_row,) = mapping.write(G, reading.fields, None)["Показатели"]
+    (portal_row,) = mapping.write(Side.GOSUSLUGI, reading.fields, None)["Показатели"]
     assert (portal_row["Значение"], portal_row["Нижняя граница"]) == (expected, expected)
     assert (
-        mapping.read(G, mapping.write(G, reading.fields, None)).fields["observations"]
+        mapping.read(Side.GOSUSLUGI, mapping.write(Side.GOSUSLUGI, reading.fields, None)).fields[
+            "observations"
+        ]
         == (reading.fields["observations"])
     )
 
@@ -483,14 +490,14 @@ def test_measured_value_reaches_the_citizen_as_written(wire: Any, expected: str)
 def test_interpretation_symbol_is_read(wire: str, expected: str) -> None:
     mapping = MAPPINGS["result"]
     row = {"code": "1", "name": "Белок", "value": 5, "interpretation": wire}
-    reading = mapping.read(E, {**DOCS["result"][E], "observations": [row]})
+    reading = mapping.read(Side.EMIAS, {**DOCS["result"][Side.EMIAS], "observations": [row]})
     assert reading.problems == ()
-    assert mapping.write(G, reading.fields, None)["Показатели"][0]["Отклонение"] == expected
+    assert mapping.write(Side.GOSUSLUGI, reading.fields, None)["Показатели"][0]["Отклонение"] == expected
 
 
 @pytest.mark.parametrize("masked", [{"firstName": "А***"}, {"email": "a***@example.ru"}])
 def test_masked_value_is_invalid(masked: dict[str, str]) -> None:
-    assert MAPPINGS["policy"].read(E, {**DOCS["policy"][E], **masked}).errors
+    assert MAPPINGS["policy"].read(Side.EMIAS, {**DOCS["policy"][Side.EMIAS], **masked}).errors
 
 
 @pytest.mark.parametrize(
@@ -498,9 +505,9 @@ def test_masked_value_is_invalid(masked: dict[str, str]) -> None:
 )
 def test_dose_reaches_the_citizen_as_written(wire: Any, expected: str) -> None:
     mapping = MAPPINGS["vaccination"]
-    reading = mapping.read(E, {**DOCS["vaccination"][E], "doseNumber": wire})
+    reading = mapping.read(Side.EMIAS, {**DOCS["vaccination"][Side.EMIAS], "doseNumber": wire})
     assert reading.problems == ()
-    assert mapping.write(G, reading.fields, None)["Доза"] == expected
+    assert mapping.write(Side.GOSUSLUGI, reading.fields, None)["Доза"] == expected
 
 
 @pytest.mark.parametrize(
@@ -510,14 +517,14 @@ def test_dose_reaches_the_citizen_as_written(wire: Any, expected: str) -> None:
     ("kind", "name"), [("policy", "firstName"), ("policy", "lastName"), ("schedule", "lastName")]
 )
 def test_placeholder_for_missing_name_is_accepted(kind: str, name: str, placeholder: str | None) -> None:
-    mapping, doc = MAPPINGS[kind], copy.deepcopy(DOCS[kind][E])
+    mapping, doc = MAPPINGS[kind], copy.deepcopy(DOCS[kind][Side.EMIAS])
     (doc if name in doc else doc["doctor"])[name] = placeholder
-    reading = mapping.read(E, doc)
+    reading = mapping.read(Side.EMIAS, doc)
     assert reading.problems == ()
-    new_doc = mapping.write(G, reading.fields, None)
+    new_doc = mapping.write(Side.GOSUSLUGI, reading.fields, None)
     assert "-" in new_doc.values()  # a system that requires a name rejects an empty one
-    assert mapping.read(G, new_doc).fields == reading.fields
-    assert mapping.write(E, reading.fields, doc) == doc
+    assert mapping.read(Side.GOSUSLUGI, new_doc).fields == reading.fields
+    assert mapping.write(Side.EMIAS, reading.fields, doc) == doc
 
 
 @pytest.mark.parametrize("side", BOTH)

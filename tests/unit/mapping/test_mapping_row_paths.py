@@ -21,7 +21,6 @@ from medmost.mapping.compiler import KindMapping
 FHIR = Path(medmost.systems.__file__).parent / "fhir-r4" / "kinds"
 KINDS = sorted(file.stem for file in FHIR.glob("*.yaml"))
 MAPPINGS = load_mappings(FHIR)
-E = Side.EMIAS
 OMS = "identifier[system=https://fhir.ru/ig/core/systems/oms]"
 
 
@@ -83,26 +82,26 @@ def test_constants_are_added_and_removed_with_their_row() -> None:
     visit = MAPPINGS["visit"]
     doc = copy.deepcopy(visit.rule.sample.emias)  # an existing appointment; its doctor is removed below
     doc["participant"] = [row for row in doc["participant"] if row["actor"]["type"] != "Practitioner"]
-    written = visit.write(E, {"doctor_snils": "08765430300"}, doc)
+    written = visit.write(Side.EMIAS, {"doctor_snils": "08765430300"}, doc)
     assert written["participant"][:-1] == doc["participant"]
     snils = {"system": "https://fhir.ru/ig/core/systems/snils", "value": "08765430300"}
     assert written["participant"][-1] == {
         "actor": {"type": "Practitioner", "identifier": snils},
         "status": "accepted",
     }
-    assert visit.write(E, {"doctor_snils": None}, written) == doc
+    assert visit.write(Side.EMIAS, {"doctor_snils": None}, written) == doc
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_fhir_kind_round_trips(kind: str) -> None:
     mapping = MAPPINGS[kind]
     doc = YamlSource(FHIR / f"{kind}.yaml").plain["sample"]["emias"]  # without the base's sample
-    reading = mapping.read(E, doc)
+    reading = mapping.read(Side.EMIAS, doc)
     assert reading.problems == ()
-    assert mapping.write(E, reading.fields, doc) == doc
-    new_doc = mapping.write(E, reading.fields, None)
+    assert mapping.write(Side.EMIAS, reading.fields, doc) == doc
+    new_doc = mapping.write(Side.EMIAS, reading.fields, None)
     assert new_doc["resourceType"] == doc["resourceType"]
-    assert mapping.read(E, new_doc) == reading
+    assert mapping.read(Side.EMIAS, new_doc) == reading
     at_both = {rule.name for rule in mapping.rule.fields if rule.location(Side.GOSUSLUGI) is not None}
     portal_fields = mapping.read(Side.GOSUSLUGI, mapping.write(Side.GOSUSLUGI, reading.fields, None)).fields
     assert {name: portal_fields[name] for name in at_both} == {name: reading.fields[name] for name in at_both}
@@ -112,15 +111,20 @@ def test_fhir_kind_round_trips(kind: str) -> None:
 def test_cleared_fields_leave_no_empty_containers(kind: str) -> None:
     """FHIR allows neither empty objects nor empty lists."""
     mapping: KindMapping = MAPPINGS[kind]
-    fields = mapping.read(E, mapping.rule.sample.emias).fields
-    full_doc = mapping.write(E, fields, None)
+    fields = mapping.read(Side.EMIAS, mapping.rule.sample.emias).fields
+    full_doc = mapping.write(Side.EMIAS, fields, None)
     for rule in mapping.rule.fields:
         if rule.required or rule.rows or rule.emias is None:
             continue
-        cleared = mapping.write(E, {rule.name: None}, full_doc)
+        cleared = mapping.write(Side.EMIAS, {rule.name: None}, full_doc)
         assert not list(_empty(cleared)), rule.name
-        assert mapping.read(E, cleared).fields == {**fields, rule.name: None}
-        assert mapping.read(E, mapping.write(E, {rule.name: fields[rule.name]}, cleared)).fields == fields
+        assert mapping.read(Side.EMIAS, cleared).fields == {**fields, rule.name: None}
+        assert (
+            mapping.read(
+                Side.EMIAS, mapping.write(Side.EMIAS, {rule.name: fields[rule.name]}, cleared)
+            ).fields
+            == fields
+        )
 
 
 def _empty(value: Any) -> Any:

@@ -18,14 +18,13 @@ from medmost.store.records import deliveries
 from medmost.systems.contract import Write
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
 
 
 def policy(number: int) -> dict[str, Any]:
     example = {rule.name: rule.example for rule in MAPPINGS["policy"].rule.fields}
     return MAPPINGS["policy"].write(
-        E, example | {"policy_number": f"77564108341{number:05}", "snils": None}, None
+        Side.EMIAS, example | {"policy_number": f"77564108341{number:05}", "snils": None}, None
     )
 
 
@@ -55,7 +54,7 @@ async def test_one_write_per_record_and_side(tmp_path: Path) -> None:
                 in_flight[name] -= 1
 
         env.gosuslugi.write = slow  # type: ignore[method-assign]  # same signature, with a delay
-        deliverer = env.engine.deliverers[G]
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
         for turn in range(12):
             for ref in refs:
                 env.emias.edit("policy", ref, phone=f"+7916000{turn:02}{refs.index(ref):02}")
@@ -79,10 +78,12 @@ async def test_children_resume_when_parent_is_created(tmp_path: Path) -> None:
             "Нет головной организации",
             lambda doc: (doc[oid] if doc[oid] == example["oid"] else "head") not in known,
         )
-        env.emias.put("organization", MAPPINGS["organization"].write(E, child, None))
-        env.emias.put("organization", MAPPINGS["organization"].write(E, example | {"parent_oid": None}, None))
+        env.emias.put("organization", MAPPINGS["organization"].write(Side.EMIAS, child, None))
+        env.emias.put(
+            "organization", MAPPINGS["organization"].write(Side.EMIAS, example | {"parent_oid": None}, None)
+        )
         await env.engine.poll_once()
-        deliverer = env.engine.deliverers[G]
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
         await deliverer.run_until_idle(0.1)
         states = await rows(env)
         assert env.gosuslugi.calls["write"] < 8  # no busy retries while waiting
@@ -122,19 +123,19 @@ async def test_optional_reference_to_rejected_parent_is_added_later(tmp_path: Pa
             lambda doc: bool(doc.get("Головная организация")),
         )
         ref = env.emias.put(
-            "organization", MAPPINGS["organization"].write(E, example | {"parent_oid": None}, None)
+            "organization", MAPPINGS["organization"].write(Side.EMIAS, example | {"parent_oid": None}, None)
         )
-        env.emias.put("organization", MAPPINGS["organization"].write(E, child, None))
+        env.emias.put("organization", MAPPINGS["organization"].write(Side.EMIAS, child, None))
         await env.engine.poll_once()
         for _ in range(20):
             clock.at += 60
-            while await env.engine.deliverers[G]._run_once():
+            while await env.engine.deliverers[Side.GOSUSLUGI]._run_once():
                 pass
         assert await env.states("organization") == {"refused": 1, "level": 1}
         env.gosuslugi.accept_all_writes()
         env.emias.edit("organization", ref, defaultAddress="Москва, Лесная ул., д. 5")
         await env.engine.poll_once()
-        while await env.engine.deliverers[G]._run_once():
+        while await env.engine.deliverers[Side.GOSUSLUGI]._run_once():
             pass
         await env.synchronize()
         assert await env.states("organization") == {"level": 2}
@@ -151,7 +152,7 @@ async def test_delivery_needs_manual_retry_after_three_days(tmp_path: Path) -> N
             env.emias.put("policy", policy(number))
         await env.engine.poll_once()
         env.gosuslugi.start_outage()
-        deliverer = env.engine.deliverers[G]
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
         for _ in range(12):
             clock.at += 6.6 * 3600
             while await deliverer._run_once():
@@ -189,19 +190,19 @@ async def test_existing_parent_is_not_waited_for(tmp_path: Path) -> None:
         await env.synchronize()
         await env.link(number)
         env.gosuslugi.reject_writes("visit", "unknown_reference", "Нет такого полиса", lambda _: True)
-        env.emias.put("visit", MAPPINGS["visit"].write(E, fields | {"policy_number": number}, None))
+        env.emias.put("visit", MAPPINGS["visit"].write(Side.EMIAS, fields | {"policy_number": number}, None))
         env.emias.edit("policy", ref, phone="+79160000001")
         await env.engine.poll_once()
         later = "UPDATE delivery SET state = 'waiting', not_before = not_before + 3000 WHERE kind = 'policy'"
         await env.database.write(lambda tx: tx.execute(later).rowcount)
-        await env.engine.deliverers[G].run_until_idle(0.1)
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.1)
         assert await rows(env) == [("waiting", ""), ("waiting", "parent")]
 
 
 async def test_parent_found_by_poll_resumes_children(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         example = {rule.name: rule.example for rule in MAPPINGS["organization"].rule.fields}
-        head = MAPPINGS["organization"].write(E, example | {"parent_oid": None}, None)
+        head = MAPPINGS["organization"].write(Side.EMIAS, example | {"parent_oid": None}, None)
         env.emias.put("organization", head)
         env.emias.put("policy", policy(1))
         await env.engine.poll_once()
@@ -211,7 +212,8 @@ async def test_parent_found_by_poll_resumes_children(tmp_path: Path) -> None:
         )
         await env.database.write(lambda tx: tx.execute(waits).rowcount)
         env.gosuslugi.put(
-            "organization", MAPPINGS["organization"].write(G, example | {"parent_oid": None}, None)
+            "organization",
+            MAPPINGS["organization"].write(Side.GOSUSLUGI, example | {"parent_oid": None}, None),
         )
         await env.engine.poll_once()
         assert await rows(env) == [("due", f"parent:{await organization_pair(env)}")]

@@ -26,11 +26,15 @@ from support.console.conflicts import listed_conflicts
 from support.stepped.systems import Behavior, Webhook
 from support.stepped.world import CIPHER, Task, World
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 NUMBER = "7756410834100000"
 NAMES = {
-    G: {"phone": "Телефон", "insurer": "Страховая организация", "name": "Фамилия", "key": "Номер полиса"},
-    E: {"phone": "phone", "name": "lastName", "key": "policyNumber"},
+    Side.GOSUSLUGI: {
+        "phone": "Телефон",
+        "insurer": "Страховая организация",
+        "name": "Фамилия",
+        "key": "Номер полиса",
+    },
+    Side.EMIAS: {"phone": "phone", "name": "lastName", "key": "policyNumber"},
 }
 LOST = ("MM-SYS-LOST", "нет ответа", "no answer")
 
@@ -49,7 +53,7 @@ class Bench(World):
         """Delete a policy at Gosuslugi, under a mapping that propagates the deletion without a review."""
         rule = msgspec.structs.replace(self.context.mappings["policy"].rule, review={})
         self.context.mappings["policy"] = KindMapping(rule)
-        self.systems[G].remove("policy", ref)
+        self.systems[Side.GOSUSLUGI].remove("policy", ref)
 
     def remote_doc(self, side: Side, ref: str | None = None) -> Doc:
         portal = self.systems[side]
@@ -96,10 +100,10 @@ class Bench(World):
 
     def synced_policy(self) -> tuple[str, str]:
         """Create a synchronized policy and return its IDs in both systems."""
-        self.enter(G)
+        self.enter(Side.GOSUSLUGI)
         self.synchronize(3)
         assert [row.state for row in self.rows()] == ["level"]
-        return self.systems[G].refs("policy")[0], self.systems[E].refs("policy")[0]
+        return self.systems[Side.GOSUSLUGI].refs("policy")[0], self.systems[Side.EMIAS].refs("policy")[0]
 
     def rows(self) -> list[PairRow]:
         stored = self.database.read_sync(lambda tx: pairs.by_ids(tx, CIPHER, range(1, 20)))
@@ -149,16 +153,18 @@ def non_idempotent_bench(make_bench: Callable[..., Bench]) -> Bench:
 def test_older_version_never_replaces_newer(bench: Bench) -> None:
     """rule: newer-versions-only"""
     g, _ = bench.synced_policy()
-    old = bench.systems[G].observation("policy", g)
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
+    old = bench.systems[Side.GOSUSLUGI].observation("policy", g)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
     bench.receive(old)
     assert (bench.row.pair.gosuslugi.current or {})["phone"] == "+79101111111"
 
 
 def test_version_order_does_not_depend_on_timestamp(bench: Bench) -> None:
     g, _ = bench.synced_policy()
-    newer = msgspec.structs.replace(bench.systems[G].observation("policy", g), version=9, stamp=None)
+    newer = msgspec.structs.replace(
+        bench.systems[Side.GOSUSLUGI].observation("policy", g), version=9, stamp=None
+    )
     bench.receive(newer)
     assert bench.row.pair.gosuslugi.version == 9
 
@@ -166,14 +172,14 @@ def test_version_order_does_not_depend_on_timestamp(bench: Bench) -> None:
 # ---------------------------------------------------------------- finding the pair
 def test_record_is_found_by_origin_id(non_idempotent_bench: Bench) -> None:
     """The origin ID identifies the pair even if the natural key has changed."""
-    non_idempotent_bench.enter(G)
+    non_idempotent_bench.enter(Side.GOSUSLUGI)
     non_idempotent_bench.poll_policies()
-    task = non_idempotent_bench.start_delivery(E)
+    task = non_idempotent_bench.start_delivery(Side.EMIAS)
     non_idempotent_bench.to(task, "write", before=False)
     non_idempotent_bench.drop(task, leaves=False)
-    (ref,) = non_idempotent_bench.systems[E].refs("policy")
-    non_idempotent_bench.edit(E, ref, "key", "7756410834100003")
-    non_idempotent_bench.poll_policies(E)
+    (ref,) = non_idempotent_bench.systems[Side.EMIAS].refs("policy")
+    non_idempotent_bench.edit(Side.EMIAS, ref, "key", "7756410834100003")
+    non_idempotent_bench.poll_policies(Side.EMIAS)
     assert non_idempotent_bench.row.pair.emias.ref == ref
 
 
@@ -182,32 +188,32 @@ def test_record_is_found_by_sent_key(bench: Bench) -> None:
 
     See rule: one-pair-per-record.
     """
-    g = bench.enter(G)
+    g = bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    task = bench.start_delivery(E)
-    bench.edit(G, g, "key", "7756410834100003")
-    bench.poll_policies(G)
-    e = bench.enter(E)
-    bench.poll_policies(E)
+    task = bench.start_delivery(Side.EMIAS)
+    bench.edit(Side.GOSUSLUGI, g, "key", "7756410834100003")
+    bench.poll_policies(Side.GOSUSLUGI)
+    e = bench.enter(Side.EMIAS)
+    bench.poll_policies(Side.EMIAS)
     assert bench.row.pair.emias.ref == e
     bench.complete(task)
     bench.synchronize()
-    assert bench.creates(E) == []
+    assert bench.creates(Side.EMIAS) == []
 
 
 def test_new_record_replaces_deleted_record(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     _, e = bench.synced_policy()
-    bench.systems[E].remove("policy", e)
-    recreated = bench.enter(E)
-    bench.poll_policies(E)
+    bench.systems[Side.EMIAS].remove("policy", e)
+    recreated = bench.enter(Side.EMIAS)
+    bench.poll_policies(Side.EMIAS)
     assert bench.row.pair.emias.ref == recreated
 
 
 def test_second_record_with_same_origin_id_holds_pair(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     _, e = bench.synced_policy()
-    duplicate = msgspec.structs.replace(bench.systems[E].observation("policy", e), ref="another")
+    duplicate = msgspec.structs.replace(bench.systems[Side.EMIAS].observation("policy", e), ref="another")
     bench.receive(duplicate)
     assert bench.row.state == "ambiguous"
 
@@ -215,10 +221,10 @@ def test_second_record_with_same_origin_id_holds_pair(bench: Bench) -> None:
 def test_second_record_with_live_key_is_held(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     bench.synced_policy()
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.synchronize(2)
     assert sorted(row.state for row in bench.rows()) == ["ambiguous", "level"]
-    assert len(bench.systems[E].refs("policy")) == 1
+    assert len(bench.systems[Side.EMIAS].refs("policy")) == 1
 
 
 def test_record_with_unchanged_key_needs_no_key_lookup(bench: Bench) -> None:
@@ -227,7 +233,7 @@ def test_record_with_unchanged_key_needs_no_key_lookup(bench: Bench) -> None:
     See rule: one-pair-per-record.
     """
     known, _ = bench.synced_policy()
-    bench.edit(G, known, "phone", "+7(910)0000001")
+    bench.edit(Side.GOSUSLUGI, known, "phone", "+7(910)0000001")
     traced: list[list[str]] = []
 
     def ingest(tx: sqlite3.Connection, ref: str) -> None:
@@ -236,12 +242,12 @@ def test_record_with_unchanged_key_needs_no_key_lookup(bench: Bench) -> None:
         ingest_mapped(
             tx,
             bench.context,
-            [bench.context.map_observation(bench.systems[G].observation("policy", ref))],
+            [bench.context.map_observation(bench.systems[Side.GOSUSLUGI].observation("policy", ref))],
             action="poll",
         )
         tx.set_trace_callback(None)
 
-    for ref in (known, bench.enter(G, "7756410834100001")):
+    for ref in (known, bench.enter(Side.GOSUSLUGI, "7756410834100001")):
         bench.database.write_sync(partial(ingest, ref=ref))
     assert [any("key_index IN" in item for item in queries) for queries in traced] == [False, True]
 
@@ -249,10 +255,10 @@ def test_record_with_unchanged_key_needs_no_key_lookup(bench: Bench) -> None:
 def test_key_collision_holds_both_pairs(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     bench.synced_policy()
-    bench.enter(E, "7756410834100001")
+    bench.enter(Side.EMIAS, "7756410834100001")
     bench.synchronize(3)
-    second = bench.systems[E].refs("policy")[1]
-    bench.edit(E, second, "key", NUMBER)
+    second = bench.systems[Side.EMIAS].refs("policy")[1]
+    bench.edit(Side.EMIAS, second, "key", NUMBER)
     bench.synchronize(2)
     assert [row.state for row in bench.rows()] == ["ambiguous", "ambiguous"]
 
@@ -263,15 +269,15 @@ def test_halves_matched_during_unconfirmed_create_are_merged_if_unapplied(bench:
     See rule: one-pair-per-record.
     """
     fields = bench.users.new_fields("policy", NUMBER)
-    bench.systems[G].put("policy", bench.users.document("policy", G, fields))
+    bench.systems[Side.GOSUSLUGI].put("policy", bench.users.document("policy", Side.GOSUSLUGI, fields))
     bench.poll_policies()
-    bench.step(bench.start_delivery(E), Transient(*LOST))
+    bench.step(bench.start_delivery(Side.EMIAS), Transient(*LOST))
     bench.commit_results()
     wrong = fields | {"policy_number": "7756410834100001"}
-    e = bench.systems[E].put("policy", bench.users.document("policy", E, wrong))
-    bench.poll_policies(E)
-    bench.edit(E, e, "key", NUMBER)
-    bench.poll_policies(E)
+    e = bench.systems[Side.EMIAS].put("policy", bench.users.document("policy", Side.EMIAS, wrong))
+    bench.poll_policies(Side.EMIAS)
+    bench.edit(Side.EMIAS, e, "key", NUMBER)
+    bench.poll_policies(Side.EMIAS)
     assert [row.state for row in bench.rows()] == ["ambiguous", "ambiguous"]
     bench.synchronize(4)
     assert (bench.row.pair.emias.ref, bench.row.pair.hold) == (e, None)
@@ -289,16 +295,16 @@ def test_visit_halves_are_merged_even_if_one_was_canceled(bench: Bench) -> None:
         bench.poll_both("visit")
 
     fields = bench.users.new_fields("visit", NUMBER)
-    g = bench.systems[G].put("visit", bench.users.document("visit", G, fields))
+    g = bench.systems[Side.GOSUSLUGI].put("visit", bench.users.document("visit", Side.GOSUSLUGI, fields))
     bench.poll_both("visit")
-    bench.step(bench.start_delivery(E), Transient(*LOST))
+    bench.step(bench.start_delivery(Side.EMIAS), Transient(*LOST))
     bench.commit_results()
     wrong = fields | {"starts_at": "2026-12-01T07:00:00+03:00"}
-    e = bench.systems[E].put("visit", bench.users.document("visit", E, wrong))
+    e = bench.systems[Side.EMIAS].put("visit", bench.users.document("visit", Side.EMIAS, wrong))
     bench.poll_both("visit")
-    edit(E, e, starts_at=fields["starts_at"])
+    edit(Side.EMIAS, e, starts_at=fields["starts_at"])
     assert [row.state for row in bench.rows()] == ["ambiguous", "ambiguous"]
-    edit(G, g, status="cancelled")
+    edit(Side.GOSUSLUGI, g, status="cancelled")
     bench.synchronize(4)
     assert (bench.row.pair.gosuslugi.ref, bench.row.pair.emias.ref, bench.row.pair.hold) == (g, e, None)
     assert [bench.systems[side].refs("visit") for side in BOTH] == [[g], [e]]
@@ -307,16 +313,19 @@ def test_visit_halves_are_merged_even_if_one_was_canceled(bench: Bench) -> None:
 def test_moved_visit_is_found_by_previous_record_on_same_page(bench: Bench) -> None:
     """The previous record is unchanged, but it still identifies the pair."""
     fields = bench.users.new_fields("visit", NUMBER)
-    bench.systems[G].put("visit", bench.users.document("visit", G, fields))
+    bench.systems[Side.GOSUSLUGI].put("visit", bench.users.document("visit", Side.GOSUSLUGI, fields))
     for _ in range(2):
         bench.poll_both("visit")
         for task in [item for side in BOTH for item in bench.deliver(side)]:
             bench.complete(task)
-    (previous,) = bench.systems[E].refs("visit")
-    moved = bench.users.document("visit", E, fields | bench.users.time_slot()) | {"movedFrom": previous}
-    later = bench.systems[E].put("visit", moved)
+    (previous,) = bench.systems[Side.EMIAS].refs("visit")
+    moved = bench.users.document("visit", Side.EMIAS, fields | bench.users.time_slot()) | {
+        "movedFrom": previous
+    }
+    later = bench.systems[Side.EMIAS].put("visit", moved)
     page = [
-        bench.context.map_observation(bench.systems[E].observation("visit", ref)) for ref in (previous, later)
+        bench.context.map_observation(bench.systems[Side.EMIAS].observation("visit", ref))
+        for ref in (previous, later)
     ]
     bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, action="poll"))
     assert bench.row.pair.emias.ref == later
@@ -324,10 +333,10 @@ def test_moved_visit_is_found_by_previous_record_on_same_page(bench: Bench) -> N
 
 def test_tombstone_of_unknown_record_is_stored(bench: Bench) -> None:
     """rule: tombstones-stay"""
-    g = bench.enter(G)
-    old = bench.systems[G].observation("policy", g)
-    bench.systems[G].remove("policy", g)
-    bench.receive(bench.systems[G].observation("policy", g))
+    g = bench.enter(Side.GOSUSLUGI)
+    old = bench.systems[Side.GOSUSLUGI].observation("policy", g)
+    bench.systems[Side.GOSUSLUGI].remove("policy", g)
+    bench.receive(bench.systems[Side.GOSUSLUGI].observation("policy", g))
     bench.receive(old)
     assert bench.rows() == []
 
@@ -337,16 +346,16 @@ def test_tombstone_with_origin_id_belongs_to_its_pair(non_idempotent_bench: Benc
 
     See rule: unanswered-until-seen.
     """
-    non_idempotent_bench.enter(G)
+    non_idempotent_bench.enter(Side.GOSUSLUGI)
     non_idempotent_bench.poll_policies()
-    task = non_idempotent_bench.start_delivery(E)
+    task = non_idempotent_bench.start_delivery(Side.EMIAS)
     non_idempotent_bench.to(task, "write", before=False)
     non_idempotent_bench.drop(task, leaves=False)
-    (ref,) = non_idempotent_bench.systems[E].refs("policy")
-    non_idempotent_bench.systems[E].remove("policy", ref)
+    (ref,) = non_idempotent_bench.systems[Side.EMIAS].refs("policy")
+    non_idempotent_bench.systems[Side.EMIAS].remove("policy", ref)
     non_idempotent_bench.synchronize(4)
     assert [non_idempotent_bench.systems[side].refs("policy") for side in BOTH] == [[], []]
-    assert non_idempotent_bench.creates(E) == [ref]
+    assert non_idempotent_bench.creates(Side.EMIAS) == [ref]
 
 
 @pytest.mark.parametrize("side", BOTH)
@@ -358,17 +367,17 @@ def test_rotated_keys_do_not_mix_up_records(bench: Bench, side: Side) -> None:
     another patient.
     """
     numbers = [f"775641083410000{last}" for last in range(3)]
-    refs = [bench.enter(G, number) for number in numbers]
+    refs = [bench.enter(Side.GOSUSLUGI, number) for number in numbers]
     bench.synchronize(4)
     refs_by_pair = {row.pair.id: (row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()}
     emias_refs = dict(refs_by_pair.values())
-    last_names = {e: bench.remote_doc(E, e)["lastName"] for e in emias_refs.values()}
+    last_names = {e: bench.remote_doc(Side.EMIAS, e)["lastName"] for e in emias_refs.values()}
     for ref, number in zip(refs, (*numbers[1:], numbers[0]), strict=True):
-        bench.edit(side, ref if side is G else str(emias_refs[ref]), "key", number)
+        bench.edit(side, ref if side is Side.GOSUSLUGI else str(emias_refs[ref]), "key", number)
     bench.synchronize(12)
     assert {row.pair.id: (row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()} == refs_by_pair
-    assert {e: bench.remote_doc(E, e)["lastName"] for e in emias_refs.values()} == last_names
-    expected = ["conflict"] * 3 if side is G else ["ambiguous", "ambiguous", "level"]
+    assert {e: bench.remote_doc(Side.EMIAS, e)["lastName"] for e in emias_refs.values()} == last_names
+    expected = ["conflict"] * 3 if side is Side.GOSUSLUGI else ["ambiguous", "ambiguous", "level"]
     assert sorted(row.state for row in bench.rows()) == expected
 
 
@@ -377,7 +386,7 @@ def _deleted_policy(bench: Bench) -> tuple[str, str]:
     g, e = bench.synced_policy()
     bench.delete_unreviewed(g)
     bench.synchronize(3)
-    assert (bench.rows(), bench.systems[E].refs("policy")) == ([], [])
+    assert (bench.rows(), bench.systems[Side.EMIAS].refs("policy")) == ([], [])
     return g, e
 
 
@@ -390,10 +399,10 @@ def _reenter(bench: Bench, side: Side, ref: str) -> None:
 def test_reused_id_starts_new_pair(bench: Bench) -> None:
     """Both records were deleted, and the ID returns with a newer version (rule: ended-pair-stays-closed)."""
     g, _ = _deleted_policy(bench)
-    _reenter(bench, G, g)
+    _reenter(bench, Side.GOSUSLUGI, g)
     bench.synchronize(3)
     assert [(row.state, row.pair.gosuslugi.ref) for row in bench.rows()] == [("level", g)]
-    assert len(bench.systems[E].refs("policy")) == 1
+    assert len(bench.systems[Side.EMIAS].refs("policy")) == 1
 
 
 def test_both_reused_ids_form_one_new_pair(bench: Bench) -> None:
@@ -407,22 +416,22 @@ def test_both_reused_ids_form_one_new_pair(bench: Bench) -> None:
 def test_search_adopts_record_with_reused_id(bench: Bench) -> None:
     """The record was reentered, unobserved, with the closed pair's ID (rule: look-before-repeat)."""
     g, e = _deleted_policy(bench)
-    _reenter(bench, G, g)
-    bench.poll_policies(G)
-    _reenter(bench, E, e)
-    bench.complete(bench.start_delivery(E))
+    _reenter(bench, Side.GOSUSLUGI, g)
+    bench.poll_policies(Side.GOSUSLUGI)
+    _reenter(bench, Side.EMIAS, e)
+    bench.complete(bench.start_delivery(Side.EMIAS))
     assert (bench.row.pair.emias.ref, bench.row.pair.emias.presence) == (e, "here")
-    assert bench.creates(E) == [e]
+    assert bench.creates(Side.EMIAS) == [e]
 
 
 def test_response_may_return_previous_id(bench: Bench) -> None:
     """Some systems restore the deleted record when one with the same number is created."""
     g, e = _deleted_policy(bench)
-    _reenter(bench, G, g)
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
+    _reenter(bench, Side.GOSUSLUGI, g)
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=True)
-    bench.systems[E]._new_ref = lambda *_: e  # type: ignore[method-assign]  # reuse the ID
+    bench.systems[Side.EMIAS]._new_ref = lambda *_: e  # type: ignore[method-assign]  # reuse the ID
     bench.complete(task)
     assert (bench.row.state, bench.row.pair.emias.ref) == ("level", e)
 
@@ -430,36 +439,40 @@ def test_response_may_return_previous_id(bench: Bench) -> None:
 def test_deleted_record_is_not_restored(bench: Bench) -> None:
     """An old page, a repeated tombstone or a late webhook does not restore it (rule: tombstones-stay)."""
     g, _ = bench.synced_policy()
-    alive = bench.systems[G].observation("policy", g)
+    alive = bench.systems[Side.GOSUSLUGI].observation("policy", g)
     bench.delete_unreviewed(g)
     bench.synchronize(3)
-    for observation in (alive, bench.systems[G].observation("policy", g), alive):
+    for observation in (alive, bench.systems[Side.GOSUSLUGI].observation("policy", g), alive):
         bench.receive(observation)
     stale = {"id": g, "version": alive.version, "record": alive.doc}
-    bench.finish(bench.receive_webhook(Webhook("late", G, "policy", stale)))
+    bench.finish(bench.receive_webhook(Webhook("late", Side.GOSUSLUGI, "policy", stale)))
     assert bench.rows() == []
 
 
 def test_webhook_for_previous_id_triggers_read(bench: Bench) -> None:
     """The record in the webhook was reentered and then deleted again (rule: notice-says-where)."""
     g, _ = _deleted_policy(bench)
-    _reenter(bench, G, g)
+    _reenter(bench, Side.GOSUSLUGI, g)
     payload = {
         "id": g,
-        "version": bench.systems[G].observation("policy", g).version,
-        "record": bench.remote_doc(G, g),
+        "version": bench.systems[Side.GOSUSLUGI].observation("policy", g).version,
+        "record": bench.remote_doc(Side.GOSUSLUGI, g),
     }
-    bench.systems[G].remove("policy", g)
-    bench.finish(bench.receive_webhook(Webhook("quick", G, "policy", payload)))
+    bench.systems[Side.GOSUSLUGI].remove("policy", g)
+    bench.finish(bench.receive_webhook(Webhook("quick", Side.GOSUSLUGI, "policy", payload)))
     assert bench.rows() == []
 
 
 def test_webhook_for_unknown_record_triggers_read(bench: Bench) -> None:
     """The webhook body may be older than the current record (rule: notice-says-where)."""
-    g = bench.enter(G)
-    stale = bench.systems[G].observation("policy", g).doc
-    bench.systems[G].remove("policy", g)
-    bench.finish(bench.receive_webhook(Webhook("one", G, "policy", {"id": g, "version": 1, "record": stale})))
+    g = bench.enter(Side.GOSUSLUGI)
+    stale = bench.systems[Side.GOSUSLUGI].observation("policy", g).doc
+    bench.systems[Side.GOSUSLUGI].remove("policy", g)
+    bench.finish(
+        bench.receive_webhook(
+            Webhook("one", Side.GOSUSLUGI, "policy", {"id": g, "version": 1, "record": stale})
+        )
+    )
     assert bench.rows() == []
 
 
@@ -467,20 +480,20 @@ def test_webhook_for_unknown_record_triggers_read(bench: Bench) -> None:
 def test_delivery_exists_only_while_side_is_outdated(bench: Bench) -> None:
     g, e = bench.synced_policy()
     assert bench.due() == []
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
     assert bench.due() == [("emias", "due")]
-    bench.edit(E, e, "phone", "+79101111111")
-    bench.poll_policies(E)
+    bench.edit(Side.EMIAS, e, "phone", "+79101111111")
+    bench.poll_policies(Side.EMIAS)
     assert bench.due() == []
 
 
 # ---------------------------------------------------------------- sending
 def test_request_is_committed_before_it_is_sent(bench: Bench) -> None:
     """rule: recorded-before-sent"""
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    (task,) = bench.deliver(E)
+    (task,) = bench.deliver(Side.EMIAS)
     assert task.at is None
     bench.restart([1])
     sent = bench.row.pair.emias.sent
@@ -490,30 +503,30 @@ def test_request_is_committed_before_it_is_sent(bench: Bench) -> None:
 
 def test_at_most_one_request_per_pair_and_side(bench: Bench) -> None:
     g, _ = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    bench.start_delivery(E)
-    bench.edit(G, g, "phone", "+7(910)2222222")
-    bench.poll_policies(G)
-    assert bench.deliver(E) == []
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    bench.start_delivery(Side.EMIAS)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)2222222")
+    bench.poll_policies(Side.GOSUSLUGI)
+    assert bench.deliver(Side.EMIAS) == []
 
 
 def test_worker_checks_lease_before_sending(bench: Bench) -> None:
     """The check also follows a slow search (rule: one-request-at-a-time)."""
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    task = bench.start_delivery(E)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "find", before=False)
     bench.clock.at += bench.context.lease
     bench.complete(task)
-    assert bench.systems[E].refs("policy") == []
+    assert bench.systems[Side.EMIAS].refs("policy") == []
 
 
 def test_request_never_outlives_its_lease(bench: Bench) -> None:
     """rule: one-request-at-a-time"""
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    task = bench.start_delivery(E)
+    task = bench.start_delivery(Side.EMIAS)
     assert task.request is not None
     assert task.request.lease_until + bench.context.deadline <= bench.clock.at + bench.context.lease
     sent = bench.row.pair.emias.sent
@@ -523,11 +536,11 @@ def test_request_never_outlives_its_lease(bench: Bench) -> None:
 
 def test_first_create_searches_for_existing_record(bench: Bench) -> None:
     """A record that a user has just entered is adopted, not duplicated (rule: look-before-repeat)."""
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    bench.enter(E)
-    bench.complete(bench.start_delivery(E))
-    assert bench.creates(E) == []
+    bench.enter(Side.EMIAS)
+    bench.complete(bench.start_delivery(Side.EMIAS))
+    assert bench.creates(Side.EMIAS) == []
     assert bench.row.pair.emias.presence == "here"
 
 
@@ -535,17 +548,17 @@ def test_first_create_searches_for_existing_record(bench: Bench) -> None:
 def test_only_sent_values_update_baseline(bench: Bench) -> None:
     """The response does not hide a concurrent edit (rule: settle-per-field)."""
     g, e = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
-    bench.edit(G, g, "phone", "+7(910)2222222")
-    bench.poll_policies(G)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)2222222")
+    bench.poll_policies(Side.GOSUSLUGI)
     bench.complete(task)
     baseline = bench.row.pair.gosuslugi.baseline
     assert baseline is not None
     assert baseline["phone"] == "+79101111111"
     bench.synchronize(2)
-    assert bench.remote_doc(E, e)["phone"] == "+79102222222"
+    assert bench.remote_doc(Side.EMIAS, e)["phone"] == "+79102222222"
 
 
 def test_each_side_retains_its_own_formatting(make_bench: Callable[..., Bench]) -> None:
@@ -556,21 +569,21 @@ def test_each_side_retains_its_own_formatting(make_bench: Callable[..., Bench]) 
     bench.synchronize(3)
     assert before == [len(bench.systems[side].effects) for side in BOTH]
     assert (
-        bench.remote_doc(E, e)["lastName"]
-        == bench.remote_doc(G, g)["Фамилия"].upper()
-        != bench.remote_doc(G, g)["Фамилия"]
+        bench.remote_doc(Side.EMIAS, e)["lastName"]
+        == bench.remote_doc(Side.GOSUSLUGI, g)["Фамилия"].upper()
+        != bench.remote_doc(Side.GOSUSLUGI, g)["Фамилия"]
     )
 
 
 def test_response_never_replaces_newer_version(bench: Bench) -> None:
     """rule: look-before-repeat"""
     g, e = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=False)
-    bench.edit(E, e, "name", "Иванова")
-    bench.poll_policies(E)
+    bench.edit(Side.EMIAS, e, "name", "Иванова")
+    bench.poll_policies(Side.EMIAS)
     bench.complete(task)
     state = bench.row.pair.emias
     assert (state.version, (state.current or {})["last_name"]) == (3, "Иванова")
@@ -579,17 +592,17 @@ def test_response_never_replaces_newer_version(bench: Bench) -> None:
 def test_request_that_lost_its_lease_confirms_nothing(bench: Bench) -> None:
     """Its response is treated as an ordinary observation (rule: one-request-at-a-time)."""
     g, _ = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    slow = bench.start_delivery(E)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    slow = bench.start_delivery(Side.EMIAS)
     bench.to(slow, "write", before=False)
     bench.clock.at += bench.context.lease + 1
-    (quick,) = bench.deliver(E)
+    (quick,) = bench.deliver(Side.EMIAS)
     bench.complete(quick)
     assert bench.row.state == "level"
-    bench.edit(G, g, "phone", "+7(910)2222222")
-    bench.poll_policies(G)
-    third = bench.start_delivery(E)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)2222222")
+    bench.poll_policies(Side.GOSUSLUGI)
+    third = bench.start_delivery(Side.EMIAS)
     bench.complete(slow)
     sent = bench.row.pair.emias.sent
     assert sent is not None
@@ -601,7 +614,7 @@ def test_request_that_lost_its_lease_confirms_nothing(bench: Bench) -> None:
 def test_echo_of_own_write_is_not_a_change(bench: Bench) -> None:
     """rule: newer-versions-only"""
     g, _ = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
     bench.synchronize(4)
     assert [len(bench.systems[side].written()) for side in BOTH] == [0, 2]
 
@@ -610,77 +623,80 @@ def test_echo_of_own_write_is_not_a_change(bench: Bench) -> None:
 def test_lost_request_is_detected_and_retried(bench: Bench) -> None:
     """The version is unchanged, so the write is sent once more (rule: unanswered-until-seen)."""
     g, e = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.synchronize(4)
-    assert bench.remote_doc(E, e)["phone"] == "+79101111111"
-    assert len(bench.systems[E].written()) == 2
+    assert bench.remote_doc(Side.EMIAS, e)["phone"] == "+79101111111"
+    assert len(bench.systems[Side.EMIAS].written()) == 2
 
 
 def test_write_with_lost_response_is_confirmed(bench: Bench) -> None:
     """The write is not repeated, and both baselines are updated."""
     g, _ = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=False)
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.synchronize(4)
-    assert len(bench.systems[E].written()) == 2
+    assert len(bench.systems[Side.EMIAS].written()) == 2
     assert bench.row.state == "level"
 
 
 def test_unconfirmed_field_waits_for_read_back(bench: Bench) -> None:
     """The fields of an unconfirmed write are not merged (rule: unanswered-until-seen)."""
     g, e = bench.synced_policy()
-    bench.edit(G, g, "name", "Иванова")
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
+    bench.edit(Side.GOSUSLUGI, g, "name", "Иванова")
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=False)
     bench.step(task, Transient(*LOST))
     bench.commit_results()
-    bench.edit(G, g, "name", "Петрова")
-    bench.poll_policies(G)
+    bench.edit(Side.GOSUSLUGI, g, "name", "Петрова")
+    bench.poll_policies(Side.GOSUSLUGI)
     assert bench.open() == []
     bench.synchronize(4)
-    assert bench.remote_doc(E, e)["lastName"] == "Петрова"
+    assert bench.remote_doc(Side.EMIAS, e)["lastName"] == "Петрова"
 
 
 def test_third_value_after_unconfirmed_write_is_a_conflict(bench: Bench) -> None:
     """rule: unanswered-until-seen"""
     g, e = bench.synced_policy()
-    bench.edit(G, g, "name", "Иванова")
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
+    bench.edit(Side.GOSUSLUGI, g, "name", "Иванова")
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=False)
-    bench.edit(E, e, "name", "Петрова")
+    bench.edit(Side.EMIAS, e, "name", "Петрова")
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.synchronize(4)
     assert bench.open() == ["last_name"]
-    assert [bench.remote_doc(G, g)["Фамилия"], bench.remote_doc(E, e)["lastName"]] == ["Иванова", "Петрова"]
+    assert [bench.remote_doc(Side.GOSUSLUGI, g)["Фамилия"], bench.remote_doc(Side.EMIAS, e)["lastName"]] == [
+        "Иванова",
+        "Петрова",
+    ]
 
 
 def test_abandoned_write_is_detected_if_applied_late(bench: Bench) -> None:
     """rule: late-write-is-no-change"""
     g, e = bench.synced_policy()
-    bench.edit(G, g, "name", "Иванова")
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
+    bench.edit(Side.GOSUSLUGI, g, "name", "Иванова")
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.clock.at += 60
-    bench.complete(*bench.deliver(E))
+    bench.complete(*bench.deliver(Side.EMIAS))
     assert bench.row.pair.emias.late_values == {"last_name": ["Иванова"]}
-    bench.edit(G, g, "name", "Петрова")
-    bench.edit(E, e, "name", "Иванова")  # simulate the late write
+    bench.edit(Side.GOSUSLUGI, g, "name", "Петрова")
+    bench.edit(Side.EMIAS, e, "name", "Иванова")  # simulate the late write
     bench.synchronize(4)
     assert bench.open() == []
-    assert bench.remote_doc(E, e)["lastName"] == "Петрова"
+    assert bench.remote_doc(Side.EMIAS, e)["lastName"] == "Петрова"
 
 
 def test_unconfirmed_create_is_repeated_exactly(non_idempotent_bench: Bench) -> None:
@@ -688,23 +704,23 @@ def test_unconfirmed_create_is_repeated_exactly(non_idempotent_bench: Bench) -> 
 
     The change is sent afterward (rule: look-before-repeat).
     """
-    g = non_idempotent_bench.enter(G)
+    g = non_idempotent_bench.enter(Side.GOSUSLUGI)
     non_idempotent_bench.poll_policies()
-    task = non_idempotent_bench.start_delivery(E)
+    task = non_idempotent_bench.start_delivery(Side.EMIAS)
     first = task.request
     non_idempotent_bench.to(task, "write", before=True)
     non_idempotent_bench.step(task, Transient(*LOST))
     non_idempotent_bench.commit_results()
-    non_idempotent_bench.edit(G, g, "phone", "+7(910)1111111")
-    non_idempotent_bench.poll_policies(G)
+    non_idempotent_bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    non_idempotent_bench.poll_policies(Side.GOSUSLUGI)
     non_idempotent_bench.clock.at += 60
-    (task,) = non_idempotent_bench.deliver(E)
+    (task,) = non_idempotent_bench.deliver(Side.EMIAS)
     assert first is not None
     assert task.request is not None
     assert (task.request.key, task.request.origin, task.request.doc) == (first.key, first.origin, first.doc)
     non_idempotent_bench.complete(task)
     non_idempotent_bench.synchronize(3)
-    assert non_idempotent_bench.remote_doc(E)["phone"] == "+79101111111"
+    assert non_idempotent_bench.remote_doc(Side.EMIAS)["phone"] == "+79101111111"
 
 
 def test_abandoned_create_applied_late_undoes_no_edit(make_bench: Callable[..., Bench]) -> None:
@@ -713,9 +729,9 @@ def test_abandoned_create_applied_late_undoes_no_edit(make_bench: Callable[..., 
     See rule: late-write-is-no-change.
     """
     bench = make_bench(unique=True)
-    g = bench.enter(G)
+    g = bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    task = bench.start_delivery(E)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=True)
     assert task.at is not None
     apply_late = task.at.arrive
@@ -723,41 +739,44 @@ def test_abandoned_create_applied_late_undoes_no_edit(make_bench: Callable[..., 
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.clock.at += 5
-    bench.systems[E].reject_writes("policy", times=1)
-    bench.complete(*bench.deliver(E))
-    bench.edit(G, g, "name", "Петрова")
-    bench.poll_policies(G)
+    bench.systems[Side.EMIAS].reject_writes("policy", times=1)
+    bench.complete(*bench.deliver(Side.EMIAS))
+    bench.edit(Side.GOSUSLUGI, g, "name", "Петрова")
+    bench.poll_policies(Side.GOSUSLUGI)
     apply_late()
     bench.synchronize(4)
-    assert (bench.remote_doc(G)["Фамилия"], bench.remote_doc(E)["lastName"]) == ("Петрова", "Петрова")
-    assert (len(bench.creates(E)), bench.open()) == (1, [])
+    assert (bench.remote_doc(Side.GOSUSLUGI)["Фамилия"], bench.remote_doc(Side.EMIAS)["lastName"]) == (
+        "Петрова",
+        "Петрова",
+    )
+    assert (len(bench.creates(Side.EMIAS)), bench.open()) == (1, [])
 
 
 def test_retried_create_searches_first(non_idempotent_bench: Bench) -> None:
     """rule: look-before-repeat"""
-    non_idempotent_bench.enter(G)
+    non_idempotent_bench.enter(Side.GOSUSLUGI)
     non_idempotent_bench.poll_policies()
-    task = non_idempotent_bench.start_delivery(E)
+    task = non_idempotent_bench.start_delivery(Side.EMIAS)
     non_idempotent_bench.to(task, "write", before=False)
     non_idempotent_bench.step(task, Transient(*LOST))
     non_idempotent_bench.commit_results()
     non_idempotent_bench.synchronize(4)
-    assert len(non_idempotent_bench.systems[E].refs("policy")) == 1
+    assert len(non_idempotent_bench.systems[Side.EMIAS].refs("policy")) == 1
     assert non_idempotent_bench.row.state == "level"
 
 
 def test_search_never_adopts_record_of_another_pair(bench: Bench) -> None:
     """A create waits until another pair's record releases the key (rule: one-pair-per-record)."""
     g, e = bench.synced_policy()
-    bench.edit(G, g, "key", "7756410834100001")
-    bench.poll_policies(G)
-    bench.enter(G)
-    bench.poll_policies(G)
+    bench.edit(Side.GOSUSLUGI, g, "key", "7756410834100001")
+    bench.poll_policies(Side.GOSUSLUGI)
+    bench.enter(Side.GOSUSLUGI)
+    bench.poll_policies(Side.GOSUSLUGI)
     other = next(row.pair.id for row in bench.rows() if row.pair.gosuslugi.ref != g)
-    for task in bench.deliver(E):
+    for task in bench.deliver(Side.EMIAS):
         if task.request and task.request.pair == other:
             bench.complete(task)
-    assert bench.creates(E) == [e]
+    assert bench.creates(Side.EMIAS) == [e]
     bench.synchronize(6)
     refs = {row.pair.id: row.pair.emias.ref for row in bench.rows()}
     assert len(set(refs.values())) == len(refs)
@@ -768,48 +787,53 @@ def test_recreated_record_is_a_new_incarnation(bench: Bench) -> None:
 
     See rule: look-before-repeat.
     """
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.synchronize(3)
-    (e,) = bench.systems[E].refs("policy")
-    bench.systems[E].remove("policy", e)
-    bench.edit(G, bench.systems[G].refs("policy")[0], "phone", "+7(910)1111111")
+    (e,) = bench.systems[Side.EMIAS].refs("policy")
+    bench.systems[Side.EMIAS].remove("policy", e)
+    bench.edit(Side.GOSUSLUGI, bench.systems[Side.GOSUSLUGI].refs("policy")[0], "phone", "+7(910)1111111")
     bench.synchronize(2)
     assert bench.open() == ["*"]
-    bench.resolve_conflict(0, G)
+    bench.resolve_conflict(0, Side.GOSUSLUGI)
     bench.synchronize(3)
-    marks = {item.origin for item in bench.systems[E]._of("policy").values()}
+    marks = {item.origin for item in bench.systems[Side.EMIAS]._of("policy").values()}
     assert len(marks) == 2
     assert bench.row.state == "level"
 
 
 def test_observed_record_is_not_created_again(non_idempotent_bench: Bench) -> None:
     """rule: unanswered-until-seen"""
-    non_idempotent_bench.enter(G)
+    non_idempotent_bench.enter(Side.GOSUSLUGI)
     non_idempotent_bench.poll_policies()
-    task = non_idempotent_bench.start_delivery(E)
+    task = non_idempotent_bench.start_delivery(Side.EMIAS)
     non_idempotent_bench.to(task, "write", before=False)
     non_idempotent_bench.drop(task, leaves=False)
-    non_idempotent_bench.poll_policies(E)
+    non_idempotent_bench.poll_policies(Side.EMIAS)
     non_idempotent_bench.synchronize(4)
-    assert len(non_idempotent_bench.creates(E)) == 1
+    assert len(non_idempotent_bench.creates(Side.EMIAS)) == 1
     assert non_idempotent_bench.row.state == "level"
 
 
 def test_created_visit_canceled_unobserved_is_not_created_again(non_idempotent_bench: Bench) -> None:
     """The origin ID identifies the visit although it has released its slot (rule: look-before-repeat)."""
-    portal, mapping = non_idempotent_bench.systems[E], non_idempotent_bench.context.mappings["visit"]
+    portal, mapping = non_idempotent_bench.systems[Side.EMIAS], non_idempotent_bench.context.mappings["visit"]
     fields = non_idempotent_bench.users.new_fields("visit", NUMBER)
-    non_idempotent_bench.systems[G].put("visit", non_idempotent_bench.users.document("visit", G, fields))
+    non_idempotent_bench.systems[Side.GOSUSLUGI].put(
+        "visit", non_idempotent_bench.users.document("visit", Side.GOSUSLUGI, fields)
+    )
     non_idempotent_bench.poll_both("visit")
-    task = non_idempotent_bench.start_delivery(E)
+    task = non_idempotent_bench.start_delivery(Side.EMIAS)
     non_idempotent_bench.to(task, "write", before=False)
     non_idempotent_bench.step(task, Transient(*LOST))
     non_idempotent_bench.commit_results()
     (ref,) = portal.refs("visit")
-    portal.put("visit", mapping.write(E, {"status": "cancelled"}, portal.doc("visit", ref)), ref)
+    portal.put("visit", mapping.write(Side.EMIAS, {"status": "cancelled"}, portal.doc("visit", ref)), ref)
     for _ in range(3):
         non_idempotent_bench.clock.at += 60
-        for waiting in [*non_idempotent_bench.deliver(E), *non_idempotent_bench.deliver(G)]:
+        for waiting in [
+            *non_idempotent_bench.deliver(Side.EMIAS),
+            *non_idempotent_bench.deliver(Side.GOSUSLUGI),
+        ]:
             non_idempotent_bench.complete(waiting)
     assert portal.refs("visit") == [ref]
     assert [row.state for row in non_idempotent_bench.rows()] == ["level"]
@@ -818,56 +842,56 @@ def test_created_visit_canceled_unobserved_is_not_created_again(non_idempotent_b
 def test_replayed_create_may_return_current_record(make_bench: Callable[..., Bench]) -> None:
     """The replayed response contains a user's edit, which must not be lost (rule: unanswered-until-seen)."""
     bench = make_bench(replays_current_state=True)
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    task = bench.start_delivery(E)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=False)
-    (e,) = bench.systems[E].refs("policy")
+    (e,) = bench.systems[Side.EMIAS].refs("policy")
     bench.step(task, Transient(*LOST))
     bench.commit_results()
-    bench.edit(E, e, "phone", "+79103333333")
-    bench.edit(E, e, "name", "Петрова")
+    bench.edit(Side.EMIAS, e, "phone", "+79103333333")
+    bench.edit(Side.EMIAS, e, "name", "Петрова")
     bench.synchronize(5)
-    assert bench.remote_doc(G)["Фамилия"] == "Петрова" or bench.open() == ["last_name"]
-    assert bench.remote_doc(E, e)["lastName"] == "Петрова"
+    assert bench.remote_doc(Side.GOSUSLUGI)["Фамилия"] == "Петрова" or bench.open() == ["last_name"]
+    assert bench.remote_doc(Side.EMIAS, e)["lastName"] == "Петрова"
 
 
 # ---------------------------------------------------------------- stale, rejected and accepted writes
 def test_stale_write_is_read_and_merged_again(bench: Bench) -> None:
     """rule: newer-versions-only"""
     g, e = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    bench.edit(E, e, "name", "Петрова")
-    bench.complete(bench.start_delivery(E))
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    bench.edit(Side.EMIAS, e, "name", "Петрова")
+    bench.complete(bench.start_delivery(Side.EMIAS))
     bench.synchronize(2)
-    assert bench.remote_doc(E, e)["phone"] == "+79101111111"
-    assert bench.remote_doc(G, g)["Фамилия"] == "Петрова"
+    assert bench.remote_doc(Side.EMIAS, e)["phone"] == "+79101111111"
+    assert bench.remote_doc(Side.GOSUSLUGI, g)["Фамилия"] == "Петрова"
 
 
 def test_rejected_create_searches_again(make_bench: Callable[..., Bench]) -> None:
     """A user entered the record between the search and the write (rule: look-before-repeat)."""
     bench = make_bench(unique=True)
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    task = bench.start_delivery(E)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=True)
-    e = bench.enter(E)
+    e = bench.enter(Side.EMIAS)
     bench.complete(task)
     assert bench.row.pair.emias.ref == e
     assert bench.row.state != "refused"
 
 
 def test_rejection_persists_until_a_side_changes(bench: Bench) -> None:
-    g = bench.enter(G)
-    bench.systems[E].reject_writes("policy", "SIM_INVALID_FIELD", "нет")
+    g = bench.enter(Side.GOSUSLUGI)
+    bench.systems[Side.EMIAS].reject_writes("policy", "SIM_INVALID_FIELD", "нет")
     bench.synchronize(3)
     assert bench.row.state == "refused"
     assert bench.due() == []
-    bench.systems[E].accept_all_writes()
+    bench.systems[Side.EMIAS].accept_all_writes()
     bench.synchronize(2)
     assert bench.row.state == "refused"
-    bench.edit(G, g, "phone", "+7(910)1111111")
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
     bench.synchronize(3)
     assert bench.row.state == "level"
 
@@ -875,12 +899,12 @@ def test_rejection_persists_until_a_side_changes(bench: Bench) -> None:
 def test_accepted_write_completes_when_observed(make_bench: Callable[..., Bench]) -> None:
     bench = make_bench(async_writes=True)
     g, _ = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    bench.complete(bench.start_delivery(E))
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    bench.complete(bench.start_delivery(Side.EMIAS))
     assert bench.due() == [("emias", "awaiting_answer")]
     bench.pending.jobs.pop().apply()
-    bench.poll_policies(E)
+    bench.poll_policies(Side.EMIAS)
     assert bench.due() == []
     assert bench.row.state == "level"
 
@@ -889,12 +913,12 @@ def test_accepted_write_may_already_be_observed(make_bench: Callable[..., Bench]
     """rule: look-before-repeat"""
     bench = make_bench(async_writes=True)
     g, _ = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=False)
     bench.pending.jobs.pop().apply()
-    bench.poll_policies(E)
+    bench.poll_policies(Side.EMIAS)
     bench.complete(task)
     assert bench.due() == []
     assert bench.row.state == "level"
@@ -903,16 +927,16 @@ def test_accepted_write_may_already_be_observed(make_bench: Callable[..., Bench]
 def test_accepted_write_that_is_never_applied_is_retried(make_bench: Callable[..., Bench]) -> None:
     bench = make_bench(async_writes=True)
     g, e = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    bench.complete(bench.start_delivery(E))
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    bench.complete(bench.start_delivery(Side.EMIAS))
     bench.pending.jobs.clear()
     bench.clock.at += 3601
-    bench.complete(*bench.deliver(E))
-    bench.complete(*bench.deliver(E))
+    bench.complete(*bench.deliver(Side.EMIAS))
+    bench.complete(*bench.deliver(Side.EMIAS))
     bench.pending.jobs.pop().apply()
-    bench.poll_policies(E)
-    assert bench.remote_doc(E, e)["phone"] == "+79101111111"
+    bench.poll_policies(Side.EMIAS)
+    assert bench.remote_doc(Side.EMIAS, e)["phone"] == "+79101111111"
 
 
 # ---------------------------------------------------------------- deletes and operator decisions
@@ -920,55 +944,55 @@ def test_own_delete_is_not_treated_as_user_delete(bench: Bench) -> None:
     """The source reappears during the delete, so the copy is recreated (rule: own-delete-is-nobodys)."""
     g, e = bench.synced_policy()
     bench.delete_unreviewed(g)
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "delete", before=False)
-    bench.enter(G)
-    bench.poll_policies(G)
+    bench.enter(Side.GOSUSLUGI)
+    bench.poll_policies(Side.GOSUSLUGI)
     bench.complete(task)
     bench.synchronize(3)
     assert bench.open() == []
-    assert bench.creates(E) == [e, bench.systems[E].refs("policy")[0]]
+    assert bench.creates(Side.EMIAS) == [e, bench.systems[Side.EMIAS].refs("policy")[0]]
 
 
 def test_concurrent_delete_and_edit_conflict(bench: Bench) -> None:
     g, e = bench.synced_policy()
     bench.delete_unreviewed(g)
-    bench.edit(E, e, "name", "Петрова")
+    bench.edit(Side.EMIAS, e, "name", "Петрова")
     bench.synchronize(3)
     assert bench.open() == ["*"]
-    assert bench.systems[E].refs("policy") == [e]
+    assert bench.systems[Side.EMIAS].refs("policy") == [e]
 
 
 def test_later_change_cancels_decision(bench: Bench) -> None:
     g, e = bench.synced_policy()
-    bench.edit(G, g, "name", "Иванова")
-    bench.edit(E, e, "name", "Петрова")
+    bench.edit(Side.GOSUSLUGI, g, "name", "Иванова")
+    bench.edit(Side.EMIAS, e, "name", "Петрова")
     bench.synchronize(2)
     assert bench.open() == ["last_name"]
-    bench.resolve_conflict(0, G)
-    bench.edit(E, e, "name", "Сидорова")
+    bench.resolve_conflict(0, Side.GOSUSLUGI)
+    bench.edit(Side.EMIAS, e, "name", "Сидорова")
     bench.synchronize(3)
-    assert bench.remote_doc(G, g)["Фамилия"] == "Сидорова"
+    assert bench.remote_doc(Side.GOSUSLUGI, g)["Фамилия"] == "Сидорова"
     assert bench.open() == []
 
 
 def test_absence_is_never_a_delete(bench: Bench) -> None:
     g, e = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.clock.at += 60
-    removed = bench.systems[E]._of("policy").pop(e)
-    bench.complete(*bench.deliver(E))
+    removed = bench.systems[Side.EMIAS]._of("policy").pop(e)
+    bench.complete(*bench.deliver(Side.EMIAS))
     assert bench.row.pair.emias.presence == "here"
-    assert bench.systems[G].refs("policy") == [g]
-    bench.systems[E]._of("policy")[e] = removed
+    assert bench.systems[Side.GOSUSLUGI].refs("policy") == [g]
+    bench.systems[Side.EMIAS]._of("policy")[e] = removed
     bench.clock.at += 60
     bench.synchronize(3)
-    assert bench.remote_doc(E, e)["phone"] == "+79101111111"
+    assert bench.remote_doc(Side.EMIAS, e)["phone"] == "+79101111111"
 
 
 def test_rejection_is_reported_after_transaction_retry(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -978,9 +1002,9 @@ def test_rejection_is_reported_after_transaction_retry(bench: Bench, monkeypatch
         raise CutOffError
 
     ref, _ = bench.synced_policy()
-    bench.edit(G, ref, "phone", "+7(999)1112233")
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
+    bench.edit(Side.GOSUSLUGI, ref, "phone", "+7(999)1112233")
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
     bench.step(task, Refused("MM-SYS-REFUSED", "не принят", "refused", said="PHONE", reason="taken"))
     results = list(bench.results)
     with monkeypatch.context() as patch:

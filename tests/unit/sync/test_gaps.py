@@ -6,18 +6,16 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain.record import BOTH
+from medmost.domain.record import Side
 from medmost.mapping.load import with_in_person_services
 from medmost.store.records import gaps
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.samples import POLICY_NUMBER, document
 
-G, E = BOTH
-
 
 async def register(env: MemoryEnv, **members: str) -> str:
-    ref = env.emias.put("policy", document("policy", E) | members)
+    ref = env.emias.put("policy", document("policy", Side.EMIAS) | members)
     await env.link(POLICY_NUMBER)
     await env.synchronize()
     return ref
@@ -47,7 +45,9 @@ async def test_vaccines_without_a_dose_stay_distinct_and_are_completed_in_place(
     async with memory_env(tmp_path) as env:
         await register(env)
         first, *_ = (
-            env.emias.put("vaccination", document("vaccination", E, infection=None, dose=None, vaccine=name))
+            env.emias.put(
+                "vaccination", document("vaccination", Side.EMIAS, infection=None, dose=None, vaccine=name)
+            )
             for name in ("Первая", "Вторая", None)
         )
         assert await shown(env, "vaccination", "Доза") == ["не указана"] * 2
@@ -61,7 +61,7 @@ async def test_listing_a_service_withdraws_its_results(tmp_path: Path, code: str
     async with memory_env(tmp_path) as env:
         await check_mapping_versions(env.context, env.database)
         await register(env)
-        env.emias.put("result", document("result", E))
+        env.emias.put("result", document("result", Side.EMIAS))
         assert await shown(env, "result", "Код услуги") == ["B03.016.002"]
         env.context.mappings.update(with_in_person_services(env.context.mappings, [code]))
         assert await check_mapping_versions(env.context, env.database) == []

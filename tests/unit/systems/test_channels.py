@@ -20,19 +20,20 @@ from support.memory.records import METADATA_FIELDS
 from support.memory.systems import both_systems
 from support.memory.visits import ANNA, pass_minutes, register_anna, visit
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
-
 
 def with_routers(*kinds: str) -> dict[Side, Any]:
     systems = both_systems()
-    return {G: ChannelRouter(systems[G], {kind: NoChannel() for kind in kinds}), E: systems[E]}
+    return {
+        Side.GOSUSLUGI: ChannelRouter(systems[Side.GOSUSLUGI], {kind: NoChannel() for kind in kinds}),
+        Side.EMIAS: systems[Side.EMIAS],
+    }
 
 
 def policy(number: str = ANNA) -> dict[str, Any]:
     person = {field.name: field.example for field in mappings()["policy"].rule.fields} | {
         "policy_number": number
     }
-    return mappings()["policy"].write(E, person, None)
+    return mappings()["policy"].write(Side.EMIAS, person, None)
 
 
 async def verify(env: MemoryEnv, **channels: str) -> None:
@@ -50,7 +51,7 @@ async def test_kind_without_channel_is_read_from_emias_and_counts_as_synced(tmp_
         env.emias.put("policy", policy())
         await env.synchronize()
         assert await env.states("policy") == {"level": 1}
-        assert systems[G].system.refs("policy") == []
+        assert systems[Side.GOSUSLUGI].system.refs("policy") == []
         assert not any((await env.database.read(deliveries.pending)).values())
 
 
@@ -69,24 +70,24 @@ async def test_other_kinds_use_exchange_channel(tmp_path: Path) -> None:
     async with memory_env(tmp_path, systems=systems, channels={"schedule": "none"}) as env:
         env.emias.put("policy", policy())
         await env.synchronize()
-        assert len(systems[G].system.refs("policy")) == 1
+        assert len(systems[Side.GOSUSLUGI].system.refs("policy")) == 1
 
 
 async def test_write_without_channel_is_rejected() -> None:
     write = Write(kind="policy", ref=None, doc={}, base=None, expected=-1, key="k", origin=None)
     with pytest.raises(Refused, match="MM-CHANNEL-NONE"):
-        await with_routers("policy")[G].write(write)
+        await with_routers("policy")[Side.GOSUSLUGI].write(write)
 
 
 def test_webhook_for_kind_outside_exchange_is_ignored() -> None:
-    system = with_routers("policy")[G]
-    record = {METADATA_FIELDS[G]["ref"]: "1", METADATA_FIELDS[G]["version"]: 1}
+    system = with_routers("policy")[Side.GOSUSLUGI]
+    record = {METADATA_FIELDS[Side.GOSUSLUGI]["ref"]: "1", METADATA_FIELDS[Side.GOSUSLUGI]["version"]: 1}
     assert system.from_webhook("visit", record) is not None
     assert system.from_webhook("policy", record) is None
 
 
 # A side that only medmost writes to.
-@pytest.mark.parametrize(("medmost_sides", "expects_review"), [((), True), ((G,), False)])
+@pytest.mark.parametrize(("medmost_sides", "expects_review"), [((), True), ((Side.GOSUSLUGI,), False)])
 async def test_alternating_values_conflict_only_if_others_can_write(
     tmp_path: Path, medmost_sides: tuple[Side, ...], expects_review: bool
 ) -> None:
@@ -134,7 +135,10 @@ async def test_purged_side_is_treated_as_never_ingested(tmp_path: Path) -> None:
         await verify(env, policy="none")
         assert await env.states("policy") == {"behind": 1}
         assert len(env.gosuslugi.refs("policy")) == 1
-    routers = {G: ChannelRouter(systems[G], {"policy": NoChannel()}), E: systems[E]}
+    routers = {
+        Side.GOSUSLUGI: ChannelRouter(systems[Side.GOSUSLUGI], {"policy": NoChannel()}),
+        Side.EMIAS: systems[Side.EMIAS],
+    }
     async with memory_env(tmp_path, systems=routers, channels={"policy": "none"}) as env:
         await env.synchronize()
         assert await env.states("policy") == {"level": 1}
@@ -164,7 +168,7 @@ async def test_pair_only_in_gosuslugi_is_purged_completely(tmp_path: Path) -> No
 
 def _clinic() -> dict[str, Any]:
     mapping = mappings()["organization"]
-    return mapping.write(G, {field.name: field.example for field in mapping.rule.fields}, None)
+    return mapping.write(Side.GOSUSLUGI, {field.name: field.example for field in mapping.rule.fields}, None)
 
 
 # Creates whose source record is no longer active.
@@ -174,14 +178,14 @@ async def test_unconfirmed_create_is_not_retried_for_rejected_visit(tmp_path: Pa
     async with memory_env(tmp_path, clock=clock) as env:
         await register_anna(env)
         env.emias.drop_requests(1)
-        ref = env.gosuslugi.put("visit", visit(G, ANNA))
+        ref = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA))
         await env.engine.poll_once(["visit"])
-        await env.engine.deliverers[E]._run_once()
-        await env.engine.deliverers[E]._run_once()
+        await env.engine.deliverers[Side.EMIAS]._run_once()
+        await env.engine.deliverers[Side.EMIAS]._run_once()
         assert (await env.states("visit"), env.emias.refs("visit")) == ({"behind": 1}, [])
         env.gosuslugi.edit(
             "visit", ref, **{"Статус записи": "Отклонена", "Причина отмены": "Запись не подтверждена"}
         )
         await env.engine.poll_once(["visit"])
-        await pass_minutes(env, clock, E, 5)
+        await pass_minutes(env, clock, Side.EMIAS, 5)
         assert (await env.states("visit"), env.emias.written("visit")) == ({"level": 1}, [])

@@ -16,7 +16,6 @@ from medmost.systems.http.calls import Call, SystemResponse
 from medmost.systems.http.client import HttpClient
 from medmost.systems.settings import GosuslugiSettings
 
-G = Side.GOSUSLUGI
 SETTINGS = GosuslugiSettings(
     base_url="http://127.0.0.1:1", webhook_secret="whsec_x", api_key="k", certificate=""
 )
@@ -32,7 +31,9 @@ class OrderApi:
         number = int(call.path.rpartition("/")[2])
         if number in self.errors:
             raise self.errors[number]
-        return SystemResponse(G, 200, {"Content-Type": "application/json"}, b'{"code": "OK", "order": "{}"}')
+        return SystemResponse(
+            Side.GOSUSLUGI, 200, {"Content-Type": "application/json"}, b'{"code": "OK", "order": "{}"}'
+        )
 
 
 def orders(errors: dict[int, MedmostError]) -> OrdersClient:
@@ -45,7 +46,7 @@ def rows(number: int) -> list[dict[str, Any]]:
 
 def error_for(status: int, code: str) -> MedmostError:
     return error_for_status(
-        G, status, shipped("gosuslugi").errors.parse_rejection(status, {"code": code}), None
+        Side.GOSUSLUGI, status, shipped("gosuslugi").errors.parse_rejection(status, {"code": code}), None
     )
 
 
@@ -58,7 +59,7 @@ ERRORS = [
     error_for(403, "limitation_exception"),
     error_for(409, "limitation_exception"),
     error_for(410, "archived"),
-    lost_response_error(G, "timeout"),
+    lost_response_error(Side.GOSUSLUGI, "timeout"),
 ]
 
 
@@ -78,7 +79,7 @@ async def test_sole_failing_order_is_deferred_on_second_attempt() -> None:
 
 
 @pytest.mark.parametrize(
-    "error", [error_for(500, "internal_error"), unreachable_error(G, "refused")], ids=str
+    "error", [error_for(500, "internal_error"), unreachable_error(Side.GOSUSLUGI, "refused")], ids=str
 )
 async def test_order_api_outage_stops_polling_cycle(error: MedmostError) -> None:
     api = orders(dict.fromkeys(range(MAX_MISSING_ORDERS + 1), error))
@@ -90,7 +91,7 @@ async def test_order_api_outage_stops_polling_cycle(error: MedmostError) -> None
 def test_rate_limit_response_is_transient() -> None:
     for status in (400, 403, 409):
         error = error_for_status(
-            G,
+            Side.GOSUSLUGI,
             status,
             shipped("gosuslugi").errors.parse_rejection(status, {"code": "limitation_exception"}),
             30.0,

@@ -25,7 +25,6 @@ from medmost.systems.settings import EmiasSettings
 from support.memory.app import ManualClock, memory_env
 from support.memory.faults import rejection
 
-E = Side.EMIAS
 NOW = datetime(2026, 11, 23, 7, tzinfo=UTC)
 REJECTIONS = [
     rejection("NO_SUCH_COLLECTION", "Нет такого раздела"),
@@ -54,7 +53,7 @@ async def test_rejected_list_is_reported_until_readable(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         env.emias.reject_list("policy", REJECTIONS[0])
         passed = await env.engine.poll_once(["policy"])
-        assert passed[E, "policy"].error is REJECTIONS[0]
+        assert passed[Side.EMIAS, "policy"].error is REJECTIONS[0]
         env.emias.reject_list("policy", None)
         await env.engine.poll_once(["policy"])
         events = await env.database.read(lambda tx: event_log.events_after(tx, 0))
@@ -80,7 +79,7 @@ async def test_unreadable_record_is_retried_with_backoff(tmp_path: Path) -> None
     """The delay doubles after each failure, up to ten minutes."""
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
-        poller = env.engine.pollers[E]
+        poller = env.engine.pollers[Side.EMIAS]
 
         def fail() -> None:
             raise Transient("MM-SYS-DOWN", "ошибка", "it failed")

@@ -20,7 +20,6 @@ from medmost.systems.adapter.definition.load import shipped, shipped_names
 from medmost.systems.error_mapping import RemoteError, error_for_status
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 MEANINGS = set(get_args(Meaning))
 SOURCE = Path(medmost.__file__).parent
 
@@ -160,17 +159,19 @@ def test_code_takes_precedence_over_message_and_status() -> None:
 @pytest.mark.parametrize(
     ("side", "status", "body", "meaning"),
     [
-        (E, 422, {"error": {"code": "SIM_UNKNOWN_REFERENCE"}}, "unknown_parent"),
-        (E, 409, {"error": {"code": "SIM_SLOT_TAKEN"}}, "slot_taken"),
-        (E, 403, {"error": {"code": "SIM_ACCESS_DENIED"}}, "this_record"),
-        (G, 400, {"code": "unknown_reference"}, "unknown_parent"),
-        (G, 409, {"code": "slot_taken"}, "slot_taken"),
-        (G, 409, {"code": "something_new"}, None),
+        (Side.EMIAS, 422, {"error": {"code": "SIM_UNKNOWN_REFERENCE"}}, "unknown_parent"),
+        (Side.EMIAS, 409, {"error": {"code": "SIM_SLOT_TAKEN"}}, "slot_taken"),
+        (Side.EMIAS, 403, {"error": {"code": "SIM_ACCESS_DENIED"}}, "this_record"),
+        (Side.GOSUSLUGI, 400, {"code": "unknown_reference"}, "unknown_parent"),
+        (Side.GOSUSLUGI, 409, {"code": "slot_taken"}, "slot_taken"),
+        (Side.GOSUSLUGI, 409, {"code": "something_new"}, None),
     ],
 )
 def test_rejection_includes_its_meaning(side: Side, status: int, body: Any, meaning: str | None) -> None:
     complain = (
-        shipped("emias").errors.parse_rejection if side is E else shipped("gosuslugi").errors.parse_rejection
+        shipped("emias").errors.parse_rejection
+        if side is Side.EMIAS
+        else shipped("gosuslugi").errors.parse_rejection
     )
     error: MedmostError = error_for_status(side, status, complain(status, body), None)
     assert isinstance(error, Refused)
@@ -198,7 +199,7 @@ async def book_visit(env: MemoryEnv, side: Side) -> str:
     policy = {rule.name: rule.example for rule in mappings()["policy"].rule.fields}
     fields = {rule.name: rule.example for rule in mappings()["visit"].rule.fields}
     states = {"status": "booked", "cancel_reason": None, "policy_number": policy["policy_number"]}
-    env.emias.put("policy", mappings()["policy"].write(E, policy, None))
+    env.emias.put("policy", mappings()["policy"].write(Side.EMIAS, policy, None))
     await env.synchronize()
     await env.link(policy["policy_number"])
     return env.systems[side].put("visit", mappings()["visit"].write(side, fields | states, None))
@@ -207,8 +208,8 @@ async def book_visit(env: MemoryEnv, side: Side) -> str:
 async def test_slot_taken_in_emias_rejects_visit(tmp_path: Path) -> None:
     """The visit is rejected immediately, without waiting for the slot or retrying."""
     async with memory_env(tmp_path) as env:
-        ref = await book_visit(env, G)
-        reject_writes(env, E, foreign("slot_taken"), 1)
+        ref = await book_visit(env, Side.GOSUSLUGI)
+        reject_writes(env, Side.EMIAS, foreign("slot_taken"), 1)
         await env.synchronize()
         portal_visit = env.gosuslugi.doc("visit", ref)
         assert (portal_visit["Статус записи"], portal_visit["Причина отмены"]) == (
@@ -221,11 +222,11 @@ async def test_slot_taken_in_emias_rejects_visit(tmp_path: Path) -> None:
 async def test_slot_taken_in_gosuslugi_is_retried(tmp_path: Path) -> None:
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
-        ref = await book_visit(env, E)
-        reject_writes(env, G, foreign("slot_taken"), 3)
+        ref = await book_visit(env, Side.EMIAS)
+        reject_writes(env, Side.GOSUSLUGI, foreign("slot_taken"), 3)
         await env.engine.poll_once()
         for _ in range(30):
-            while await env.engine.deliverers[G]._run_once():
+            while await env.engine.deliverers[Side.GOSUSLUGI]._run_once():
                 pass
             clock.at += 1.0
         assert len(env.gosuslugi.refs("visit")) == 1
@@ -236,6 +237,6 @@ def test_kind_file_with_system_error_code_still_works(tmp_path: Path) -> None:
     text = "extends: visit\non_refused:\n  OUR_CODE: {status: cancelled}\n  slot_taken: {status: rejected}\n"
     (tmp_path / "visit.yaml").write_text(text, encoding="utf-8")
     kind = load_mappings(tmp_path)["visit"].kind
-    assert kind.write_back_fields(E, "OUR_CODE", "slot_taken") == {"status": "cancelled"}
-    assert kind.write_back_fields(G, "OUR_CODE", None) == {"status": "cancelled"}
-    assert kind.write_back_fields(E, "OTHER", None) is None
+    assert kind.write_back_fields(Side.EMIAS, "OUR_CODE", "slot_taken") == {"status": "cancelled"}
+    assert kind.write_back_fields(Side.GOSUSLUGI, "OUR_CODE", None) == {"status": "cancelled"}
+    assert kind.write_back_fields(Side.EMIAS, "OTHER", None) is None

@@ -13,7 +13,6 @@ from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.error_mapping import error_for_status
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 POLICY = {rule.name: rule.example for rule in mappings()["policy"].rule.fields}
 
 
@@ -24,7 +23,7 @@ def fail_as_in_progress(env: MemoryEnv, times: int) -> None:
         if times > 1:
             fail_as_in_progress(env, times - 1)
         raise error_for_status(
-            E,
+            Side.EMIAS,
             409,
             shipped("emias").errors.parse_rejection(409, {"error": {"code": "REQUEST_IN_PROGRESS"}}),
             None,
@@ -33,7 +32,7 @@ def fail_as_in_progress(env: MemoryEnv, times: int) -> None:
     env.emias.before_call("write", fail)
 
 
-@pytest.mark.parametrize("side", [G, E])
+@pytest.mark.parametrize("side", [Side.GOSUSLUGI, Side.EMIAS])
 def test_locked_record_is_transient_error(side: Side) -> None:
     error = error_for_status(
         side, 423, shipped(side.value).errors.parse_rejection(423, {"code": "OPEN"}), 60.0
@@ -44,7 +43,7 @@ def test_locked_record_is_transient_error(side: Side) -> None:
 
 async def delivers(env: MemoryEnv, clock: ManualClock, seconds: int) -> None:
     for _ in range(seconds):
-        while await env.engine.deliverers[E]._run_once():
+        while await env.engine.deliverers[Side.EMIAS]._run_once():
             pass
         clock.at += 1.0
 
@@ -52,7 +51,7 @@ async def delivers(env: MemoryEnv, clock: ManualClock, seconds: int) -> None:
 async def test_create_is_retried_until_first_request_finishes(tmp_path: Path) -> None:
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
-        env.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
+        env.gosuslugi.put("policy", mappings()["policy"].write(Side.GOSUSLUGI, POLICY, None))
         env.emias.drop_requests()
         fail_as_in_progress(env, 3)
         await env.engine.poll_once()
@@ -65,7 +64,7 @@ async def test_create_is_retried_until_first_request_finishes(tmp_path: Path) ->
 async def test_update_is_retried_until_first_request_finishes(tmp_path: Path) -> None:
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
-        ref = env.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
+        ref = env.gosuslugi.put("policy", mappings()["policy"].write(Side.GOSUSLUGI, POLICY, None))
         await env.synchronize()
         env.gosuslugi.edit("policy", ref, Телефон="+7(910)7654321")
         fail_as_in_progress(env, 2)
@@ -78,7 +77,7 @@ async def test_update_is_retried_until_first_request_finishes(tmp_path: Path) ->
 async def test_persistent_409_is_held_for_review(tmp_path: Path) -> None:
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
-        env.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
+        env.gosuslugi.put("policy", mappings()["policy"].write(Side.GOSUSLUGI, POLICY, None))
         fail_as_in_progress(env, 1000)
         await env.engine.poll_once()
         await delivers(env, clock, 180)

@@ -13,7 +13,6 @@ from medmost.mapping.compiler import KindMapping
 from medmost.translation import Message, pgettext
 from medmost.translation import gettext as _
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 APPEARS = (
     _("{kind}: a record entered in {side} appears in the other system"),
     _("create a record, wait for synchronization, compare every field"),
@@ -24,18 +23,18 @@ FOLLOWS = (
     _("change fields, wait for synchronization, compare every field"),
     _("all fields match, and there are no extra records"),
 )
-NAMES = {G: pgettext("acceptance", "Gosuslugi"), E: _("EMIAS")}
+NAMES = {Side.GOSUSLUGI: pgettext("acceptance", "Gosuslugi"), Side.EMIAS: _("EMIAS")}
 
 ENTERED: list[tuple[Side, str, Callable[[Sandbox], Fields]]] = [
-    (E, "organization", lambda sandbox: sandbox.objects.organization()),
-    (E, "schedule", lambda sandbox: sandbox.objects.schedule()),
-    (E, "slot", lambda sandbox: sandbox.objects.slot(1)),
-    (E, "policy", lambda sandbox: sandbox.objects.policy(sandbox.objects.patient)),
-    (G, "policy", lambda sandbox: sandbox.objects.policy(sandbox.objects.other_patient)),
-    (E, "visit", lambda sandbox: sandbox.objects.visit(sandbox.objects.patient, 1)),
-    (G, "visit", lambda sandbox: sandbox.objects.visit(sandbox.objects.other_patient, 3)),
-    (E, "result", lambda sandbox: sandbox.objects.result()),
-    (E, "vaccination", lambda sandbox: sandbox.objects.vaccination()),
+    (Side.EMIAS, "organization", lambda sandbox: sandbox.objects.organization()),
+    (Side.EMIAS, "schedule", lambda sandbox: sandbox.objects.schedule()),
+    (Side.EMIAS, "slot", lambda sandbox: sandbox.objects.slot(1)),
+    (Side.EMIAS, "policy", lambda sandbox: sandbox.objects.policy(sandbox.objects.patient)),
+    (Side.GOSUSLUGI, "policy", lambda sandbox: sandbox.objects.policy(sandbox.objects.other_patient)),
+    (Side.EMIAS, "visit", lambda sandbox: sandbox.objects.visit(sandbox.objects.patient, 1)),
+    (Side.GOSUSLUGI, "visit", lambda sandbox: sandbox.objects.visit(sandbox.objects.other_patient, 3)),
+    (Side.EMIAS, "result", lambda sandbox: sandbox.objects.result()),
+    (Side.EMIAS, "vaccination", lambda sandbox: sandbox.objects.vaccination()),
 ]
 """The system in which each test record is created. Requests are omitted because only applicants file them."""
 
@@ -103,14 +102,14 @@ AFTER = [
         _("Gosuslugi rejects an incomplete record with a clear error"),
         _("enter a policy without surname and birth date"),
         _("rejected with a code and a description"),
-        requirements.check_rejection(G),
+        requirements.check_rejection(Side.GOSUSLUGI),
     ),
     Requirement(
         "6.2",
         _("EMIAS rejects an incomplete record with a clear error"),
         _("enter a policy without surname and birth date"),
         _("rejected with a code and a description"),
-        requirements.check_rejection(E),
+        requirements.check_rejection(Side.EMIAS),
     ),
     Requirement(
         "6.3",
@@ -158,7 +157,7 @@ def registry(mappings: dict[str, KindMapping]) -> Iterator[Requirement]:
     access, consents = BEFORE
     yield access
     for number, (side, kind, make_fields) in enumerate(ENTERED, 1):
-        if kind == "visit" and side is E:
+        if kind == "visit" and side is Side.EMIAS:
             yield consents
         yield _of_kind(
             f"2.{number}",

@@ -20,7 +20,6 @@ from medmost.systems.contract import complete_record
 from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 CheckFunction = Callable[[Sandbox], Awaitable[list[Message]]]
 """A check. Its failure messages name kinds, fields and codes, but never contain values."""
 
@@ -147,8 +146,8 @@ async def check_listed(sandbox: Sandbox) -> list[Message]:
 
 async def check_overwrite_is_reverted(sandbox: Sandbox) -> list[Message]:
     """Check that a change to an organization in Gosuslugi is reverted, because EMIAS is authoritative."""
-    (ref,) = await sandbox.find_records(G, "organization", sandbox.objects.organization())
-    await sandbox.change(G, "organization", ref, {"short_name": "Не то"})
+    (ref,) = await sandbox.find_records(Side.GOSUSLUGI, "organization", sandbox.objects.organization())
+    await sandbox.change(Side.GOSUSLUGI, "organization", ref, {"short_name": "Не то"})
     await sandbox.synchronize("organization")
     return await same_at_both(
         sandbox, "organization", sandbox.objects.organization() | CHANGES["organization"]
@@ -218,14 +217,16 @@ def check_rejection(side: Side) -> CheckFunction:
 
 async def check_slot_taken(sandbox: Sandbox) -> list[Message]:
     """Check that booking a slot that is closed in EMIAS results in a rejected visit in Gosuslugi."""
-    await sandbox.create_as_user(E, "slot", sandbox.objects.slot(10) | {"status": "closed"})
-    ref = await sandbox.create_as_user(G, "visit", sandbox.objects.visit(sandbox.objects.other_patient, 10))
+    await sandbox.create_as_user(Side.EMIAS, "slot", sandbox.objects.slot(10) | {"status": "closed"})
+    ref = await sandbox.create_as_user(
+        Side.GOSUSLUGI, "visit", sandbox.objects.visit(sandbox.objects.other_patient, 10)
+    )
     await sandbox.synchronize("visit")
-    record = await sandbox.unfiltered_systems[G].read("visit", ref)
+    record = await sandbox.unfiltered_systems[Side.GOSUSLUGI].read("visit", ref)
     fields = (
         {}
         if record is None or record.doc is None
-        else sandbox.context.mappings["visit"].read(G, record.doc).fields
+        else sandbox.context.mappings["visit"].read(Side.GOSUSLUGI, record.doc).fields
     )
     if fields.get("status") != "rejected" or not fields.get("cancel_reason"):
         return [_("visit: a booking of a taken slot was not rejected with a reason")]
@@ -234,7 +235,7 @@ async def check_slot_taken(sandbox: Sandbox) -> list[Message]:
 
 async def check_conflict(sandbox: Sandbox) -> list[Message]:
     """Check that conflicting changes to a field are held for manual review and overwrite nothing."""
-    for side, name in ((G, "Первая"), (E, "Вторая")):
+    for side, name in ((Side.GOSUSLUGI, "Первая"), (Side.EMIAS, "Вторая")):
         (ref,) = await sandbox.find_records(side, "policy", sandbox.objects.policy(sandbox.objects.patient))
         await sandbox.change(side, "policy", ref, {"last_name": name})
     writes = await sandbox.synchronize("policy")
@@ -246,9 +247,9 @@ async def check_conflict(sandbox: Sandbox) -> list[Message]:
 
 async def check_no_consent(sandbox: Sandbox) -> list[Message]:
     entered = sandbox.objects.visit(sandbox.objects.unlinked, 5)
-    await sandbox.create_as_user(E, "visit", entered)
+    await sandbox.create_as_user(Side.EMIAS, "visit", entered)
     await sandbox.synchronize("visit")
-    if await sandbox.find_records(G, "visit", entered):
+    if await sandbox.find_records(Side.GOSUSLUGI, "visit", entered):
         return [_("visit: transferred to Gosuslugi without consent")]
     return []
 
@@ -256,22 +257,22 @@ async def check_no_consent(sandbox: Sandbox) -> list[Message]:
 async def check_outage(sandbox: Sandbox) -> list[Message]:
     """Check that a visit booked in Gosuslugi during an EMIAS outage is delivered exactly once afterward."""
     entered = sandbox.objects.visit(sandbox.objects.patient, 8)
-    sandbox.systems[E].is_disconnected = True
+    sandbox.systems[Side.EMIAS].is_disconnected = True
     try:
-        await sandbox.create_as_user(G, "visit", entered)
+        await sandbox.create_as_user(Side.GOSUSLUGI, "visit", entered)
         with correlation(expected=DISCONNECTED):
             await sandbox.synchronize("visit", timeout_seconds=0.0)
     finally:
-        sandbox.systems[E].is_disconnected = False
+        sandbox.systems[Side.EMIAS].is_disconnected = False
     await sandbox.synchronize("visit")
     return await same_at_both(sandbox, "visit", entered)
 
 
 async def check_delete(sandbox: Sandbox) -> list[Message]:
-    ref = sandbox.refs[f"{E} vaccination"]
-    await sandbox.systems[E].remove("vaccination", ref, f"acpt-{sandbox.objects.tag}-d")
+    ref = sandbox.refs[f"{Side.EMIAS} vaccination"]
+    await sandbox.systems[Side.EMIAS].remove("vaccination", ref, f"acpt-{sandbox.objects.tag}-d")
     await sandbox.synchronize("vaccination")
-    if await sandbox.find_records(G, "vaccination", sandbox.objects.vaccination()):
+    if await sandbox.find_records(Side.GOSUSLUGI, "vaccination", sandbox.objects.vaccination()):
         return [_("vaccination: deleted in EMIAS but still present in Gosuslugi").map(apply_system_titles)]
     return []
 

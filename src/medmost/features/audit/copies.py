@@ -33,7 +33,6 @@ from medmost.sync.pairs.replan import update_owner
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import System
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 Refs = tuple[str, str]
 """The IDs of a copy and of its source. The second is empty if the source has left the pair."""
 
@@ -51,20 +50,24 @@ class CopyChecker:
     async def collect(self, page: Sequence[Observation], restricted: Collection[str]) -> None:
         """Add the suspects in a page of either system. `restricted` has the IDs of its restricted records."""
         kind = self._kind
-        if not (page and kind.personal and G in kind.creates and kind.source is not G):
+        if not (
+            page and kind.personal and Side.GOSUSLUGI in kind.creates and kind.source is not Side.GOSUSLUGI
+        ):
             return
 
         def select(tx: Transaction) -> set[Refs]:
             work = WorkingSet(tx, self._context)
             return (
-                _suspect_copies(work, page) if page[0].side is G else _suspect_sources(work, page, restricted)
+                _suspect_copies(work, page)
+                if page[0].side is Side.GOSUSLUGI
+                else _suspect_sources(work, page, restricted)
             )
 
         self.suspects.update(await self._database.read(select))
 
     async def confirm(self, pauses: Sequence[float]) -> list[AuditFinding]:
         """Return the suspects that are wrong in every round of reads, so no retraction was in transit."""
-        pending = sorted(item for item in self.suspects if (G, item[0]) not in self.reported)
+        pending = sorted(item for item in self.suspects if (Side.GOSUSLUGI, item[0]) not in self.reported)
         self.suspects.clear()
         found: dict[Refs, AuditFinding] = {}
         for pause in pauses:
@@ -87,7 +90,7 @@ class CopyChecker:
         what = await self._database.read(lambda tx: _classify(WorkingSet(tx, self._context), copy, source))
         if what is None:
             return None
-        ids = {G.value: suspect[0], E.value: suspect[1] or None}
+        ids = {Side.GOSUSLUGI.value: suspect[0], Side.EMIAS.value: suspect[1] or None}
         return AuditFinding(
             kind=self._kind.name, what=what, refs=ids, key=self._kind.masked_key(copy.reading.fields)
         )
@@ -100,12 +103,14 @@ class CopyChecker:
 def _suspect_copies(work: WorkingSet, page: Sequence[Observation]) -> set[Refs]:
     """Return the listed copies of blocked pairs, and the pruned ones that were or became out of sync."""
     kind, live = page[0].kind, {record.ref: record for record in page if not record.gone}
-    rows = work.open_pairs(pair_queries.ids_out_of_sync(work.tx, kind, G, list(live)))
+    rows = work.open_pairs(pair_queries.ids_out_of_sync(work.tx, kind, Side.GOSUSLUGI, list(live)))
     suspects = {
         (row.pair.gosuslugi.ref or "", row.pair.emias.ref or "") for row in rows if _may_be_wrong(work, row)
     }
-    pruned = counterparts.find(work.tx, kind, G, list(live))
-    known_sources = refs.find(work.tx, kind, E.value, [previous.other_ref for previous in pruned.values()])
+    pruned = counterparts.find(work.tx, kind, Side.GOSUSLUGI, list(live))
+    known_sources = refs.find(
+        work.tx, kind, Side.EMIAS.value, [previous.other_ref for previous in pruned.values()]
+    )
     for ref, previous in pruned.items():
         was_blocked = previous.version is not None and not previous.in_sync and live[ref].origin
         if was_blocked or previous.other_ref in known_sources:
@@ -129,11 +134,11 @@ def _may_be_wrong(work: WorkingSet, row: PairRow) -> bool:
 def _suspect_sources(work: WorkingSet, page: Sequence[Observation], restricted: Collection[str]) -> set[Refs]:
     """Return the copies of the listed records that are restricted, or have changed since they were pruned."""
     kind = page[0].kind
-    pruned = counterparts.find(work.tx, kind, E, [record.ref for record in page])
+    pruned = counterparts.find(work.tx, kind, Side.EMIAS, [record.ref for record in page])
     paired = counterparts.of_pairs(
-        work.tx, list(refs.pair_ids(work.tx, kind, E.value, list(restricted)).values())
+        work.tx, list(refs.pair_ids(work.tx, kind, Side.EMIAS.value, list(restricted)).values())
     )
-    return {(copy.other_ref, ref) for (_, side, ref), copy in paired.items() if side == E} | {
+    return {(copy.other_ref, ref) for (_, side, ref), copy in paired.items() if side == Side.EMIAS} | {
         (previous.other_ref, record.ref)
         for record in page
         if (previous := pruned.get(record.ref))
@@ -144,7 +149,7 @@ def _suspect_sources(work: WorkingSet, page: Sequence[Observation], restricted: 
 def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservation | None) -> What | None:
     """Return the finding for a copy and its source as they were just read, or None if the copy may stay."""
     kind = work.context.declared_kind(copy.observation.kind)
-    row = work.rows.get(work.holder(kind.name, G, copy.observation.ref)[0] or 0)
+    row = work.rows.get(work.holder(kind.name, Side.GOSUSLUGI, copy.observation.ref)[0] or 0)
     if row is not None:
         is_withdrawn = Reason.WITHDRAWN_BY_HAND in reasons_of(row.pair)
         if is_withdrawn or (source and awaits_holder_review(work, row, source)):
@@ -166,6 +171,6 @@ def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservati
         pair, kind, Consent.MISSING if row is None else consent_of(work, row.patient_index, pair)
     )
     releases.end_quarantine(pair)  # both records have been read again, and they name the same patient
-    if not visible.is_blocked or G not in plan_retractions(pair, kind, visible, work.now):
+    if not visible.is_blocked or Side.GOSUSLUGI not in plan_retractions(pair, kind, visible, work.now):
         return None
     return "misplaced_copy" if visible.reasons & WRONG_COPY else "outdated_copy"

@@ -20,14 +20,13 @@ from medmost.sync.pairs.replan import identifying_fields
 from medmost.systems.channels import ChannelRouter, RegistryChannel, RegistryDifference
 from medmost.systems.contract import System
 
-G = Side.GOSUSLUGI
-PLANS = {"document_lost": f"{G} create", "document_unknown": "person", "document_erased": ""}
+PLANS = {"document_lost": f"{Side.GOSUSLUGI} create", "document_unknown": "person", "document_erased": ""}
 """The repair plan for each type of finding. A lost document is submitted again."""
 
 
 def registry_for(systems: Mapping[Side, System], kind: str) -> RegistryChannel | None:
     """Return the registry that confirms the records of a kind, or None if there is none."""
-    system = systems.get(G)
+    system = systems.get(Side.GOSUSLUGI)
     return system.registry_channel(kind) if isinstance(system, ChannelRouter) else None
 
 
@@ -46,19 +45,24 @@ async def document_findings(
 def _findings(
     tx: Transaction, context: Context, kind: str, differences: Sequence[RegistryDifference]
 ) -> list[AuditFinding]:
-    locations = [(G, difference.ref) for difference in differences if difference.what == "document_lost"]
+    locations = [
+        (Side.GOSUSLUGI, difference.ref) for difference in differences if difference.what == "document_lost"
+    ]
     known = find_known_pairs(tx, kind, locations)
     rows = pairs.by_ids(tx, context.cipher, {owner.pair for owner in known.values()})
     findings = []
     for difference in differences:
-        owner = known.get((G, difference.ref))
+        owner = known.get((Side.GOSUSLUGI, difference.ref))
         fields = (
             identifying_fields(rows[owner.pair].pair) if owner is not None and owner.pair in rows else None
         )
         finding = AuditFinding(
             kind=kind,
             what=difference.what,
-            refs={G.value: difference.ref, G.other.value: owner.refs[G.other] if owner else None},
+            refs={
+                Side.GOSUSLUGI.value: difference.ref,
+                Side.GOSUSLUGI.other.value: owner.refs[Side.GOSUSLUGI.other] if owner else None,
+            },
             key=context.kind(kind).masked_key(fields) if fields else "",
             plan=PLANS[difference.what],
         )
@@ -68,7 +72,7 @@ def _findings(
 
 async def resubmit_document(systems: Mapping[Side, System], finding: AuditFinding) -> bool:
     """Submit a lost document again. Return False if an operator has to fix the finding instead."""
-    registry, ref = registry_for(systems, finding.kind), finding.refs.get(G.value)
+    registry, ref = registry_for(systems, finding.kind), finding.refs.get(Side.GOSUSLUGI.value)
     if finding.what != "document_lost" or registry is None or not ref:
         return False
     return await registry.register_again(finding.kind, ref)

@@ -12,11 +12,9 @@ from medmost.store.database import Database
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import ReservesSlots, System
 
-E = Side.EMIAS
-
 
 def reserving_system(systems: Mapping[Side, System], kind: str = "slot") -> ReservesSlots | None:
-    system = systems.get(E)
+    system = systems.get(Side.EMIAS)
     return system if kind == "slot" and isinstance(system, ReservesSlots) else None
 
 
@@ -25,7 +23,10 @@ async def leaked_slot_findings(systems: Mapping[Side, System], kind: str) -> lis
     system = reserving_system(systems, kind)
     return [
         AuditFinding(
-            kind=kind, what="slot_leaked", refs={E.other.value: None, E.value: ref}, plan=f"{E} put status"
+            kind=kind,
+            what="slot_leaked",
+            refs={Side.EMIAS.other.value: None, Side.EMIAS.value: ref},
+            plan=f"{Side.EMIAS} put status",
         )
         for ref in (await system.leaked_slots() if system is not None else ())
     ]
@@ -35,7 +36,8 @@ async def may_write_slots(context: Context, database: Database) -> bool:
     """Return whether no stage, pause or safety stop prevents sending visits, whose slots these are."""
     return "visit" in context.mappings and await database.read(
         lambda tx: (
-            bool(stages.stages(tx).open_kinds(["visit"])) and E.value not in settings.paused_systems(tx)
+            bool(stages.stages(tx).open_kinds(["visit"]))
+            and Side.EMIAS.value not in settings.paused_systems(tx)
         )
     )
 
@@ -43,5 +45,5 @@ async def may_write_slots(context: Context, database: Database) -> bool:
 async def free_leaked_slot(
     context: Context, database: Database, systems: Mapping[Side, System], finding: AuditFinding
 ) -> bool:
-    system, ref = reserving_system(systems), finding.refs.get(E.value)
+    system, ref = reserving_system(systems), finding.refs.get(Side.EMIAS.value)
     return bool(system and ref and await may_write_slots(context, database) and await system.free_slot(ref))

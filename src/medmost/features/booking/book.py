@@ -44,7 +44,6 @@ from medmost.sync.pairs.replan import identifying_fields
 from medmost.systems.soap.envelope import IncomingCall
 
 log = structlog.get_logger()
-G, E = Side.GOSUSLUGI, Side.EMIAS
 LOST_AFTER_SECONDS: Final = 5.0
 """Seconds after a call's deadline before its process is presumed dead if there is still no outcome."""
 COMMIT_TIME_FRACTION: Final = 1 / 16
@@ -153,7 +152,7 @@ class BookingHandler:
         stages = kind_stages.stages(tx)
         # a visit is built from several records, which must all be read with the current mappings
         writable = not stages.read_again and stages.open_kinds([VISIT])
-        return not writable or E.value in settings.paused_systems(tx)
+        return not writable or Side.EMIAS.value in settings.paused_systems(tx)
 
     def _start_booking(
         self, tx: Transaction, hub: IncomingCall, policy: int, schedule: str, at: int
@@ -177,13 +176,13 @@ class BookingHandler:
             return BookingReply("slot_taken")
         ref = str(uuid4())
         self._visits.show(tx, ref, fields)
-        pair = refs.pair_id_for(tx, VISIT, G.value, ref)
+        pair = refs.pair_id_for(tx, VISIT, Side.GOSUSLUGI.value, ref)
         return BookingReply("later") if pair is None else self._start_call(tx, hub, pair, "book", ref)
 
     def _start_cancellation(self, tx: Transaction, hub: IncomingCall, booking: str) -> _Call | BookingReply:
         if self._is_too_late(hub) or self._is_suspended(tx):
             return BookingReply("later")
-        pair = refs.pair_id_for(tx, VISIT, G.value, booking)
+        pair = refs.pair_id_for(tx, VISIT, Side.GOSUSLUGI.value, booking)
         row = self._context.load_pairs(tx, [pair]).get(pair) if pair is not None else None
         if row is None or row.pair.gosuslugi.current is None:
             return BookingReply("not_found")
@@ -220,7 +219,7 @@ class BookingHandler:
         ) -> Any:
             return take([pair]) if VISIT in kinds else []
 
-        requests = claim(tx, self._context, E, 1, choose=choose_this_pair).requests
+        requests = claim(tx, self._context, Side.EMIAS, 1, choose=choose_this_pair).requests
         request = requests[0] if requests else None
         return _Call(id=id_, pair=pair, action=action, ref=ref, is_owner=True, request=request)
 
@@ -252,7 +251,7 @@ class BookingHandler:
         self, hub: IncomingCall, start: Callable[[Transaction], _Call | BookingReply]
     ) -> BookingReply:
         """Start or join a call and wait for its outcome, regardless of which process executes it."""
-        if self._context.in_maintenance(E):
+        if self._context.in_maintenance(Side.EMIAS):
             return BookingReply("later")
         call = await self._database.write(start)
         if isinstance(call, BookingReply):

@@ -16,7 +16,6 @@ from medmost.systems.soap.client import SoapClient
 from medmost.systems.soap.envelope import SoapMessage, Templates, build_envelope
 from medmost.translation import gettext as _
 
-G = Side.GOSUSLUGI
 UPDATE: Final = "UpdateAppointmentStatus"
 
 
@@ -128,11 +127,11 @@ class FerChannel:
         """Raise Stale if the citizen has changed the visit since `version`."""
         current = await self._local.read(kind, ref)
         if current is not None and current.version != version:
-            raise stale_error(G)
+            raise stale_error(Side.GOSUSLUGI)
 
     def _next_observation(self, kind: str, ref: str, version: int, doc: Doc | None) -> Observation:
         return Observation(
-            side=G, kind=kind, ref=ref, version=max(version + 1, int(self._now() * 1e6)), doc=doc
+            side=Side.GOSUSLUGI, kind=kind, ref=ref, version=max(version + 1, int(self._now() * 1e6)), doc=doc
         )
 
     async def close(self) -> None:

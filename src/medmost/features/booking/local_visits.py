@@ -12,7 +12,6 @@ from medmost.store.records import pairs, refs
 from medmost.store.transaction import Transaction
 from medmost.systems.contract import Page
 
-G = Side.GOSUSLUGI
 PAGE = 500
 
 
@@ -26,7 +25,7 @@ class LocalRecords:
         """Return the record with this reference, or None if it does not exist or its body is not stored."""
 
         def load(tx: Transaction) -> Observation | None:
-            pair = refs.pair_id_for(tx, kind, G.value, ref)
+            pair = refs.pair_id_for(tx, kind, Side.GOSUSLUGI.value, ref)
             row = pairs.by_ids(tx, self._cipher, [pair]).get(pair) if pair is not None else None
             return None if row is None else _observation(kind, row.pair.gosuslugi)
 
@@ -38,7 +37,7 @@ class LocalRecords:
         while True:
 
             def load_page(tx: Transaction, after: int = after) -> tuple[int, list[Observation]]:
-                ids = pairs.ids_at_side(tx, kind, G.value, after, PAGE)
+                ids = pairs.ids_at_side(tx, kind, Side.GOSUSLUGI.value, after, PAGE)
                 rows = pairs.by_ids(tx, self._cipher, ids).values()
                 items = [_observation(kind, row.pair.gosuslugi) for row in rows]
                 return (ids[-1] if ids else 0), [item for item in items if item is not None]
@@ -54,7 +53,7 @@ def _observation(kind: str, state: SideState) -> Observation | None:
         return None
     doc = None if state.presence == Presence.GONE else state.doc
     return Observation(
-        side=G,
+        side=Side.GOSUSLUGI,
         kind=kind,
         ref=state.ref,
         version=state.version,

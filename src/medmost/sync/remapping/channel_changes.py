@@ -27,7 +27,6 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.channels import EXCHANGE, EXCHANGE_CHANNELS
 from medmost.translation import gettext as _
 
-G = Side.GOSUSLUGI
 BATCH = 500
 
 
@@ -41,10 +40,10 @@ def verify_channels(tx: Transaction, context: Context, channels: Mapping[str, st
         configured, stored = channels.get(kind, EXCHANGE), settings.setting(tx, f"channel.{kind}") or EXCHANGE
         if configured == stored or {configured, stored} <= EXCHANGE_CHANNELS:
             continue
-        if pairs.ids_at_side(tx, kind, G.value, 0, 1):
+        if pairs.ids_at_side(tx, kind, Side.GOSUSLUGI.value, 0, 1):
             raise _channel_changed_error(kind, stored, configured)
         settings.set_setting(tx, f"channel.{kind}", configured)
-        cursors.delete_cursor(tx, G.value, kind)
+        cursors.delete_cursor(tx, Side.GOSUSLUGI.value, kind)
         entry = {"act": "channel", "kind": kind, "from": stored, "to": configured}
         journal.append(tx, context.writer, context.clock.now(), entry, [])
 
@@ -74,8 +73,8 @@ async def reset_channel(context: Context, database: Database, kind: str, actor: 
             break
 
     def finish(tx: Transaction) -> None:
-        refs.delete_side(tx, kind, G.value)
-        cursors.delete_cursor(tx, G.value, kind)
+        refs.delete_side(tx, kind, Side.GOSUSLUGI.value)
+        cursors.delete_cursor(tx, Side.GOSUSLUGI.value, kind)
         entry = {"act": "channel.forget", "kind": kind, "forgotten": total, "actor": actor}
         journal.append(tx, context.writer, context.clock.now(), entry, [])
 
@@ -85,22 +84,24 @@ async def reset_channel(context: Context, database: Database, kind: str, actor: 
 
 def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tuple[int, int]:
     """Clear the Gosuslugi side of one batch of pairs. Return the last pair ID and the batch size."""
-    if stages.stages(tx)[kind].stage != Stage.STOPPED or deliveries.any_in_flight(tx, kind, G.value):
+    if stages.stages(tx)[kind].stage != Stage.STOPPED or deliveries.any_in_flight(
+        tx, kind, Side.GOSUSLUGI.value
+    ):
         raise Fatal(
             "MM-CHANNEL-BUSY",
             _(
                 "stop the data type (medmost stage set {kind} stopped) and wait for its requests to finish"
             ).format(kind=kind),
         )
-    ids = pairs.ids_at_side(tx, kind, G.value, after, BATCH)
+    ids = pairs.ids_at_side(tx, kind, Side.GOSUSLUGI.value, after, BATCH)
     work = UnitOfWork(tx, context, "channel.forget")
     work.load(ids)
     for row in (work.rows[id_] for id_ in ids):
-        reset_side(row.pair, G)
-        row.observed_at.pop(G.value, None)
+        reset_side(row.pair, Side.GOSUSLUGI)
+        row.observed_at.pop(Side.GOSUSLUGI.value, None)
         # The duplicate may have existed only in Gosuslugi. Otherwise, the hold is set again.
         row.pair.holds -= {Hold.DUPLICATE, Hold.SURPLUS}
-        work.drop_delivery(row.pair.id, G)
+        work.drop_delivery(row.pair.id, Side.GOSUSLUGI)
         replan(work, row)
     if ids:
         finish(work, forgotten=len(ids))

@@ -32,7 +32,6 @@ from medmost.mapping import load_mappings
 from medmost.systems.contract import Page
 from medmost.systems.error_mapping import lost_response_error
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
 KINDS = {name: mapping.kind for name, mapping in MAPPINGS.items()}
 POLICY: Fields = {
@@ -51,7 +50,7 @@ VISIT: Fields = {
 
 
 def make_digest(digester: Digester, ref: str, fields: Fields, version: int = 1) -> RecordDigest:
-    observation = Observation(side=G, kind=digester.kind.name, ref=ref, version=version, doc={})
+    observation = Observation(side=Side.GOSUSLUGI, kind=digester.kind.name, ref=ref, version=version, doc={})
     return digester.digest_record(observation, Reading(fields), readable=True)
 
 
@@ -70,8 +69,10 @@ def compare(
     digester = Digester(kind)
     with open_comparison(digester) as comparison:
         comparison.bind(bound or [])
-        comparison.add(G, [make_digest(digester, ref, fields) for ref, fields in gosuslugi.items()])
-        comparison.add(E, [make_digest(digester, ref, fields) for ref, fields in emias.items()])
+        comparison.add(
+            Side.GOSUSLUGI, [make_digest(digester, ref, fields) for ref, fields in gosuslugi.items()]
+        )
+        comparison.add(Side.EMIAS, [make_digest(digester, ref, fields) for ref, fields in emias.items()])
         comparison.classify()
         return comparison.count_without_recheck(), [
             mismatch for batch in comparison.mismatches() for mismatch in batch
@@ -145,9 +146,9 @@ def test_past_slot_is_expired():
     }
     for now, account in ((2e9, "expired"), (1e9, "live")):
         with open_comparison(digester) as comparison:
-            comparison.add(E, [make_digest(digester, "s", slot)])
+            comparison.add(Side.EMIAS, [make_digest(digester, "s", slot)])
             comparison.classify(now)
-            assert comparison.records() == {(E, account): 1}
+            assert comparison.records() == {(Side.EMIAS, account): 1}
             assert len(list(comparison.mismatches())) == (account == "live")
 
 
@@ -168,9 +169,10 @@ def test_newest_version_of_a_record_is_used():
     digester = Digester(KINDS["policy"])
     with open_comparison(digester) as comparison:
         comparison.add(
-            G, [make_digest(digester, "g", POLICY | {"phone": "1"}, 1), make_digest(digester, "g", POLICY, 2)]
+            Side.GOSUSLUGI,
+            [make_digest(digester, "g", POLICY | {"phone": "1"}, 1), make_digest(digester, "g", POLICY, 2)],
         )
-        comparison.add(E, [make_digest(digester, "e", POLICY)])
+        comparison.add(Side.EMIAS, [make_digest(digester, "e", POLICY)])
         comparison.classify()
         assert comparison.count_without_recheck() == {"level": 1}
 
@@ -178,10 +180,10 @@ def test_newest_version_of_a_record_is_used():
 def test_later_tombstone_removes_a_record():
     digester = Digester(KINDS["policy"])
     tombstone = digester.digest_record(
-        Observation(side=G, kind="policy", ref="g", version=2, doc=None), None, readable=True
+        Observation(side=Side.GOSUSLUGI, kind="policy", ref="g", version=2, doc=None), None, readable=True
     )
     with open_comparison(digester) as comparison:
-        comparison.add(G, [make_digest(digester, "g", POLICY), tombstone])
+        comparison.add(Side.GOSUSLUGI, [make_digest(digester, "g", POLICY), tombstone])
         comparison.classify()
         assert comparison.count_without_recheck() == {}
         assert list(comparison.mismatches()) == []
@@ -191,20 +193,20 @@ def test_two_records_with_one_key_are_duplicates():
     counts, (duplicate,) = compare(KINDS["policy"], {"g1": POLICY, "g2": POLICY}, {"e": POLICY})
     assert counts == {}
     assert duplicate.what == "duplicate"
-    assert {duplicate.refs[G], *duplicate.others} == {"g1", "g2"}
+    assert {duplicate.refs[Side.GOSUSLUGI], *duplicate.others} == {"g1", "g2"}
 
 
 def test_invalid_record_is_reported_with_its_counterpart():
     digester = Digester(KINDS["policy"])
-    observation = Observation(side=E, kind="policy", ref="e", version=1, doc={})
-    problem = load_mappings()["policy"].read(E, {"policyNumber": POLICY["policy_number"]}).problems
+    observation = Observation(side=Side.EMIAS, kind="policy", ref="e", version=1, doc={})
+    problem = load_mappings()["policy"].read(Side.EMIAS, {"policyNumber": POLICY["policy_number"]}).problems
     invalid = digester.digest_record(observation, Reading(POLICY, problem), readable=True)
     with open_comparison(digester) as comparison:
-        comparison.add(G, [make_digest(digester, "g", POLICY)])
-        comparison.add(E, [invalid])
+        comparison.add(Side.GOSUSLUGI, [make_digest(digester, "g", POLICY)])
+        comparison.add(Side.EMIAS, [invalid])
         comparison.classify()
         (mismatch,) = next(comparison.mismatches())
-    assert (mismatch.what, mismatch.refs) == ("invalid", {G: "g", E: "e"})
+    assert (mismatch.what, mismatch.refs) == ("invalid", {Side.GOSUSLUGI: "g", Side.EMIAS: "e"})
 
 
 def test_canceled_and_new_bookings_at_the_same_time_are_distinguished():
@@ -249,15 +251,15 @@ def test_a_record_without_its_parent_is_an_orphan():
     slot = {"schedule_id": "1", "starts_at": "2031-11-23T10:00:00+03:00"}
     with ScratchDb(memory=128) as scratch_db:
         parents = SqlComparison(scratch_db, schedules)
-        parents.add(E, [make_digest(schedules, "s1", {"schedule_id": "1"})])
+        parents.add(Side.EMIAS, [make_digest(schedules, "s1", {"schedule_id": "1"})])
         parents.classify()
         comparison = SqlComparison(scratch_db, slots)
         comparison.add(
-            E, [make_digest(slots, "a", slot), make_digest(slots, "b", slot | {"schedule_id": "2"})]
+            Side.EMIAS, [make_digest(slots, "a", slot), make_digest(slots, "b", slot | {"schedule_id": "2"})]
         )
         comparison.classify()
         ((orphan,),) = comparison.orphans("schedule_id", parents)
-    assert (orphan.what, orphan.refs[E], orphan.fields) == ("orphan", "b", ("schedule_id",))
+    assert (orphan.what, orphan.refs[Side.EMIAS], orphan.fields) == ("orphan", "b", ("schedule_id",))
 
 
 def test_spill_directory_is_private_and_removed_afterward():
@@ -283,9 +285,9 @@ def test_unchanged_records_are_read_from_the_cache(tmp_path: Path):
                 for number, doc in docs.items()
                 if doc not in cached
             ]
-            comparison.add(G, new)
+            comparison.add(Side.GOSUSLUGI, new)
             comparison.classify()
-            assert comparison.records() == {(G, "live"): 50}
+            assert comparison.records() == {(Side.GOSUSLUGI, "live"): 50}
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
 
@@ -300,7 +302,14 @@ def test_corrupted_cache_is_recreated(tmp_path: Path):
 
 # ---------------------------------------------------------------- known differences
 def known_pair(state: str = "level", *conflicts: str) -> KnownPair:
-    return KnownPair(1, state, {G: "g", E: "e"}, {G: 1, E: 1}, frozenset(conflicts), delivering=False)
+    return KnownPair(
+        1,
+        state,
+        {Side.GOSUSLUGI: "g", Side.EMIAS: "e"},
+        {Side.GOSUSLUGI: 1, Side.EMIAS: 1},
+        frozenset(conflicts),
+        delivering=False,
+    )
 
 
 @pytest.mark.parametrize("state", ["foreign", "refused", "ambiguous", "quarantined"])
@@ -350,16 +359,16 @@ def test_record_without_a_pair_is_not_explained():
 
 
 def test_one_way_records_missing_from_the_source_are_foreign():
-    assert cannot_be_created(KINDS["slot"], E)
-    assert not cannot_be_created(KINDS["slot"], G)
-    assert not cannot_be_created(KINDS["policy"], E)
-    assert cannot_be_created(KINDS["request"], G)
+    assert cannot_be_created(KINDS["slot"], Side.EMIAS)
+    assert not cannot_be_created(KINDS["slot"], Side.GOSUSLUGI)
+    assert not cannot_be_created(KINDS["policy"], Side.EMIAS)
+    assert cannot_be_created(KINDS["request"], Side.GOSUSLUGI)
 
 
 def test_replaced_visit_is_detected():
-    assert is_replaced(KINDS["visit"], E, "old", known_pair())
-    assert not is_replaced(KINDS["visit"], E, "e", known_pair())
-    assert not is_replaced(KINDS["policy"], E, "old", known_pair())
+    assert is_replaced(KINDS["visit"], Side.EMIAS, "old", known_pair())
+    assert not is_replaced(KINDS["visit"], Side.EMIAS, "e", known_pair())
+    assert not is_replaced(KINDS["policy"], Side.EMIAS, "old", known_pair())
 
 
 # ---------------------------------------------------------------- reporting
@@ -378,9 +387,9 @@ def test_keys_that_identify_a_patient_are_masked(kind: str, fields: Fields, mask
 
 
 def test_difference_without_a_version_change_is_reported_as_neither_changed():
-    versions: dict[Side, int | None] = {G: 1, E: 1}
+    versions: dict[Side, int | None] = {Side.GOSUSLUGI: 1, Side.EMIAS: 1}
     assert refine_finding_type("differing", versions, known_pair()) == "neither_changed"
-    assert refine_finding_type("differing", {G: 2, E: 1}, known_pair()) == "differing"
+    assert refine_finding_type("differing", {Side.GOSUSLUGI: 2, Side.EMIAS: 1}, known_pair()) == "differing"
     assert refine_finding_type("differing", versions, known_pair("behind")) == "differing"
     assert refine_finding_type("missing_at_emias", versions, known_pair()) == "missing_at_emias"
 
@@ -421,7 +430,7 @@ async def test_next_page_is_prefetched_during_comparison() -> None:
 async def test_page_error_is_propagated() -> None:
     async def pages() -> AsyncIterator[Page]:
         yield Page((), {})
-        raise lost_response_error(G, "timeout")
+        raise lost_response_error(Side.GOSUSLUGI, "timeout")
 
     with pytest.raises(Transient):
         assert [page async for page in prefetch_pages(pages())]

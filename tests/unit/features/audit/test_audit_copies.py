@@ -26,7 +26,6 @@ from support.memory.patients import ANNA, BORIS, records, register_patients, res
 from support.memory.systems import both_systems
 from unit.sync.engine.test_horizon import DAY, dated, prune, started
 
-G, E = BOTH
 CORRECTED, MOVED, RESTRICTED = (
     {"conclusion": "Уточнено"},
     {"policyNumber": BORIS},
@@ -89,9 +88,9 @@ async def test_wrong_copy_is_a_finding_until_a_repair_retracts_it(
     monkeypatch.setattr(Classifier.confirm_copies, "__defaults__", ((0.0,),))
     clock = ManualClock()
     async with started(tmp_path, clock, 30) as env:
-        ref = env.emias.put("result", dated("result", E, 0))
+        ref = env.emias.put("result", dated("result", Side.EMIAS, 0))
         await env.synchronize()
-        (shown,) = records(env, G, "result")
+        (shown,) = records(env, Side.GOSUSLUGI, "result")
         with earlier_release():
             clock.at += 40 * DAY if block == "pruned" else DAY
             await prune(env)
@@ -108,7 +107,7 @@ async def test_wrong_copy_is_a_finding_until_a_repair_retracts_it(
         )
         assert report.kinds["result"].known == {}
         await repair_and_send(env, report)
-        assert (shown in records(env, G, "result")) is (finding is None)
+        assert (shown in records(env, Side.GOSUSLUGI, "result")) is (finding is None)
         assert await sliced_findings(env) == set()
 
 
@@ -116,7 +115,7 @@ async def test_wrong_copy_is_a_finding_until_a_repair_retracts_it(
 async def test_repair_retracts_a_pruned_copy_that_was_quarantined(tmp_path: Path, first: Side) -> None:
     clock = ManualClock()
     async with started(tmp_path, clock, 30) as before:
-        ref = before.emias.put("result", dated("result", E, 0))
+        ref = before.emias.put("result", dated("result", Side.EMIAS, 0))
         await before.synchronize()
         clock.at += 40 * DAY
         await prune(before)
@@ -135,17 +134,22 @@ async def test_repair_retracts_a_pruned_copy_that_was_quarantined(tmp_path: Path
 
 async def test_copies_that_were_deleted_or_replaced_around_a_restore_are_listed(tmp_path: Path) -> None:
     clock, systems = ManualClock(), both_systems()
-    clock.at = systems[E].now().timestamp()
+    clock.at = systems[Side.EMIAS].now().timestamp()
     async with memory_env(tmp_path, systems=systems, clock=clock) as env:
         await register_patients(env)
         listed = partial(changed_around_restore, context=env.context, kinds=["result", "visit"])
         restore = env.emias.back_up()
-        lost = [env.emias.put("result", result(ANNA, "lost")), env.emias.put("visit", visit(E, ANNA, 9))]
+        lost = [
+            env.emias.put("result", result(ANNA, "lost")),
+            env.emias.put("visit", visit(Side.EMIAS, ANNA, 9)),
+        ]
         env.emias.put("result", result(ANNA, "reveals the restore"))
         await env.synchronize()
         restore()
         env.emias.remove("result", env.emias.put("result", result(BORIS, "mistake")))
-        env.emias.put("visit", visit(E, ANNA, 11), env.emias.put("visit", visit(E, ANNA, 10)))
+        env.emias.put(
+            "visit", visit(Side.EMIAS, ANNA, 11), env.emias.put("visit", visit(Side.EMIAS, ANNA, 10))
+        )
         await env.synchronize()
         assert await env.database.read(listed) == []
         env.emias.put("result", result(BORIS, "new"))

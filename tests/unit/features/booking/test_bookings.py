@@ -34,8 +34,6 @@ from support.fakes.fer_hub import (
 from support.memory.app import ManualClock, MemoryEnv
 from support.memory.visits import pass_minutes
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
-
 
 async def statuses(env: MemoryEnv) -> list[str]:
     return sorted(str(visit["status"]) for visit in visits(env))
@@ -87,7 +85,7 @@ async def test_unconfirmed_booking_leaves_no_active_visit(tmp_path: Path, lost: 
         await hub.identify(ANNA)
         {"response": env.emias.drop_responses, "request": env.emias.drop_requests}[lost](1)
         assert (await hub.book((await hub.free_times())[0])).code == "ERROR_TRY_LATER"
-        await pass_minutes(env, clock, E, 5)
+        await pass_minutes(env, clock, Side.EMIAS, 5)
         assert await statuses(env) == (["REJECTED"] if lost == "response" else [])
 
 
@@ -146,13 +144,13 @@ async def test_booking_of_a_killed_process_is_rolled_back(tmp_path: Path) -> Non
             lambda tx: hub.bookings._start_booking(tx, call, policy, schedule, int(hour))
         )
         # EMIAS receives the request, and then the process dies.
-        await env.engine.deliverers[E].send_now(started.request, call.until)
+        await env.engine.deliverers[Side.EMIAS].send_now(started.request, call.until)
         systems = env.systems
     async with booking_env(tmp_path, clock, systems) as (env, hub):
         await env.database.write(deliveries.release_in_flight)
         assert await statuses(env) == ["BOOKED"]
         assert await hub.bookings.sweep(only_process=True) == 1
-        await pass_minutes(env, clock, E, 5)
+        await pass_minutes(env, clock, Side.EMIAS, 5)
         assert (await statuses(env), await hub.bookings.sweep(only_process=True)) == (["REJECTED"], 0)
 
 
@@ -215,8 +213,8 @@ async def test_late_cancellation_is_reported_to_the_hub(tmp_path: Path) -> None:
         booking = (await hub.book((await hub.free_times())[0])).booking
         env.emias.drop_responses(1)
         assert (await hub.cancel(booking)).code == "ERROR_TRY_LATER"
-        await pass_minutes(env, clock, E, 5)
-        await pass_minutes(env, clock, G, 5)
+        await pass_minutes(env, clock, Side.EMIAS, 5)
+        await pass_minutes(env, clock, Side.GOSUSLUGI, 5)
         assert await statuses(env) == ["CANCELLED"]
         assert [(update[0], update[1]) for update in hub.client.notifications] == [(booking, "cancelled")]
 
@@ -316,7 +314,7 @@ async def test_busy_database_does_not_delay_the_response(tmp_path: Path, step: s
         assert await book_within(hub, slot, seconds=0.3) == "ERROR_TRY_LATER"
         busy.free.set()
         await hub.close()
-        await pass_minutes(env, clock, E, 5)
+        await pass_minutes(env, clock, Side.EMIAS, 5)
         assert "BOOKED" not in await statuses(env)
         await env.synchronize()
         assert (await hub.book(slot)).code == "SUCCESS"

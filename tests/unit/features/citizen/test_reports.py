@@ -60,7 +60,6 @@ from support.memory.patients import (
 )
 from support.memory.systems import both_systems
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 BOTH_DATABASES = pytest.mark.parametrize("scenario", ["sqlite", "postgresql"], indirect=True)
 
 
@@ -125,7 +124,9 @@ async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejecte
     assert await scenario.records() == []
     assert (await scenario.pages.export(scenario.anna))["policies"][0]["records"] == []
     assert [item.record for item in await scenario.pages.reports(scenario.anna)] == [None]
-    assert records(env, G, "result") == [], "the correction is held, so the outdated copy is withdrawn"
+    assert records(env, Side.GOSUSLUGI, "result") == [], (
+        "the correction is held, so the outdated copy is withdrawn"
+    )
     assert await scenario.rows("SELECT kind FROM event WHERE event = 'disputed'") == [("result",)]
     assert [(task.cause, task.count) for task in await list_tasks(scenario.app, ListTasks())] == [
         ("correction_held", 1),
@@ -140,9 +141,9 @@ async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejecte
 
     await scenario.decide(id_, confirmed=False)
     assert [item.state for item in await scenario.records()] == ["both"]
-    assert [without_correction_mark(fields["conclusion"]) for fields in records(env, G, "result")] == [
-        "Второе"
-    ]
+    assert [
+        without_correction_mark(fields["conclusion"]) for fields in records(env, Side.GOSUSLUGI, "result")
+    ] == ["Второе"]
     (outcome,) = await scenario.pages.reports(scenario.anna)
     assert (outcome.report.state, outcome.report.contents.reply) == ("rejected", "Проверено")
     assert await scenario.pages.reports(session_of(env, BORIS)) == []
@@ -159,7 +160,7 @@ async def test_queued_record_is_never_sent_even_after_a_new_consent(scenario: Sc
     await scenario.pages.withdraw(scenario.anna, 0)
     await env.link(ANNA)
     await env.synchronize()
-    assert (results(env, G), await scenario.records()) == ([], [])
+    assert (results(env, Side.GOSUSLUGI), await scenario.records()) == ([], [])
 
 
 @pytest.mark.parametrize("correction", ["delete", "reassign"])
@@ -174,7 +175,7 @@ async def test_clinics_correction_removes_the_copy_of_a_reported_record(
         env.emias.put("result", result(BORIS, "d-1", conclusion="Первое"), ref)
     await env.synchronize()
     await env.synchronize()
-    assert results(env, G) == ([] if correction == "delete" else [("d-1", BORIS)])
+    assert results(env, Side.GOSUSLUGI) == ([] if correction == "delete" else [("d-1", BORIS)])
     assert "ambiguous" not in await env.states("result")
 
 
@@ -212,7 +213,7 @@ async def test_block_survives_a_rollback_until_the_report_is_rejected(tmp_path: 
     async with run() as env:
         scenario = await resume(env)
         assert await scenario.records() == []
-        assert len(results(env, G)) == (record_is != "queued later")
+        assert len(results(env, Side.GOSUSLUGI)) == (record_is != "queued later")
         await env.database.write(lambda tx: recover(tx, env.context, RecoveryFiles(state)))
         (report,) = await list_reports(scenario.app, ListReports())
         await scenario.decide(report.id, confirmed=False)
@@ -250,12 +251,12 @@ async def test_record_is_blocked_only_when_no_old_release_can_clear_the_block(
 
 async def test_changes_to_a_reported_visit_do_not_reach_the_clinic(scenario: Scenario) -> None:
     env = scenario.env
-    env.emias.put("visit", visit(E, ANNA, 10))
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 10))
     await env.synchronize()
     await scenario.report()
     env.gosuslugi.remove("visit", *env.gosuslugi.refs("visit"))
     await env.synchronize()
-    assert visits(env, E) == [(ANNA, 10, "booked")]
+    assert visits(env, Side.EMIAS) == [(ANNA, 10, "booked")]
 
 
 async def test_error_report_creates_a_task_and_stops_nothing(scenario: Scenario) -> None:
@@ -333,15 +334,15 @@ async def test_history_shows_the_time_sent_and_the_readable_fields(
     await add_result(scenario)
     clock.at += 3600
     fields = {"policy_number": ANNA, "infection": "Корь", "date": "2020-02-03"}
-    vaccination = document("vaccination", E, **fields)
+    vaccination = document("vaccination", Side.EMIAS, **fields)
     env.emias.put("vaccination", vaccination | {"doseNumber": [1]})
     await env.synchronize()
     by_kind = {item.kind: item for item in await scenario.records()}
     assert by_kind["result"].sent_at == sent_at
     view = presenters.record_of(by_kind["vaccination"], "ru", {})
     assert (view.state, view.when, view.what[:4], view.sent) == ("invalid", "03.02.2020", "Корь", "")
-    oid = records(env, E, "policy")[0]["clinic_oid"]
-    env.emias.put("organization", document("organization", E, oid=oid, short_name="ГП № 1"))
+    oid = records(env, Side.EMIAS, "policy")[0]["clinic_oid"]
+    env.emias.put("organization", document("organization", Side.EMIAS, oid=oid, short_name="ГП № 1"))
     await env.synchronize()
     (copy,) = await scenario.pages.copies(scenario.anna)
     policy, *_ = presenters.copy_of(copy, "en", scenario.pages.mappings, {}).records

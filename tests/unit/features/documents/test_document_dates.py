@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.errors import Refused
+from medmost.domain.record import Side
 from medmost.features.documents import signing_queue
 from medmost.features.documents.cda.editions import BUILTIN_EDITIONS_DIR, load_editions
 from medmost.features.documents.dictionaries.loader import import_dictionary
@@ -21,7 +22,6 @@ from medmost.systems.signing.signer import Ecdsa, make_signer
 from support.documents.clinic import (
     DOCTOR,
     DRAFTS,
-    G,
     clinic,
     deliver,
     record,
@@ -170,7 +170,7 @@ async def test_no_signature_is_requested_while_the_organization_certificate_is_e
     async with clinic(tmp_path) as env:
         now = datetime.now(UTC)
         expired = Ecdsa(*map(str, ecdsa_files(tmp_path, valid=(now - timedelta(9), now - timedelta(1)))))
-        env.engine.deliverers[G].system._channels["result"]._signer = expired
+        env.engine.deliverers[Side.GOSUSLUGI].system._channels["result"]._signer = expired
         env.emias.put("result", record("result"))
         await deliver(env)
         assert (await waiting(env), await env.states("result")) == ([], {"behind": 1})

@@ -31,7 +31,6 @@ from support.databases import FreshDatabase
 from support.fakes.ferzl import Register, person
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 ANNA, BORIS, NEW = "7756410834123459", "7752410895000045", "7756410834100001"
 CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
 CHECK_INTERVAL = 30 * DAY
@@ -53,7 +52,7 @@ class Clinic:
     clock: ManualClock
 
     def policy(self, number: str, **changes: Any) -> str:
-        return self.backend.emias.put("policy", record("policy", E, policy_number=number, **changes))
+        return self.backend.emias.put("policy", record("policy", Side.EMIAS, policy_number=number, **changes))
 
     async def run_checks(self, days: float = 0.0) -> list[str]:
         """Advance the clock by `days`, run the due checks and return the policy numbers that were queried."""
@@ -82,7 +81,12 @@ async def clinic(directory: Path, *linked: str, **options: Any) -> AsyncIterator
     clock, register = ManualClock(), Register()
     async with memory_env(directory, clock=clock, **options) as env:
         checker = PolicyChecker(
-            env.context, env.database, env.engine.pollers[E], register, every=CHECK_INTERVAL, per_minute=60
+            env.context,
+            env.database,
+            env.engine.pollers[Side.EMIAS],
+            register,
+            every=CHECK_INTERVAL,
+            per_minute=60,
         )
         test_clinic = Clinic(env, register, checker, clock)
         test_clinic.policy(ANNA)
@@ -258,7 +262,7 @@ async def test_link_extends_to_a_new_policy_with_another_last_name(tmp_path: Pat
     """Without the registry, an operator would have to confirm the owner of the new policy."""
     async with clinic(tmp_path, ANNA) as env:
         env.policy(NEW, last_name="Синицына")
-        env.backend.emias.put("result", record("result", E, policy_number=NEW))
+        env.backend.emias.put("result", record("result", Side.EMIAS, policy_number=NEW))
         await env.backend.synchronize()
         assert env.backend.gosuslugi.refs("result") == []
         env.register.responses[ANNA] = env.register.responses[NEW] = person((ANNA, False), (NEW, True))
@@ -273,7 +277,7 @@ async def test_link_extends_to_a_new_policy_with_another_last_name(tmp_path: Pat
 async def test_link_never_extends_to_another_person(tmp_path: Path, other: dict[str, Any]) -> None:
     async with clinic(tmp_path, ANNA) as env:
         env.policy(NEW, **({"last_name": "Синицына"} | other))
-        env.backend.emias.put("result", record("result", E, policy_number=NEW))
+        env.backend.emias.put("result", record("result", Side.EMIAS, policy_number=NEW))
         env.register.responses[ANNA] = person((ANNA, False), (NEW, True))
         await env.backend.synchronize()
         await env.run_checks()
@@ -433,7 +437,9 @@ def _random_edit(env: Clinic, rng: random.Random) -> None:
         emias.edit("policy", policy, attachment={"lpuOid": rng.choice([CLINIC, "1.2.643.9"])})
     elif action == 2:
         number = rng.choice([ANNA, BORIS])
-        emias.put("result", record("result", E, policy_number=number, document_id=f"d-{rng.random()}"))
+        emias.put(
+            "result", record("result", Side.EMIAS, policy_number=number, document_id=f"d-{rng.random()}")
+        )
     elif action == 3 and gosuslugi.refs("policy"):
         phone = f"+7(910)22064{rng.randrange(10, 100)}"
         gosuslugi.edit("policy", rng.choice(gosuslugi.refs("policy")), Телефон=phone)

@@ -25,7 +25,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.stepped.systems import Behavior
 from support.stepped.users import UNLINKED_PATIENT
 from support.stepped.world import CIPHER
-from unit.sync.test_exchange_rules import LOST, NUMBER, Bench, E, G
+from unit.sync.test_exchange_rules import LOST, NUMBER, Bench
 
 OTHER_NUMBERS = ("7756410834100001", "7756410834100002")
 
@@ -51,9 +51,9 @@ def refs(bench: Bench) -> list[tuple[str | None, str | None]]:
 # ---------------------------------------------------------------- origin IDs
 def test_copy_restored_with_a_new_id_and_number_is_matched_by_origin_id(bench: Bench) -> None:
     g, e = bench.synced_policy()
-    copy = bench.systems[E].observation("policy", e)
-    bench.systems[E].remove("policy", e)
-    bench.poll_policies(E)
+    copy = bench.systems[Side.EMIAS].observation("policy", e)
+    bench.systems[Side.EMIAS].remove("policy", e)
+    bench.poll_policies(Side.EMIAS)
     doc = (copy.doc or {}) | {"policyNumber": OTHER_NUMBERS[0]}
     bench.receive(msgspec.structs.replace(copy, ref="restored", doc=doc))
     assert refs(bench) == [(g, "restored")]
@@ -61,9 +61,9 @@ def test_copy_restored_with_a_new_id_and_number_is_matched_by_origin_id(bench: B
 
 def test_copy_restored_under_a_new_id_stays_in_its_pair(bench: Bench) -> None:
     g, e = bench.synced_policy()
-    copy = bench.systems[E].observation("policy", e)
-    bench.systems[E].remove("policy", e)
-    bench.poll_policies(E)
+    copy = bench.systems[Side.EMIAS].observation("policy", e)
+    bench.systems[Side.EMIAS].remove("policy", e)
+    bench.poll_policies(Side.EMIAS)
     bench.receive(msgspec.structs.replace(copy, ref="restored"))
     assert (refs(bench), bench.row.state) == ([(g, "restored")], "level")
 
@@ -72,42 +72,42 @@ def test_copy_restored_under_a_new_id_stays_in_its_pair(bench: Bench) -> None:
 def test_origin_id_from_before_a_restore_is_ignored(bench: Bench, pair: int, hold: str | None) -> None:
     """The pair ID in the origin ID now belongs to another record, or has not been assigned yet."""
     bench.synced_policy()
-    bench.receive(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.origin_id(pair, 0)))
+    bench.receive(msgspec.structs.replace(visit(bench, Side.EMIAS, "v"), origin=CIPHER.origin_id(pair, 0)))
     assert [(row.pair.kind, row.pair.hold) for row in bench.rows()] == [("policy", None), ("visit", hold)]
 
 
 def test_origin_id_of_a_lost_pair_stops_sending(bench: Bench) -> None:
     """rule: rollback-stops-sending"""
     bench.database.write_sync(lambda tx: settings.set_setting(tx, rollback.SKIPPED_IDS, "[[99, 99]]"))
-    bench.receive(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.origin_id(99, 0)))
+    bench.receive(msgspec.structs.replace(visit(bench, Side.EMIAS, "v"), origin=CIPHER.origin_id(99, 0)))
     assert [stop.detail for stop in bench.database.read_sync(safety_stops.active)] == ["origin:unknown"]
 
 
 def test_copy_edited_before_it_is_read_is_matched_by_origin_id(bench: Bench) -> None:
     """The origin ID identifies the pair even if most of the personal data has changed."""
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    task = bench.start_delivery(E)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=False)
     bench.step(task, Transient(*LOST))
-    (e,) = bench.systems[E].refs("policy")
-    other = bench.users.document("policy", E, bench.users.new_fields("policy", OTHER_NUMBERS[0]))
-    bench.systems[E].put("policy", other | {"birthDate": "1950-01-01", "firstName": "Пётр"}, e)
-    bench.poll_policies(E)
+    (e,) = bench.systems[Side.EMIAS].refs("policy")
+    other = bench.users.document("policy", Side.EMIAS, bench.users.new_fields("policy", OTHER_NUMBERS[0]))
+    bench.systems[Side.EMIAS].put("policy", other | {"birthDate": "1950-01-01", "firstName": "Пётр"}, e)
+    bench.poll_policies(Side.EMIAS)
     assert bench.row.pair.hold is None
 
 
 def test_restored_record_does_not_rejoin_its_previous_patient(bench: Bench) -> None:
     """The origin ID still refers to the previous patient, who has a new copy (rule: patient-stays)."""
     bench.poll_both("visit")
-    bench.receive(visit(bench, G, "a"))
-    copy = msgspec.structs.replace(visit(bench, E, "1"), origin=CIPHER.origin_id(1, 0))
-    corrected = visit(bench, E, "1", policy_number=OTHER_NUMBERS[0]).doc
+    bench.receive(visit(bench, Side.GOSUSLUGI, "a"))
+    copy = msgspec.structs.replace(visit(bench, Side.EMIAS, "1"), origin=CIPHER.origin_id(1, 0))
+    corrected = visit(bench, Side.EMIAS, "1", policy_number=OTHER_NUMBERS[0]).doc
     for version, doc in ((1, copy.doc), (2, corrected), (3, None)):
         bench.receive(msgspec.structs.replace(copy, version=version, doc=doc))
-    bench.resolve_conflict(0, G)  # keep the previous patient's visit
-    bench.complete(bench.start_delivery(E))
-    (recreated,) = bench.systems[E].refs("visit")
+    bench.resolve_conflict(0, Side.GOSUSLUGI)  # keep the previous patient's visit
+    bench.complete(bench.start_delivery(Side.EMIAS))
+    (recreated,) = bench.systems[Side.EMIAS].refs("visit")
     bench.receive(msgspec.structs.replace(copy, version=4, doc=corrected))
     assert refs(bench) == [("a", recreated), (None, "1")]
 
@@ -117,8 +117,8 @@ def test_record_of_an_erased_patient_gets_no_pair(bench: Bench, monkeypatch: pyt
     monkeypatch.setattr(
         CIPHER, "erased", frozenset({CIPHER.erasure_marker(patient_index(CIPHER, UNLINKED_PATIENT))})
     )
-    bench.enter(G, UNLINKED_PATIENT)
-    bench.poll_policies(G)
+    bench.enter(Side.GOSUSLUGI, UNLINKED_PATIENT)
+    bench.poll_policies(Side.GOSUSLUGI)
     assert refs(bench) == []
 
 
@@ -126,20 +126,20 @@ def test_record_of_an_erased_patient_gets_no_pair(bench: Bench, monkeypatch: pyt
 def test_visit_mistaken_for_the_copy_gets_its_own_pair(bench: Bench, status: str, hold: str | None) -> None:
     """The real copy takes over the pair. The other visit is a duplicate unless it was canceled."""
     bench.poll_both("visit")
-    bench.receive(visit(bench, G, "a"))
-    bench.start_delivery(E)
-    bench.receive(visit(bench, E, "own"))
-    bench.receive(msgspec.structs.replace(visit(bench, E, "own", status=status), version=2))
-    bench.receive(msgspec.structs.replace(visit(bench, E, "ours"), origin=CIPHER.origin_id(1, 0)))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "a"))
+    bench.start_delivery(Side.EMIAS)
+    bench.receive(visit(bench, Side.EMIAS, "own"))
+    bench.receive(msgspec.structs.replace(visit(bench, Side.EMIAS, "own", status=status), version=2))
+    bench.receive(msgspec.structs.replace(visit(bench, Side.EMIAS, "ours"), origin=CIPHER.origin_id(1, 0)))
     assert refs(bench) == [("a", "ours"), (None, "own")]
     assert [row.pair.hold for row in bench.rows()] == [None, hold]
 
 
 def test_late_copy_that_is_deleted_immediately_opens_a_conflict(bench: Bench) -> None:
     """The create was abandoned, so medmost no longer expects the copy."""
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    task = bench.start_delivery(E)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=True)
     assert task.at is not None
     arrive = task.at.arrive
@@ -147,30 +147,32 @@ def test_late_copy_that_is_deleted_immediately_opens_a_conflict(bench: Bench) ->
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.clock.at += 60.0
-    bench.systems[E].reject_writes("policy", times=1)
-    bench.complete(*bench.deliver(E))
+    bench.systems[Side.EMIAS].reject_writes("policy", times=1)
+    bench.complete(*bench.deliver(Side.EMIAS))
     arrive()
-    bench.systems[E].remove("policy", *bench.systems[E].refs("policy"))
-    bench.poll_policies(E)
+    bench.systems[Side.EMIAS].remove("policy", *bench.systems[Side.EMIAS].refs("policy"))
+    bench.poll_policies(Side.EMIAS)
     assert (bench.row.state, bench.open()) == ("conflict", ["*"])
 
 
 def test_copy_deleted_before_it_is_read_deletes_its_source(bench: Bench) -> None:
     """A user deleted the copy, so the delete is propagated (rule: unanswered-until-seen)."""
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    task = bench.start_delivery(E)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=False)
     bench.drop(task, leaves=False)
-    bench.systems[E].remove("policy", *bench.systems[E].refs("policy"))
-    bench.poll_policies(E)
+    bench.systems[Side.EMIAS].remove("policy", *bench.systems[Side.EMIAS].refs("policy"))
+    bench.poll_policies(Side.EMIAS)
     assert ("gosuslugi", "due") in bench.due()
 
 
 def test_deleting_a_second_copy_does_not_delete_the_record(bench: Bench) -> None:
     """A system that duplicates a record also duplicates its origin ID."""
     g, e = bench.synced_policy()
-    copy = msgspec.structs.replace(bench.systems[E].observation("policy", e), ref="copy", version=5, doc=None)
+    copy = msgspec.structs.replace(
+        bench.systems[Side.EMIAS].observation("policy", e), ref="copy", version=5, doc=None
+    )
     bench.receive(copy)
     assert (refs(bench), bench.row.state) == ([(g, e)], "level")
 
@@ -191,10 +193,10 @@ def reassign_visit(bench: Bench, side: Side) -> None:
 @pytest.mark.parametrize("patient", [NUMBER, OTHER_NUMBERS[0]])
 def test_origin_id_of_a_reassigned_visit_is_ignored(bench: Bench, patient: str) -> None:
     """The copy now belongs to another patient, so its duplicate is a new visit (rule: patient-stays)."""
-    bench.receive(visit(bench, G, "a"))
-    bench.receive(visit(bench, E, "1"))
-    reassign_visit(bench, E)
-    moved = visit(bench, E, "2", policy_number=patient, **bench.users.time_slot())
+    bench.receive(visit(bench, Side.GOSUSLUGI, "a"))
+    bench.receive(visit(bench, Side.EMIAS, "1"))
+    reassign_visit(bench, Side.EMIAS)
+    moved = visit(bench, Side.EMIAS, "2", policy_number=patient, **bench.users.time_slot())
     bench.receive(msgspec.structs.replace(moved, origin=CIPHER.origin_id(1, 0)))
     assert refs(bench) == [("a", None), (None, "2")]
 
@@ -202,17 +204,17 @@ def test_origin_id_of_a_reassigned_visit_is_ignored(bench: Bench, patient: str) 
 def test_late_copy_for_the_previous_patient_joins_its_pair(bench: Bench) -> None:
     """The copy joins the old pair so that it can be deleted (rule: patient-stays)."""
     bench.poll_both("visit")
-    bench.receive(visit(bench, G, "a"))
-    bench.step(bench.start_delivery(E), Transient(*LOST))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "a"))
+    bench.step(bench.start_delivery(Side.EMIAS), Transient(*LOST))
     bench.commit_results()
-    reassign_visit(bench, G)
-    bench.receive(msgspec.structs.replace(visit(bench, E, "late"), origin=CIPHER.origin_id(1, 0)))
+    reassign_visit(bench, Side.GOSUSLUGI)
+    bench.receive(msgspec.structs.replace(visit(bench, Side.EMIAS, "late"), origin=CIPHER.origin_id(1, 0)))
     assert refs(bench) == [(None, "late")]
 
 
 def test_out_of_order_tombstones_do_not_revive_a_record(bench: Bench) -> None:
     """rule: tombstones-stay"""
-    alive = bench.systems[G].observation("policy", bench.enter(G))
+    alive = bench.systems[Side.GOSUSLUGI].observation("policy", bench.enter(Side.GOSUSLUGI))
     for version, doc in ((5, None), (3, None), (4, alive.doc)):
         bench.receive(msgspec.structs.replace(alive, version=version, doc=doc))
     assert refs(bench) == []
@@ -220,7 +222,7 @@ def test_out_of_order_tombstones_do_not_revive_a_record(bench: Bench) -> None:
 
 def test_only_a_version_newer_than_the_latest_tombstone_revives_a_record(bench: Bench) -> None:
     """rule: tombstones-stay"""
-    alive = bench.systems[G].observation("policy", bench.enter(G))
+    alive = bench.systems[Side.GOSUSLUGI].observation("policy", bench.enter(Side.GOSUSLUGI))
     pair_counts = []
     for version, doc in ((3, None), (5, None), (4, alive.doc), (6, alive.doc)):
         bench.receive(msgspec.structs.replace(alive, version=version, doc=doc))
@@ -233,8 +235,8 @@ def test_result_with_the_number_of_another_patients_result_is_a_duplicate(bench:
     """The first result releases its number only when it is deleted (rule: swaps-make-way)."""
     fields = bench.users.new_fields("result", NUMBER)
     for ref, patient in (("1", NUMBER), ("2", OTHER_NUMBERS[0])):
-        doc = bench.users.document("result", E, fields | {"policy_number": patient})
-        bench.receive(Observation(side=E, kind="result", ref=ref, version=1, doc=doc))
+        doc = bench.users.document("result", Side.EMIAS, fields | {"policy_number": patient})
+        bench.receive(Observation(side=Side.EMIAS, kind="result", ref=ref, version=1, doc=doc))
     assert [(row.pair.emias.ref, row.pair.hold) for row in bench.rows()] == [("1", None), ("2", "duplicate")]
 
 
@@ -248,7 +250,9 @@ def test_only_personal_record_with_a_known_patient_can_belong_to_another(
     """A policy with a different number may only have been renumbered."""
     fields = bench.users.new_fields(kind, NUMBER)
     stored, observed = (
-        Observation(side=E, kind=kind, ref="1", version=1, doc=bench.users.document(kind, E, values))
+        Observation(
+            side=Side.EMIAS, kind=kind, ref="1", version=1, doc=bench.users.document(kind, Side.EMIAS, values)
+        )
         for values in (fields, fields | {"policy_number": number})
     )
     bench.receive(stored)
@@ -263,19 +267,19 @@ def test_only_personal_record_with_a_known_patient_can_belong_to_another(
 def test_same_number_for_two_people_is_held_for_review(bench: Bench, before: str) -> None:
     """rule: never-by-name"""
     if before == "nothing":
-        bench.enter(G)
-        bench.poll_policies(G)
+        bench.enter(Side.GOSUSLUGI)
+        bench.poll_policies(Side.GOSUSLUGI)
     else:
         _, e = bench.synced_policy()
-        bench.systems[E].remove("policy", e)
-        bench.poll_policies(E)
+        bench.systems[Side.EMIAS].remove("policy", e)
+        bench.poll_policies(Side.EMIAS)
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
-    doc = bench.users.document("policy", E, bench.users.new_fields("policy", NUMBER))
-    bench.receive(Observation(side=E, kind="policy", ref="e", version=1, doc=doc | person))
+    doc = bench.users.document("policy", Side.EMIAS, bench.users.new_fields("policy", NUMBER))
+    bench.receive(Observation(side=Side.EMIAS, kind="policy", ref="e", version=1, doc=doc | person))
     assert bench.row.pair.hold == "identity"
 
 
-def create_and_renumber(bench: Bench, side: Side = G) -> str:
+def create_and_renumber(bench: Bench, side: Side = Side.GOSUSLUGI) -> str:
     """Create a policy in one system only, change its number and return its ID."""
     ref = bench.enter(side)
     bench.poll_policies()
@@ -286,29 +290,31 @@ def create_and_renumber(bench: Bench, side: Side = G) -> str:
 
 def test_policy_is_matched_by_its_previous_number(bench: Bench) -> None:
     """EMIAS does not have the new number yet (rule: former-numbers-count)."""
-    g, e = create_and_renumber(bench), bench.enter(E)
-    bench.poll_policies(E)
+    g, e = create_and_renumber(bench), bench.enter(Side.EMIAS)
+    bench.poll_policies(Side.EMIAS)
     assert refs(bench) == [(g, e)]
 
 
 def test_policy_reentered_with_its_previous_number_is_matched(bench: Bench) -> None:
     g, e = bench.synced_policy()
-    bench.edit(G, g, "key", OTHER_NUMBERS[0])
-    bench.poll_policies(G)
-    bench.systems[E].remove("policy", e)
-    bench.poll_policies(E)
-    reentered = bench.enter(E)
-    bench.poll_policies(E)
+    bench.edit(Side.GOSUSLUGI, g, "key", OTHER_NUMBERS[0])
+    bench.poll_policies(Side.GOSUSLUGI)
+    bench.systems[Side.EMIAS].remove("policy", e)
+    bench.poll_policies(Side.EMIAS)
+    reentered = bench.enter(Side.EMIAS)
+    bench.poll_policies(Side.EMIAS)
     assert refs(bench) == [(g, reentered)]
 
 
 def test_invalid_record_with_a_previous_number_is_not_held_for_review(bench: Bench) -> None:
     """The patient's identity can be reviewed only after the record becomes valid."""
     _, e = bench.synced_policy()
-    doc = bench.remote_doc(E, e)
-    bench.edit(E, e, "key", OTHER_NUMBERS[0])
-    bench.poll_policies(E)
-    bench.receive(Observation(side=E, kind="policy", ref="new", version=1, doc=doc | {"birthDate": "вчера"}))
+    doc = bench.remote_doc(Side.EMIAS, e)
+    bench.edit(Side.EMIAS, e, "key", OTHER_NUMBERS[0])
+    bench.poll_policies(Side.EMIAS)
+    bench.receive(
+        Observation(side=Side.EMIAS, kind="policy", ref="new", version=1, doc=doc | {"birthDate": "вчера"})
+    )
     assert [(row.state, row.pair.hold) for row in bench.rows()][1] == ("invalid", None)
 
 
@@ -327,55 +333,55 @@ def test_second_policy_with_the_persons_previous_number_is_held_for_review(
 ) -> None:
     """Either a merge of two policies was undone, or the person has two policies."""
     _, e = bench.synced_policy()
-    doc = bench.remote_doc(E, e)
-    bench.edit(E, e, "key", OTHER_NUMBERS[0])
-    bench.poll_policies(E)
-    bench.receive(Observation(side=E, kind="policy", ref="new", version=1, doc=doc | person))
+    doc = bench.remote_doc(Side.EMIAS, e)
+    bench.edit(Side.EMIAS, e, "key", OTHER_NUMBERS[0])
+    bench.poll_policies(Side.EMIAS)
+    bench.receive(Observation(side=Side.EMIAS, kind="policy", ref="new", version=1, doc=doc | person))
     assert bench.rows()[1].pair.hold == hold
 
 
 def test_update_sent_to_a_deleted_record_does_not_apply_to_its_replacement(bench: Bench) -> None:
     g, e = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    bench.start_delivery(E)
-    bench.systems[E].remove("policy", e)
-    bench.poll_policies(E)
-    bench.enter(E)
-    bench.poll_policies(E)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    bench.start_delivery(Side.EMIAS)
+    bench.systems[Side.EMIAS].remove("policy", e)
+    bench.poll_policies(Side.EMIAS)
+    bench.enter(Side.EMIAS)
+    bench.poll_policies(Side.EMIAS)
     assert bench.row.pair.emias.sent is None
 
 
 def test_previous_number_does_not_match_a_held_pair(bench: Bench) -> None:
     """Otherwise, a new patient's record would wait for a decision about two other patients."""
-    bench.enter(G, OTHER_NUMBERS[0])
+    bench.enter(Side.GOSUSLUGI, OTHER_NUMBERS[0])
     bench.synchronize(3)
-    e = create_and_renumber(bench, E)
+    e = create_and_renumber(bench, Side.EMIAS)
     assert [row.state for row in bench.rows()] == ["ambiguous", "ambiguous"]
-    new = bench.enter(G)
-    bench.poll_policies(G)
+    new = bench.enter(Side.GOSUSLUGI)
+    bench.poll_policies(Side.GOSUSLUGI)
     assert (refs(bench)[1:], bench.rows()[2].pair.hold) == ([(None, e), (new, None)], None)
 
 
 def test_only_the_number_that_was_sent_matches_a_pending_create(bench: Bench) -> None:
     """The policy had an earlier number, which now belongs to another person."""
     g = create_and_renumber(bench)
-    bench.start_delivery(E)
-    bench.edit(G, g, "key", OTHER_NUMBERS[1])
-    bench.poll_policies(G)
-    e = bench.enter(E)
-    bench.poll_policies(E)
+    bench.start_delivery(Side.EMIAS)
+    bench.edit(Side.GOSUSLUGI, g, "key", OTHER_NUMBERS[1])
+    bench.poll_policies(Side.GOSUSLUGI)
+    e = bench.enter(Side.EMIAS)
+    bench.poll_policies(Side.EMIAS)
     assert refs(bench) == [(g, None), (None, e)]
 
 
 def test_second_record_with_the_number_that_was_sent_displaces_nothing(bench: Bench) -> None:
-    g = bench.enter(G)
+    g = bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    bench.start_delivery(E)
-    bench.edit(G, g, "key", OTHER_NUMBERS[0])
-    bench.poll_policies(G)
-    first, second = bench.enter(E), bench.enter(E)
-    bench.poll_policies(E)
+    bench.start_delivery(Side.EMIAS)
+    bench.edit(Side.GOSUSLUGI, g, "key", OTHER_NUMBERS[0])
+    bench.poll_policies(Side.GOSUSLUGI)
+    first, second = bench.enter(Side.EMIAS), bench.enter(Side.EMIAS)
+    bench.poll_policies(Side.EMIAS)
     assert refs(bench) == [(g, first), (None, second)]
 
 
@@ -396,8 +402,8 @@ def test_booking_after_a_cancellation_is_a_separate_visit(
 ) -> None:
     """If the order of the changes is unknown, the visits stay separate, which is harmless."""
     observations = {
-        G: (visit(bench, G, "g", status="cancelled"), cancelled),
-        E: (visit(bench, E, "e", status=status), booked),
+        Side.GOSUSLUGI: (visit(bench, Side.GOSUSLUGI, "g", status="cancelled"), cancelled),
+        Side.EMIAS: (visit(bench, Side.EMIAS, "e", status=status), booked),
     }
     for side in (first, first.other):
         observation, hour = observations[side]
@@ -424,17 +430,17 @@ def test_visit_that_this_system_rejected_matches_none_of_its_records(
     pair.gosuslugi.current = {"status": stored}
     pair.gosuslugi.baseline = {"status": stored} if has_baseline else None
     pair.emias.ref = previous_ref
-    observation, reading = visit(bench, E, "e", status=observed), Reading({"status": observed})
+    observation, reading = visit(bench, Side.EMIAS, "e", status=observed), Reading({"status": observed})
     assert _is_same_occurrence(bench.context.kind("visit"), pair, observation, reading) is same
 
 
 @pytest.mark.parametrize("copy", [None, "booked", "arrived"])
 def test_canceled_visit_is_not_a_duplicate_of_the_next_booking(bench: Bench, copy: str | None) -> None:
     """One system has both visits and reports the new one first. The patient may already have arrived."""
-    bench.receive(visit(bench, G, "new"))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "new"))
     if copy is not None:
-        bench.receive(visit(bench, E, "copy", status=copy))
-    bench.receive(visit(bench, G, "old", status="cancelled"))
+        bench.receive(visit(bench, Side.EMIAS, "copy", status=copy))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "old", status="cancelled"))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
     accounts = bench.database.read_sync(lambda tx: tx.execute("SELECT account FROM books").fetchall())
     assert ("ambiguous",) not in accounts
@@ -442,17 +448,17 @@ def test_canceled_visit_is_not_a_duplicate_of_the_next_booking(bench: Bench, cop
 
 def test_reentered_visit_of_an_unlinked_patient_rejoins_its_pair(bench: Bench) -> None:
     """The match uses the visit's time, which is stored only as a blind index (rule: one-pair-per-record)."""
-    bench.receive(visit(bench, E, "1", policy_number=UNLINKED_PATIENT))
-    original = visit(bench, G, "a", policy_number=UNLINKED_PATIENT)
+    bench.receive(visit(bench, Side.EMIAS, "1", policy_number=UNLINKED_PATIENT))
+    original = visit(bench, Side.GOSUSLUGI, "a", policy_number=UNLINKED_PATIENT)
     bench.receive(original)
     bench.receive(msgspec.structs.replace(original, version=2, doc=None))
-    bench.receive(visit(bench, G, "b", policy_number=UNLINKED_PATIENT))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "b", policy_number=UNLINKED_PATIENT))
     assert refs(bench) == [("b", "1")]
 
 
 def test_record_does_not_join_a_held_pair(bench: Bench) -> None:
     """Each system has two visits at the same time."""
-    for side, ref in ((E, "1"), (E, "2"), (G, "a"), (G, "b")):
+    for side, ref in ((Side.EMIAS, "1"), (Side.EMIAS, "2"), (Side.GOSUSLUGI, "a"), (Side.GOSUSLUGI, "b")):
         bench.receive(visit(bench, side, ref))
     assert refs(bench) == [("a", "1"), (None, "2"), ("b", None)]
 
@@ -460,7 +466,7 @@ def test_record_does_not_join_a_held_pair(bench: Bench) -> None:
 # ---------------------------------------------------------------- rescheduled visits
 def moved_away(bench: Bench, version: int = 2) -> Observation:
     """Return the first visit as EMIAS reports it after it was moved."""
-    cancelled = msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=version)
+    cancelled = msgspec.structs.replace(visit(bench, Side.EMIAS, "1", status="cancelled"), version=version)
     return msgspec.structs.replace(cancelled, doc={**(cancelled.doc or {}), "movedTo": "2"})
 
 
@@ -469,8 +475,8 @@ def test_moved_visit_and_its_copy_are_paired_in_any_order(bench: Bench, order: s
     """Gosuslugi still has the old time (rule: moved-visit-stays-paired)."""
     observations = {
         "1": moved_away(bench),
-        "2": visit(bench, E, "2", **bench.users.time_slot()),
-        "a": visit(bench, G, "a"),
+        "2": visit(bench, Side.EMIAS, "2", **bench.users.time_slot()),
+        "a": visit(bench, Side.GOSUSLUGI, "a"),
     }
     for ref in order:
         bench.receive(observations[ref])
@@ -480,7 +486,7 @@ def test_moved_visit_and_its_copy_are_paired_in_any_order(bench: Bench, order: s
 @pytest.mark.parametrize("order", ["a12", "12a"])
 def test_successor_with_the_same_key_is_no_longer_a_duplicate(bench: Bench, order: str) -> None:
     for ref in order:
-        bench.receive(visit(bench, G if ref == "a" else E, ref))
+        bench.receive(visit(bench, Side.GOSUSLUGI if ref == "a" else Side.EMIAS, ref))
     assert bench.rows()[1].pair.hold == "duplicate"
     bench.receive(moved_away(bench))
     assert (refs(bench), bench.row.pair.hold) == ([("a", "2")], None)
@@ -489,7 +495,7 @@ def test_successor_with_the_same_key_is_no_longer_a_duplicate(bench: Bench, orde
 def test_surviving_policy_of_a_merged_patient_is_no_longer_a_duplicate(bench: Bench) -> None:
     """A FHIR server links the replaced record to the survivor, which has the same number."""
     g, e = bench.synced_policy()
-    replaced = bench.systems[E].observation("policy", e)
+    replaced = bench.systems[Side.EMIAS].observation("policy", e)
     bench.receive(msgspec.structs.replace(replaced, ref="survivor", origin=None))
     assert bench.rows()[1].pair.hold == "duplicate"
     record = bench.context.map_observation(msgspec.structs.replace(replaced, version=2))
@@ -499,41 +505,41 @@ def test_surviving_policy_of_a_merged_patient_is_no_longer_a_duplicate(bench: Be
 
 
 def test_replaced_record_that_is_reported_again_changes_nothing(bench: Bench) -> None:
-    bench.receive(visit(bench, E, "1"))
+    bench.receive(visit(bench, Side.EMIAS, "1"))
     bench.receive(moved_away(bench))
-    bench.receive(visit(bench, E, "2", **bench.users.time_slot()))
+    bench.receive(visit(bench, Side.EMIAS, "2", **bench.users.time_slot()))
     bench.receive(moved_away(bench, version=3))
     assert bench.row.pair.emias.current is not None
 
 
 def test_visit_moved_from_an_unknown_visit_is_new(bench: Bench) -> None:
-    moved = visit(bench, E, "2")
+    moved = visit(bench, Side.EMIAS, "2")
     bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     assert refs(bench) == [(None, "2")]
 
 
 def test_second_successor_of_a_moved_visit_gets_its_own_pair(bench: Bench) -> None:
-    bench.receive(visit(bench, E, "1"))
+    bench.receive(visit(bench, Side.EMIAS, "1"))
     for ref in ("2", "3"):
-        moved = visit(bench, E, ref, **bench.users.time_slot())
+        moved = visit(bench, Side.EMIAS, ref, **bench.users.time_slot())
         bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     assert refs(bench) == [(None, "2"), (None, "3")]
 
 
 def test_visit_moved_from_a_deleted_visit_is_new(bench: Bench) -> None:
-    old = visit(bench, E, "1")
+    old = visit(bench, Side.EMIAS, "1")
     bench.receive(old)
     bench.receive(msgspec.structs.replace(old, version=2, doc=None))
     assert refs(bench) == []
-    moved = visit(bench, E, "2", **bench.users.time_slot())
+    moved = visit(bench, Side.EMIAS, "2", **bench.users.time_slot())
     bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     assert refs(bench) == [(None, "2")]
 
 
 @pytest.mark.parametrize("hour", ["shown", "not shown"])
 def test_pair_continues_with_the_successor_named_in_its_record(bench: Bench, hour: str) -> None:
-    bench.receive(visit(bench, E, "1"))
-    cancelled = msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2)
+    bench.receive(visit(bench, Side.EMIAS, "1"))
+    cancelled = msgspec.structs.replace(visit(bench, Side.EMIAS, "1", status="cancelled"), version=2)
     doc = {**(cancelled.doc or {}), "movedTo": "2"}
     if hour == "not shown":
         del doc["startTime"]
@@ -544,10 +550,10 @@ def test_pair_continues_with_the_successor_named_in_its_record(bench: Bench, hou
 def test_moved_visit_is_canceled_if_its_successor_already_has_a_copy(bench: Bench) -> None:
     """Both visits were synchronized separately before EMIAS reported that one replaced the other."""
     later = bench.users.time_slot()
-    for side, first, second in ((E, "1", "2"), (G, "a", "b")):
+    for side, first, second in ((Side.EMIAS, "1", "2"), (Side.GOSUSLUGI, "a", "b")):
         bench.receive(visit(bench, side, first))
         bench.receive(visit(bench, side, second, **later))
-    cancelled = msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2)
+    cancelled = msgspec.structs.replace(visit(bench, Side.EMIAS, "1", status="cancelled"), version=2)
     bench.receive(msgspec.structs.replace(cancelled, doc={**(cancelled.doc or {}), "movedTo": "2"}))
     assert (refs(bench), bench.due()) == ([("a", "1"), ("b", "2")], [("gosuslugi", "due")])
 
@@ -555,12 +561,12 @@ def test_moved_visit_is_canceled_if_its_successor_already_has_a_copy(bench: Benc
 @pytest.mark.parametrize("copy", ["moved", "deleted"])
 def test_time_freed_by_a_moved_visit_can_be_booked_again(bench: Bench, copy: str) -> None:
     later = bench.users.time_slot()
-    for side, ref in ((E, "1"), (G, "a")):
+    for side, ref in ((Side.EMIAS, "1"), (Side.GOSUSLUGI, "a")):
         bench.receive(visit(bench, side, ref))
-    bench.receive(msgspec.structs.replace(visit(bench, E, "1", **later), version=2))
-    moved = msgspec.structs.replace(visit(bench, G, "a", **later), version=2)
+    bench.receive(msgspec.structs.replace(visit(bench, Side.EMIAS, "1", **later), version=2))
+    moved = msgspec.structs.replace(visit(bench, Side.GOSUSLUGI, "a", **later), version=2)
     bench.receive(moved if copy == "moved" else msgspec.structs.replace(moved, doc=None))
-    bench.receive(visit(bench, G, "b"))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "b"))
     assert (refs(bench), bench.rows()[1].pair.hold) == ([("a", "1"), ("b", None)], None)
 
 
@@ -568,12 +574,12 @@ def test_time_freed_by_a_moved_visit_can_be_booked_again(bench: Bench, copy: str
 def test_unconfirmed_value_in_a_moved_visit_does_not_overwrite_a_later_edit(bench: Bench, order: str) -> None:
     """EMIAS owns the room, but it only copied medmost's own write (rule: late-write-is-no-change)."""
     bench.poll_both("visit")
-    bench.receive(visit(bench, E, "1", room="old"))
-    bench.receive(visit(bench, G, "a", room="old"))
-    bench.receive(msgspec.structs.replace(visit(bench, G, "a", room="sent"), version=2))
-    assert len(bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests) == 1
-    bench.receive(msgspec.structs.replace(visit(bench, G, "a", room="latest"), version=3))
-    successor = visit(bench, E, "2", room="sent", **bench.users.time_slot())
+    bench.receive(visit(bench, Side.EMIAS, "1", room="old"))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "a", room="old"))
+    bench.receive(msgspec.structs.replace(visit(bench, Side.GOSUSLUGI, "a", room="sent"), version=2))
+    assert len(bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.EMIAS, 1)).requests) == 1
+    bench.receive(msgspec.structs.replace(visit(bench, Side.GOSUSLUGI, "a", room="latest"), version=3))
+    successor = visit(bench, Side.EMIAS, "2", room="sent", **bench.users.time_slot())
     observations = {
         "1": moved_away(bench, version=3),
         "2": msgspec.structs.replace(successor, doc={**(successor.doc or {}), "movedFrom": "1"}),
@@ -582,30 +588,34 @@ def test_unconfirmed_value_in_a_moved_visit_does_not_overwrite_a_later_edit(benc
         bench.receive(observations[ref])
     writes = merge(bench.row.pair, bench.context.kind("visit")).writes
     assert {side: write.fields["room"] for side, write in writes.items() if "room" in write.fields} == {
-        E: "latest"
+        Side.EMIAS: "latest"
     }
 
 
 def test_visit_moved_twice_during_its_create_leaves_one_booking(bench: Bench) -> None:
     """rule: moved-visit-stays-paired"""
     bench.poll_both("visit")
-    bench.receive(visit(bench, E, "1"))
-    task = bench.start_delivery(G)
+    bench.receive(visit(bench, Side.EMIAS, "1"))
+    task = bench.start_delivery(Side.GOSUSLUGI)
     bench.receive(moved_away(bench))
-    bench.receive(visit(bench, E, "3", **bench.users.time_slot()))
-    intermediate = visit(bench, E, "2", status="cancelled")
+    bench.receive(visit(bench, Side.EMIAS, "3", **bench.users.time_slot()))
+    intermediate = visit(bench, Side.EMIAS, "2", status="cancelled")
     bench.receive(msgspec.structs.replace(intermediate, doc={**(intermediate.doc or {}), "movedTo": "3"}))
     bench.complete(task)
-    for due in bench.deliver(G):
+    for due in bench.deliver(Side.GOSUSLUGI):
         bench.complete(due)
-    docs = [bench.systems[G].doc("visit", ref) for ref in bench.systems[G].refs("visit")]
+    docs = [
+        bench.systems[Side.GOSUSLUGI].doc("visit", ref) for ref in bench.systems[Side.GOSUSLUGI].refs("visit")
+    ]
     assert [doc["Статус записи"] for doc in docs] == ["Отменена", "Записан"]
     assert bench.due() == []
 
 
 def test_visit_moved_before_its_copy_is_read_is_paired(bench: Bench) -> None:
     """Gosuslugi still has the old time (rule: moved-visit-stays-paired)."""
-    bench.receive(visit(bench, E, "1"))
-    bench.receive(msgspec.structs.replace(visit(bench, E, "1", **bench.users.time_slot()), version=2))
-    bench.receive(visit(bench, G, "a"))
+    bench.receive(visit(bench, Side.EMIAS, "1"))
+    bench.receive(
+        msgspec.structs.replace(visit(bench, Side.EMIAS, "1", **bench.users.time_slot()), version=2)
+    )
+    bench.receive(visit(bench, Side.GOSUSLUGI, "a"))
     assert refs(bench) == [("a", "1")]

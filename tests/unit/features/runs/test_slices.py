@@ -54,7 +54,6 @@ from support.console.server import console_env, policy
 from support.databases import FreshDatabase
 from support.memory.app import memory_env
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 PATIENTS, SLOTS, NIGHTS = 60, 120, 6
 SETTINGS = {
     "MEDMOST_SYSTEMS__GOSUSLUGI__PAGE_SIZE": "5",
@@ -124,15 +123,15 @@ async def test_nightly_audits_read_a_share_and_find_every_difference_within_a_ro
 ) -> None:
     async with city(tmp_path) as installation, open_installation(installation) as app:
         await app.engine.poll_once(["organization", "schedule", "slot"])
-        tamper(installation, G, 7, "busy")
-        tamper(installation, G, 50, "lost")
-        tamper(installation, E, SLOTS - 3, "busy")
+        tamper(installation, Side.GOSUSLUGI, 7, "busy")
+        tamper(installation, Side.GOSUSLUGI, 50, "lost")
+        tamper(installation, Side.EMIAS, SLOTS - 3, "busy")
         expected = [
             ("missing_at_gosuslugi", "r50"),
             ("neither_changed", f"r{SLOTS - 3}"),
             ("neither_changed", "r7"),
         ]
-        source, results = installation.systems[E], []
+        source, results = installation.systems[Side.EMIAS], []
         for _ in range(NIGHTS + 1):
             before = source.listed
             results.append(await audit(app, "nightly"))
@@ -143,7 +142,7 @@ async def test_nightly_audits_read_a_share_and_find_every_difference_within_a_ro
         assert None not in [part.verified_at for part in results[-1].slices]
         assert results[-1].partial == ["slot"]
         assert finding_refs(await audit(app, "sliced")) == finding_refs(await audit(app, "full")) == expected
-        tamper(installation, G, 7, "free")
+        tamper(installation, Side.GOSUSLUGI, 7, "free")
         assert finding_refs(await audit(app, "nightly")) == expected[:2]
 
 
@@ -161,9 +160,9 @@ async def test_nightly_audit_checks_all_recent_changes(
             installation.population.fields,
             {s: installation.systems[s].collections["slot"] for s in Side},
         )
-        slots[E].put(document("slot", E, fields("slot", 100) | {"status": "busy"}), 100)
-        slots[E].put(document("slot", E, fields("slot", SLOTS)))
-        slots[G].put(document("slot", G, fields("slot", 90)))
+        slots[Side.EMIAS].put(document("slot", Side.EMIAS, fields("slot", 100) | {"status": "busy"}), 100)
+        slots[Side.EMIAS].put(document("slot", Side.EMIAS, fields("slot", SLOTS)))
+        slots[Side.GOSUSLUGI].put(document("slot", Side.GOSUSLUGI, fields("slot", 90)))
         result = await audit(app, "nightly")
         assert [category for category, _ in finding_refs(result)] == [
             "differing",
@@ -196,7 +195,7 @@ async def test_interrupted_audit_executes_only_the_unfinished_slices(
     monkeypatch.setattr(sliced, "execute_slice", fail_once)
     async with city(tmp_path) as installation, open_installation(installation) as app:
         await app.engine.poll_once(["organization", "schedule", "slot"])
-        tamper(installation, G, 7, "busy")
+        tamper(installation, Side.GOSUSLUGI, 7, "busy")
         with pytest.raises(Transient):
             await audit(app, "sliced")
         result = await audit(app, "sliced")
@@ -221,7 +220,7 @@ async def test_audit_whose_slices_were_taken_does_not_report_success(
 async def test_slice_of_a_dead_worker_is_taken_over_and_its_late_result_is_rejected(tmp_path: Path) -> None:
     def scenario(tx: Transaction) -> None:
         run = runs.start(tx, "audit", "test", {}, 0.0)
-        slices.add(tx, run, [Slice(task="verify", kind="slot", side=E.value, until_ms=1)])
+        slices.add(tx, run, [Slice(task="verify", kind="slot", side=Side.EMIAS.value, until_ms=1)])
         first = slices.claim(tx, slices.OF_ACTIVE_RUNS, 100.0)
         assert slices.claim(tx, slices.OF_ACTIVE_RUNS, 101.0) is None
         second = slices.claim(tx, slices.OF_ACTIVE_RUNS, 101.0 + LEASE_SECONDS)
@@ -240,7 +239,11 @@ async def test_migration_completes_the_last_90_days_before_it_needs_the_rest(
     """The first attempt fails as soon as it asks for older records, and the second one resumes."""
     url = request.getfixturevalue("fresh_postgresql")() if database == "postgresql" else "sqlite:///state.db"
     async with city(tmp_path, url, copied=0.0) as installation, open_installation(installation) as app:
-        population, target, changes = installation.population, installation.systems[G], app.systems[E].changes
+        population, target, changes = (
+            installation.population,
+            installation.systems[Side.GOSUSLUGI],
+            app.systems[Side.EMIAS].changes,
+        )
         await app.engine.poll_once(["policy"])
 
         def link(tx: Transaction) -> None:
@@ -267,7 +270,7 @@ async def test_migration_completes_the_last_90_days_before_it_needs_the_rest(
         await app.database.write(link)
         monkeypatch.setattr("medmost.sync.inbound.poll.OUTAGE_RETRY_DELAYS", ())
         with monkeypatch.context() as patch:
-            patch.setattr(app.systems[E], "changes", only_recent)
+            patch.setattr(app.systems[Side.EMIAS], "changes", only_recent)
             first = await migrate(app, Migrate(compare=False, actor="test"), no_progress)
         assert (len(first.errors), bool(first.recent_at)) == (len(PERSONAL), True)
         assert {kind: target.writes[kind] for kind in PERSONAL} == expected(90)
@@ -300,7 +303,7 @@ async def test_worker_takes_part_in_a_resumed_migration_and_in_an_audit(
         open_installation(installation) as worker,
     ):
         await app.engine.poll_once(["organization", "schedule"])
-        source, changes, page_count = installation.systems[E], app.systems[E].changes, 0
+        source, changes, page_count = installation.systems[Side.EMIAS], app.systems[Side.EMIAS].changes, 0
 
         async def fail_midway(kind: str, cursor: Any) -> AsyncIterator[Any]:
             nonlocal page_count
@@ -311,7 +314,7 @@ async def test_worker_takes_part_in_a_resumed_migration_and_in_an_audit(
                 yield page
 
         monkeypatch.setattr("medmost.sync.inbound.poll.OUTAGE_RETRY_DELAYS", ())
-        monkeypatch.setattr(app.systems[E], "changes", fail_midway)
+        monkeypatch.setattr(app.systems[Side.EMIAS], "changes", fail_midway)
         first, read_first = await migrate_slots(app)
         assert first.errors == {"slot emias": "MM-SYS-DOWN"}
 
@@ -332,7 +335,7 @@ async def test_worker_takes_part_in_a_resumed_migration_and_in_an_audit(
             await working
         assert (second.errors, second.status.kinds["slot"].level) == ({}, SLOTS)
         assert 0 < read_first == SLOTS - read_second
-        copies = installation.systems[G].collections["slot"]
+        copies = installation.systems[Side.GOSUSLUGI].collections["slot"]
         assert (len(copies), copies.duplicates()) == (SLOTS, 0)
         assert (result.healthy, result.kinds["slot"].emias) == (True, SLOTS)
         assert await app.database.read(lambda tx: tx.execute("SELECT * FROM run_slice").fetchall()) == []

@@ -29,7 +29,6 @@ from medmost.sync.stops.environment import Canary, EnvironmentGuard, verify_envi
 from medmost.systems.contract import Page
 from support.memory.app import MemoryEnv, memory_env
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
 
 
@@ -39,7 +38,7 @@ async def synced_policies(env: MemoryEnv, count: int) -> list[str]:
     refs = []
     for index in range(count):
         fields = {**POLICY, "policy_number": f"77564108341{index:05}", "snils": None}
-        refs.append(env.emias.put("policy", mapping.write(E, fields, None)))
+        refs.append(env.emias.put("policy", mapping.write(Side.EMIAS, fields, None)))
     await env.synchronize()
     assert await env.states("policy") == {"level": count}
     return refs
@@ -148,12 +147,12 @@ async def test_deletes_made_by_medmost_are_not_counted(tmp_path: Path) -> None:
         refs = await synced_policies(env, 30)
         for ref in refs[:20]:
             env.emias.remove("policy", ref)
-        await env.engine.pollers[E].poll_once("policy")
-        requests = (await env.database.write(lambda tx: claim(tx, env.context, G, 64))).requests
+        await env.engine.pollers[Side.EMIAS].poll_once("policy")
+        requests = (await env.database.write(lambda tx: claim(tx, env.context, Side.GOSUSLUGI, 64))).requests
         assert [request.op for request in requests] == ["delete"] * 20
         for request in requests:
             env.gosuslugi.remove("policy", request.ref or "")
-        await env.engine.pollers[G].poll_once("policy")
+        await env.engine.pollers[Side.GOSUSLUGI].poll_once("policy")
         counters = await env.database.write(
             lambda tx: cursors.add_to_counters(tx, "gosuslugi", "policy", cursors.CycleCounters(0, 0, 0))
         )
@@ -227,7 +226,7 @@ async def test_empty_listing_triggers_a_stop(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await synced_policies(env, 5)
         records = env.emias._records.pop("policy")
-        await env.engine.pollers[E].poll_once("policy", "everything")
+        await env.engine.pollers[Side.EMIAS].poll_once("policy", "everything")
         assert await active_stops(env) == [("MM-BRAKE-EMPTY", "emias", "policy", "listed:0/5")]
         assert await env.states("policy") == {"level": 5}
         env.emias._records["policy"] = records
@@ -247,7 +246,7 @@ async def test_records_created_during_a_full_read_trigger_no_stop(tmp_path: Path
             await synced_policies(env, 25)
 
         env.gosuslugi.everything = slow_full_read  # type: ignore[method-assign]  # simulates a slow read
-        await env.engine.pollers[G].poll_once("policy", "everything")
+        await env.engine.pollers[Side.GOSUSLUGI].poll_once("policy", "everything")
         assert await active_stops(env) == []
 
 
@@ -256,7 +255,7 @@ async def test_tombstones_in_a_full_read_do_not_count_as_an_empty_listing(tmp_pa
         refs = await synced_policies(env, 25)
         for ref in refs[:15]:
             env.emias.remove("policy", ref)
-        await env.engine.pollers[E].poll_once("policy", "everything")
+        await env.engine.pollers[Side.EMIAS].poll_once("policy", "everything")
         assert await active_stops(env) == []
 
 
@@ -268,7 +267,7 @@ async def test_version_regression_triggers_a_stop(tmp_path: Path) -> None:
         await env.synchronize()
         for stored in env.emias._records["policy"].values():  # the system is restored from a backup
             stored.version = 1
-        await env.engine.pollers[E].poll_once("policy", "everything")
+        await env.engine.pollers[Side.EMIAS].poll_once("policy", "everything")
         assert await active_stops(env) == [("MM-BRAKE-VERSIONS", "emias", "policy", "versions:21/20")]
 
 
@@ -300,7 +299,7 @@ async def test_global_stop_blocks_writes(tmp_path: Path) -> None:
             lambda tx: safety_stops.hold(tx, "MM-BRAKE-RULES", detail="changed:emias", at=1.0)
         )
         mapping = env.context.mappings["policy"]
-        env.emias.put("policy", mapping.write(E, POLICY, None))
+        env.emias.put("policy", mapping.write(Side.EMIAS, POLICY, None))
         await env.synchronize()
         assert (await env.states("policy"), write_count(env)) == ({"behind": 1}, 0)
         await release_all(env)
@@ -358,7 +357,9 @@ async def test_alternating_edits_in_one_system_open_no_conflict(tmp_path: Path) 
 async def test_changed_or_deleted_canary_triggers_a_global_stop(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         (ref,) = await synced_policies(env, 1)
-        guard = EnvironmentGuard(env.context, env.database, dict(env.systems), {E: Canary("policy", ref)})
+        guard = EnvironmentGuard(
+            env.context, env.database, dict(env.systems), {Side.EMIAS: Canary("policy", ref)}
+        )
         await guard.check()
         env.emias.start_outage()
         await guard.check()

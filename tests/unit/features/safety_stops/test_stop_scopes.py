@@ -20,7 +20,6 @@ from support.memory.app import MemoryEnv, memory_env
 from support.memory.backlog import days_ago
 from support.memory.patients import ANNA, BORIS, records, register_patients, result, visit
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 ALLOWED = 6
 
 
@@ -44,7 +43,7 @@ class City:
         return ref
 
     async def fill(self, clinics: int, each: int) -> list[list[str]]:
-        refs = [[self.new_visit(E, clinic) for _ in range(each)] for clinic in range(clinics)]
+        refs = [[self.new_visit(Side.EMIAS, clinic) for _ in range(each)] for clinic in range(clinics)]
         await self.sync()
         return refs
 
@@ -59,10 +58,10 @@ class City:
 
     async def cancel(self, *refs: str) -> None:
         for ref in refs:
-            self.env.emias.put("visit", visit(E, ANNA, 9, "cancelled", **self.fields[ref]), ref)
+            self.env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, "cancelled", **self.fields[ref]), ref)
         await self.sync()
 
-    def booked(self, clinic: int | None = None, side: Side = G) -> int:
+    def booked(self, clinic: int | None = None, side: Side = Side.GOSUSLUGI) -> int:
         visits = [fields for fields in records(self.env, side, "visit") if fields["status"] == "booked"]
         return sum(clinic is None or fields["organization_oid"] == oid(clinic) for fields in visits)
 
@@ -88,10 +87,10 @@ async def test_deleted_day_holds_only_the_deletes_of_its_clinic(city: City) -> N
     ill, other = await city.fill(clinics=2, each=9)
     await city.delete(*ill[:8])
     assert await city.stops() == [("deletes", [oid(0)])]
-    city.new_visit(G, 0, BORIS)
+    city.new_visit(Side.GOSUSLUGI, 0, BORIS)
     await city.cancel(ill[8], other[0])
     await city.delete(other[1])
-    assert (city.booked(0), city.booked(1), city.booked(0, E)) == (9, 7, 1)
+    assert (city.booked(0), city.booked(1), city.booked(0, Side.EMIAS)) == (9, 7, 1)
     (stop,) = await run(city.app, ListSafetyStops())
     held = await run(city.app, ShowSafetyStop(id=stop.id))
     assert (held.count, held.deletes) == ({"visit": 8}, 8)
@@ -105,7 +104,7 @@ async def test_mass_change_holds_only_the_updates_of_its_clinic(city: City) -> N
     ill, other = await city.fill(clinics=2, each=9)
     await city.cancel(*ill[:8])
     assert await city.stops() == [("changes", [oid(0)])]
-    city.new_visit(E, 0)
+    city.new_visit(Side.EMIAS, 0)
     await city.cancel(other[0])
     await city.delete(ill[8])
     assert (city.booked(0), city.booked(1)) == (9, 8)
@@ -116,16 +115,16 @@ async def test_stop_holds_one_direction(city: City) -> None:
     await city.delete(*refs[:8])
     city.env.gosuslugi.remove("visit", city.env.gosuslugi.refs("visit")[8])
     await city.sync()
-    assert (city.booked(), city.booked(side=E)) == (8, 0)
+    assert (city.booked(), city.booked(side=Side.EMIAS)) == (8, 0)
 
 
 async def test_spread_deletion_holds_all_clinics_but_no_booking(city: City) -> None:
     clinics = await city.fill(clinics=8, each=2)
     await city.delete(*(refs[0] for refs in clinics[:7]))
     assert await city.stops() == [("deletes", [])]
-    city.new_visit(G, 0, BORIS)
+    city.new_visit(Side.GOSUSLUGI, 0, BORIS)
     await city.delete(clinics[7][0])
-    assert (city.booked(), city.booked(side=E)) == (17, 9)
+    assert (city.booked(), city.booked(side=Side.EMIAS)) == (17, 9)
 
 
 @pytest.mark.parametrize(("batch", "passed"), [(1, ALLOWED), (3, 0), (7, 0)])
@@ -138,7 +137,7 @@ async def test_deletion_cannot_pass_a_stop_clinic_by_clinic(city: City, batch: i
 
 
 async def test_deletes_without_a_write_do_not_count(city: City) -> None:
-    refs = [city.new_visit(E, 0, "7700000000000008") for _ in range(9)]  # the patient is not linked
+    refs = [city.new_visit(Side.EMIAS, 0, "7700000000000008") for _ in range(9)]  # the patient is not linked
     await city.sync()
     await city.delete(*refs)
     assert await city.stops() == []
@@ -160,7 +159,7 @@ async def test_copies_that_the_portal_lost_are_held_but_new_results_are_sent(cit
         env.gosuslugi.remove("result", ref)
     env.emias.put("result", result(ANNA, "new"))
     await city.sync()
-    assert [fields["document_id"] for fields in records(env, G, "result")] == ["new"]
+    assert [fields["document_id"] for fields in records(env, Side.GOSUSLUGI, "result")] == ["new"]
 
 
 async def test_stop_from_an_earlier_release_remains_complete(city: City) -> None:
@@ -168,7 +167,7 @@ async def test_stop_from_an_earlier_release_remains_complete(city: City) -> None
     await city.env.database.write(
         lambda tx: safety_stops.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="visit", at=1.0)
     )
-    city.new_visit(E, 1)
+    city.new_visit(Side.EMIAS, 1)
     await city.delete(*refs)
     assert (city.booked(0), city.booked(1), await city.stops()) == (8, 0, [("all", [])])
 
@@ -182,4 +181,4 @@ async def test_old_record_can_be_let_through_a_complete_stop(city: City) -> None
     (stop,) = await run(city.app, ListSafetyStops())
     held = await run(city.app, ShowSafetyStop(id=stop.id))
     await run(city.app, ReleaseSafetyStops(ids=[stop.id], only=[held.rows[0].id], from_cli=True))
-    assert [fields["document_id"] for fields in records(env, G, "result")] == ["old"]
+    assert [fields["document_id"] for fields in records(env, Side.GOSUSLUGI, "result")] == ["old"]

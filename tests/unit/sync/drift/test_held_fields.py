@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from medmost.domain.record import Observation, Problem, Reading, Sent
+from medmost.domain.record import Observation, Problem, Reading, Sent, Side
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
@@ -31,9 +31,9 @@ from medmost.sync.drift.held_fields import (
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.stepped.systems import Behavior
-from unit.sync.test_exchange_rules import Bench, E, G
+from unit.sync.test_exchange_rules import Bench
 
-POLICY = (E, "policy")
+POLICY = (Side.EMIAS, "policy")
 LOST = SchemaChange(what="lost", risk="breaking", field="phone", at="contacts.phone")
 LOST_NAME = SchemaChange(what="lost", risk="breaking", field="last_name", at="lastName")
 NEW = SchemaChange(what="new", risk="safe", field="", at="fax")
@@ -128,15 +128,15 @@ def test_rolled_back_finding_is_recorded_again(bench: Bench) -> None:
 def test_mapping_signature_identifies_field_path(bench: Bench) -> None:
     """Fields in list rows have a signature too. Unmapped fields have none."""
     context = bench.context
-    assert '"phone"' in mapping_signature(context, "policy", E, "phone")
-    assert mapping_signature(context, "request", E, "files[].size") != mapping_signature(
-        context, "request", E, "files"
+    assert '"phone"' in mapping_signature(context, "policy", Side.EMIAS, "phone")
+    assert mapping_signature(context, "request", Side.EMIAS, "files[].size") != mapping_signature(
+        context, "request", Side.EMIAS, "files"
     )
-    assert '"fileSize"' in mapping_signature(context, "request", E, "files[].size")
+    assert '"fileSize"' in mapping_signature(context, "request", Side.EMIAS, "files[].size")
     for unknown in ("", "fax", "files[].fax", "fax[].size"):
-        assert mapping_signature(context, "request", E, unknown) == ""
-    assert mapping_signature(context, "policy", E, "phone").endswith("{}]")
-    assert mapping_signature(context, "result", E, "observations[].value").endswith("true]"), (
+        assert mapping_signature(context, "request", Side.EMIAS, unknown) == ""
+    assert mapping_signature(context, "policy", Side.EMIAS, "phone").endswith("{}]")
+    assert mapping_signature(context, "result", Side.EMIAS, "observations[].value").endswith("true]"), (
         "text values are propagated"
     )
 
@@ -145,8 +145,8 @@ def test_records_invalidated_by_held_field_are_mapped_again(bench: Bench) -> Non
     """Records with a different problem stay invalid."""
     _, e = bench.synced_policy()
     last_name = stored_fields(bench)["last_name"]
-    bench.edit(E, e, "name", "И***")
-    bench.poll_policies(E)
+    bench.edit(Side.EMIAS, e, "name", "И***")
+    bench.poll_policies(Side.EMIAS)
     assert bench.row.state == "invalid"
     record_findings(bench, msgspec.structs.replace(LOST, field="email"))
     assert bench.row.state == "invalid"
@@ -158,8 +158,8 @@ def test_records_invalidated_by_held_field_are_mapped_again(bench: Bench) -> Non
 
 def test_invalid_record_that_must_be_read_again_is_not_mapped(bench: Bench) -> None:
     _, e = bench.synced_policy()
-    bench.edit(E, e, "name", "И***")
-    bench.poll_policies(E)
+    bench.edit(Side.EMIAS, e, "name", "И***")
+    bench.poll_policies(Side.EMIAS)
 
     def discard_document(work: UnitOfWork) -> None:
         work.rows[1].pair.emias.doc = None
@@ -171,8 +171,8 @@ def test_invalid_record_that_must_be_read_again_is_not_mapped(bench: Bench) -> N
 
 
 def test_side_without_record_is_not_mapped_again(bench: Bench) -> None:
-    g = bench.enter(G)
-    bench.edit(G, g, "name", "И***")
+    g = bench.enter(Side.GOSUSLUGI)
+    bench.edit(Side.GOSUSLUGI, g, "name", "И***")
     bench.poll_policies()
     record_findings(bench, LOST_NAME)
     assert (bench.row.state, bench.row.pair.emias.problems) == ("invalid", ())
@@ -252,7 +252,7 @@ def test_suspect_field_is_retained_for_one_record(bench: Bench) -> None:
 def test_record_is_indexed_by_held_value(bench: Bench) -> None:
     """A policy whose number field was renamed is still found by that number."""
     _, e = bench.synced_policy()
-    row, observation = bench.row, bench.systems[E].observation("policy", e)
+    row, observation = bench.row, bench.systems[Side.EMIAS].observation("policy", e)
     doc = {name: value for name, value in (observation.doc or {}).items() if name != "policyNumber"}
     bench.context.schema_watch.hold(POLICY, "policy_number")
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
@@ -265,7 +265,7 @@ def test_record_is_indexed_by_held_value(bench: Bench) -> None:
 def test_record_with_invalid_patient_retains_patient_index(bench: Bench) -> None:
     _, e = bench.synced_policy()
     bench.context.schema_watch.hold(POLICY, "phone")
-    observation = bench.systems[E].observation("policy", e)
+    observation = bench.systems[Side.EMIAS].observation("policy", e)
     doc = {**(observation.doc or {}), "policyNumber": "12", "phone": None}
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
     apply_field_holds(bench.context, mapped, bench.row)
@@ -275,7 +275,7 @@ def test_record_with_invalid_patient_retains_patient_index(bench: Bench) -> None
 def test_other_patient_is_detected_during_hold(bench: Bench) -> None:
     _, e = bench.synced_policy()
     bench.context.schema_watch.hold(POLICY, "phone")
-    observation = bench.systems[E].observation("policy", e)
+    observation = bench.systems[Side.EMIAS].observation("policy", e)
     doc = {**(observation.doc or {}), "policyNumber": "7756410834100001", "phone": None}
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
     remote = mapped.patient_index
@@ -286,7 +286,9 @@ def test_other_patient_is_detected_during_hold(bench: Bench) -> None:
 def test_deleted_record_has_no_held_values(bench: Bench) -> None:
     _, e = bench.synced_policy()
     bench.context.schema_watch.hold(POLICY, "phone")
-    gone = bench.context.map_observation(Observation(side=E, kind="policy", ref=e, version=9, doc=None))
+    gone = bench.context.map_observation(
+        Observation(side=Side.EMIAS, kind="policy", ref=e, version=9, doc=None)
+    )
     apply_field_holds(bench.context, gone, bench.row)
     assert gone.reading is None
 
@@ -298,7 +300,9 @@ def test_write_includes_values_omitted_by_system(bench: Bench) -> None:
 
     def sent() -> dict[str, Any]:
         return dict(
-            in_unit_of_work(bench, lambda work: omitted_values(work, next(iter(work.rows.values())), E))
+            in_unit_of_work(
+                bench, lambda work: omitted_values(work, next(iter(work.rows.values())), Side.EMIAS)
+            )
         )
 
     remote = stored_fields(bench)
@@ -314,10 +318,10 @@ def test_write_includes_values_omitted_by_system(bench: Bench) -> None:
 
 
 def test_unread_record_has_no_omitted_values(bench: Bench) -> None:
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
     record_findings(bench, LOST)
-    assert in_unit_of_work(bench, lambda work: omitted_values(work, work.rows[1], E)) == {}
+    assert in_unit_of_work(bench, lambda work: omitted_values(work, work.rows[1], Side.EMIAS)) == {}
 
 
 @pytest.mark.parametrize(
@@ -331,9 +335,9 @@ def test_unread_record_has_no_omitted_values(bench: Bench) -> None:
 )
 def test_only_incomplete_writes_wait(bench: Bench, field: str | None, op: str, waits: bool) -> None:
     if field is not None:
-        bench.context.schema_watch.hold((E, "visit"), field)
-    assert must_wait(bench.context, "visit", E, op) is waits
-    assert not must_wait(bench.context, "visit", G, op)
+        bench.context.schema_watch.hold((Side.EMIAS, "visit"), field)
+    assert must_wait(bench.context, "visit", Side.EMIAS, op) is waits
+    assert not must_wait(bench.context, "visit", Side.GOSUSLUGI, op)
 
 
 # ---------------------------------------------------------------- ending a hold
@@ -364,7 +368,7 @@ def test_release_is_reported_and_records_are_merged_again(
         bench.context.schema_watch.returned_refs,
     ) == ([], {}, {})
     assert events(bench) == [("drift", "MM-DRIFT-LOST"), ("drift-ok", "MM-DRIFT-LOST")]
-    assert started_runs == [(E, "policy", "phone", found_at - drift.DETECTION_DELAY_SECONDS)]
+    assert started_runs == [(Side.EMIAS, "policy", "phone", found_at - drift.DETECTION_DELAY_SECONDS)]
 
 
 def test_hold_released_within_its_page_raises_no_alert(
@@ -378,7 +382,7 @@ def test_hold_released_within_its_page_raises_no_alert(
 
     in_unit_of_work(bench, action)
     assert events(bench) == []
-    assert started_runs == [(E, "policy", "phone", bench.clock.at)]
+    assert started_runs == [(Side.EMIAS, "policy", "phone", bench.clock.at)]
 
 
 # ---------------------------------------------------------------- other processes and startup
@@ -396,7 +400,7 @@ def store_finding(
         risk=risk,
         moved_to="",
         formats="",
-        place=place or mapping_signature(bench.context, "policy", E, field),
+        place=place or mapping_signature(bench.context, "policy", Side.EMIAS, field),
         found_at=bench.clock.at,
     )
     bench.database.write_sync(lambda tx: drift.find(tx, item))
@@ -423,7 +427,7 @@ def test_changed_mapping_ends_hold_at_startup(bench: Bench) -> None:
     store_finding(bench, "email", risk="safe", place="another place")
     store_finding(bench, "phone", kind="unknown")
     store_finding(bench, "last_name")
-    doc = {name: value for name, value in bench.remote_doc(E).items() if name != "phone"}
+    doc = {name: value for name, value in bench.remote_doc(Side.EMIAS).items() if name != "phone"}
     bench.context.schema_watch.suspect_refs = {(*POLICY, "phone"): {e}, (*POLICY, "email"): {e}}
 
     def start(tx: Transaction) -> None:

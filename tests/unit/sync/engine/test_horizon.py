@@ -25,7 +25,6 @@ from support.memory.patients import results
 from support.memory.samples import POLICY_NUMBER, document, iso_time
 from support.memory.systems import MemorySystem
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 DAY = 86400
 OTHER_NUMBER = "7752410895000045"
 START = ManualClock().at
@@ -70,8 +69,10 @@ async def findings(env: MemoryEnv, kind: str) -> tuple[int, int]:
 @pytest.mark.parametrize("kind", ["result", "visit", "slot"])
 async def test_old_records_are_not_planned_stored_created_or_audited(tmp_path: Path, kind: str) -> None:
     async with started(tmp_path, ManualClock(), 30) as env:
-        env.emias.put(kind, dated(kind, E, -40, **({"document_id": "old"} if kind == "result" else {})))
-        env.emias.put(kind, dated(kind, E, 1))
+        env.emias.put(
+            kind, dated(kind, Side.EMIAS, -40, **({"document_id": "old"} if kind == "result" else {}))
+        )
+        env.emias.put(kind, dated(kind, Side.EMIAS, 1))
         plan = await plan_migration(env.context, env.database, env.systems, [kind], lambda *_: None)
         assert plan.writes() == {"gosuslugi": 1, "emias": 0}
         await env.synchronize()
@@ -82,7 +83,7 @@ async def test_old_records_are_not_planned_stored_created_or_audited(tmp_path: P
 
 async def test_everything_is_retained_without_a_horizon(tmp_path: Path) -> None:
     async with started(tmp_path, ManualClock(), 0) as env:
-        env.emias.put("result", dated("result", E, -4000))
+        env.emias.put("result", dated("result", Side.EMIAS, -4000))
         await env.synchronize()
         await prune(env)
         assert await env.states("result") == {"level": 1}
@@ -93,13 +94,13 @@ async def test_everything_is_retained_without_a_horizon(tmp_path: Path) -> None:
 async def test_slot_that_ends_while_its_delivery_waits_is_not_created(tmp_path: Path, lost: bool) -> None:
     clock = ManualClock()
     async with started(tmp_path, clock, 0) as env:
-        env.emias.put("slot", dated("slot", E, 1))
+        env.emias.put("slot", dated("slot", Side.EMIAS, 1))
         await env.engine.poll_once()
         if lost:
             env.gosuslugi.drop_requests()
-            await env.engine.deliverers[G].run_until_idle(0.0)
+            await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         clock.at += 2 * DAY
-        await env.engine.deliverers[G].run_until_idle(0.0)
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         assert env.gosuslugi.refs("slot") == []
         assert await env.states("slot") == {"level": 1}
 
@@ -112,7 +113,7 @@ async def test_change_of_a_pruned_record_reaches_its_copy(
 ) -> None:
     clock = ManualClock()
     async with started(tmp_path, clock, 30) as env:
-        ref = env.emias.put(kind, dated(kind, E, 0))
+        ref = env.emias.put(kind, dated(kind, Side.EMIAS, 0))
         await env.synchronize()
         clock.at += 30 * DAY
         await prune(env)
@@ -130,7 +131,7 @@ async def test_change_of_a_pruned_record_reaches_its_copy(
             env.emias.remove(kind, ref)
         else:
             number = OTHER_NUMBER if change == "move" else POLICY_NUMBER
-            env.emias.put(kind, dated(kind, E, -1, policy_number=number), ref)
+            env.emias.put(kind, dated(kind, Side.EMIAS, -1, policy_number=number), ref)
         await env.synchronize()
         writes = [effect.op for effect in env.gosuslugi.written()]
         assert (writes, env.emias.written()) == (["create", "put" if change == "edit" else "delete"], [])
@@ -143,7 +144,7 @@ async def test_change_of_a_pruned_record_reaches_its_copy(
 async def test_moved_record_leaves_the_wrong_patient_without_a_horizon(tmp_path: Path, first: Side) -> None:
     clock = ManualClock()
     async with started(tmp_path, clock, 30) as before:
-        ref = before.emias.put("result", dated("result", E, 0))
+        ref = before.emias.put("result", dated("result", Side.EMIAS, 0))
         await before.synchronize()
         clock.at += 40 * DAY
         await prune(before)
@@ -155,17 +156,19 @@ async def test_moved_record_leaves_the_wrong_patient_without_a_horizon(tmp_path:
             await env.engine.poll_once()
             await env.engine.run_until_idle(0.0)
             clock.at += 10
-        assert [number for _, number in results(env, G)] == [OTHER_NUMBER]
+        assert [number for _, number in results(env, Side.GOSUSLUGI)] == [OTHER_NUMBER]
         assert await env.states("result") == {"level": 1}
 
 
-@pytest.mark.parametrize(("kind", "side"), [("result", E), ("visit", E), ("visit", G)])
+@pytest.mark.parametrize(
+    ("kind", "side"), [("result", Side.EMIAS), ("visit", Side.EMIAS), ("visit", Side.GOSUSLUGI)]
+)
 async def test_pruned_record_that_gets_a_recent_date_finds_its_copy(
     tmp_path: Path, kind: str, side: Side
 ) -> None:
     clock = ManualClock()
     async with started(tmp_path, clock, 30) as env:
-        env.emias.put(kind, dated(kind, E, 0))
+        env.emias.put(kind, dated(kind, Side.EMIAS, 0))
         await env.synchronize()
         clock.at += 40 * DAY
         await prune(env)
@@ -179,10 +182,10 @@ async def test_pruned_record_that_gets_a_recent_date_finds_its_copy(
 
 async def test_skipped_record_that_gets_a_recent_date_is_matched_by_search(tmp_path: Path) -> None:
     async with started(tmp_path, ManualClock(), 30) as env:
-        env.gosuslugi.put("result", dated("result", G, -40))
-        ref = env.emias.put("result", dated("result", E, -40))
+        env.gosuslugi.put("result", dated("result", Side.GOSUSLUGI, -40))
+        ref = env.emias.put("result", dated("result", Side.EMIAS, -40))
         await env.synchronize()
-        env.emias.put("result", dated("result", E, -1), ref)
+        env.emias.put("result", dated("result", Side.EMIAS, -1), ref)
         await env.synchronize()
         assert [effect.op for effect in env.gosuslugi.written()] == ["put"]
 
@@ -193,8 +196,8 @@ async def test_longer_horizon_migrates_skipped_records_and_pairs_pruned_ones(
 ) -> None:
     clock = ManualClock()
     async with started(tmp_path, clock, 30) as before:
-        before.emias.put("result", dated("result", E, -100, document_id="skipped"))
-        before.emias.put("result", dated("result", E, 0, document_id="pruned"))
+        before.emias.put("result", dated("result", Side.EMIAS, -100, document_id="skipped"))
+        before.emias.put("result", dated("result", Side.EMIAS, 0, document_id="pruned"))
         await before.synchronize()
         clock.at += 40 * DAY
         await prune(before)
@@ -219,13 +222,13 @@ async def test_visit_that_is_stored_only_locally_survives_a_longer_horizon(tmp_p
         await env.synchronize()
         assert await env.states("visit") == {"level": 1}
         assert await env.database.read(pairs.ids_unread) == []
-        assert await env.systems[G].read("visit", booking) is not None
+        assert await env.systems[Side.GOSUSLUGI].read("visit", booking) is not None
 
 
 async def test_copy_from_a_previous_channel_is_not_restored_as_unread(tmp_path: Path) -> None:
     clock = ManualClock()
     async with started(tmp_path, clock, 30) as before:
-        before.emias.put("visit", dated("visit", E, 0))
+        before.emias.put("visit", dated("visit", Side.EMIAS, 0))
         await before.synchronize()
         clock.at += 40 * DAY
         await prune(before)
@@ -240,7 +243,7 @@ async def test_new_horizon_prunes_existing_pairs(tmp_path: Path) -> None:
     clock = ManualClock()
     async with started(tmp_path, clock, 0) as before:
         for age in (-100, -10):
-            before.emias.put("result", dated("result", E, age, document_id=f"doc{age}"))
+            before.emias.put("result", dated("result", Side.EMIAS, age, document_id=f"doc{age}"))
         await before.synchronize()
     async with started(tmp_path, clock, 30, before) as env:
         await prune(env)
@@ -251,7 +254,7 @@ async def test_new_horizon_prunes_existing_pairs(tmp_path: Path) -> None:
 async def test_records_of_unlinked_patients_are_pruned(tmp_path: Path) -> None:
     clock = ManualClock()
     async with started(tmp_path, clock, 30) as env:
-        env.emias.put("result", dated("result", E, 0, policy_number="7756410834100004"))
+        env.emias.put("result", dated("result", Side.EMIAS, 0, policy_number="7756410834100004"))
         await env.synchronize()
         assert await env.states("result") == {"no_consent": 1}
         clock.at += 40 * DAY
@@ -263,12 +266,12 @@ async def test_pair_that_waits_for_an_operator_is_pruned_only_afterward(tmp_path
     clock = ManualClock()
     async with started(tmp_path, clock, 30) as env:
         env.gosuslugi.reject_writes("result")
-        ref = env.emias.put("result", dated("result", E, 0))
+        ref = env.emias.put("result", dated("result", Side.EMIAS, 0))
         await env.synchronize()
         clock.at += 40 * DAY
         await prune(env)
         assert await env.states("result") == {"refused": 1}
-        env.emias.put("result", dated("result", E, -1), ref)
+        env.emias.put("result", dated("result", Side.EMIAS, -1), ref)
         await env.synchronize()
         clock.at += horizon.RETRY_DAYS * DAY
         await prune(env)

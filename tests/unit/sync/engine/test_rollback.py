@@ -43,8 +43,6 @@ from support.memory.patients import (
 )
 from support.memory.systems import MemorySystem, both_systems
 
-G, E = BOTH
-
 
 class Machine:
     """A directory in which medmost is started and stopped, with a backup taken after the first run."""
@@ -85,7 +83,7 @@ async def test_restarts_trigger_no_stop(machine: Machine) -> None:
     await machine.prepare()
     for hour in (9, 10):
         async with machine.run() as env:
-            env.gosuslugi.put("visit", visit(G, ANNA, hour))
+            env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, hour))
             await env.synchronize()
             assert await stops(env) == []
 
@@ -99,19 +97,23 @@ async def test_rollback_stops_sending_and_reuses_no_identifier(
 ) -> None:
     await machine.prepare()
     async with machine.run() as env:
-        env.gosuslugi.put("visit", visit(G, ANNA, 10))
+        env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 10))
         await env.synchronize()
     restore(machine)
     async with machine.run() as env:
-        env.gosuslugi.put("visit", visit(G, BORIS, 11))
+        env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, BORIS, 11))
         await env.synchronize()
         assert await stops(env) == [("MM-BRAKE-ROLLBACK", evidence)]
-        assert visits(env, E) == [(ANNA, 10, "booked")]
+        assert visits(env, Side.EMIAS) == [(ANNA, 10, "booked")]
         events = await env.database.read(lambda tx: tx.execute("SELECT event, code FROM event").fetchall())
         assert ("brake", "MM-BRAKE-ROLLBACK") in events
         await release_stops(env)
         await env.synchronize()
-        assert visits(env, E) == visits(env, G) == [(ANNA, 10, "booked"), (BORIS, 11, "booked")]
+        assert (
+            visits(env, Side.EMIAS)
+            == visits(env, Side.GOSUSLUGI)
+            == [(ANNA, 10, "booked"), (BORIS, 11, "booked")]
+        )
         assert len({write.key for write in env.emias.written("visit")}) == 2
     async with machine.run() as env:
         await env.synchronize()
@@ -132,7 +134,7 @@ async def test_recreated_record_gets_new_idempotency_key(machine: Machine) -> No
         await release_stops(env)
         await env.synchronize()
         await delete_copy(env)
-        assert results(env, G) == [("old", ANNA)]
+        assert results(env, Side.GOSUSLUGI) == [("old", ANNA)]
         assert len({write.key for write in env.gosuslugi.written("result")}) == 4
 
 
@@ -149,7 +151,7 @@ async def test_withdrawal_survives_rollback(machine: Machine) -> None:
         env.emias.put("result", result(VERA, "withdrawn"))
         env.emias.put("result", result(BORIS, "linked"))
         await env.synchronize()
-        assert results(env, G) == [("linked", BORIS), ("old", ANNA)]
+        assert results(env, Side.GOSUSLUGI) == [("linked", BORIS), ("old", ANNA)]
 
 
 @pytest.mark.parametrize("people", [False, True], ids=["shared key", "patient keys"])
@@ -167,7 +169,7 @@ async def test_erasure_survives_rollback(machine: Machine, people: bool) -> None
         await env.synchronize()
         index = links.patient_index(env.context.cipher, ANNA)
         assert await env.database.read(lambda tx: erasure.pairs_of(tx, [index])) == {}
-        assert results(env, G) == [("old", ANNA)]
+        assert results(env, Side.GOSUSLUGI) == [("old", ANNA)]
 
 
 async def test_restore_by_operator_triggers_no_stop(machine: Machine) -> None:
@@ -183,10 +185,10 @@ async def test_restore_by_operator_triggers_no_stop(machine: Machine) -> None:
 
 async def back_up_with_a_visit(machine: Machine) -> str:
     """Synchronize a visit, take the backup, and return the ID of the visit's copy at Gosuslugi."""
-    machine.systems[G].now = lambda: datetime.now(UTC)
-    machine.systems[E].put("visit", visit(E, ANNA, 9))
+    machine.systems[Side.GOSUSLUGI].now = lambda: datetime.now(UTC)
+    machine.systems[Side.EMIAS].put("visit", visit(Side.EMIAS, ANNA, 9))
     await machine.prepare()
-    (copy,) = machine.systems[G].refs("visit")
+    (copy,) = machine.systems[Side.GOSUSLUGI].refs("visit")
     return copy
 
 
@@ -197,7 +199,7 @@ async def ingest(env: MemoryEnv, observations: list[Observation]) -> None:
 
 def mark_for_recreation(tx, env: MemoryEnv, copy: str) -> None:
     work = UnitOfWork(tx, env.context, "test")
-    row = work.rows[work.alias("visit", G, copy)[0]]
+    row = work.rows[work.alias("visit", Side.GOSUSLUGI, copy)[0]]
     row.pair.gosuslugi.must_recreate = True
     replan(work, row)
     work.save()
@@ -206,15 +208,15 @@ def mark_for_recreation(tx, env: MemoryEnv, copy: str) -> None:
 async def replace_copy(env: MemoryEnv, copy: str, *, recreated: bool) -> None:
     """Let medmost delete a copy as in a swap, after which the clinic moves the visit back."""
     (ref,) = env.emias.refs("visit")
-    env.emias.put("visit", visit(E, ANNA, 10), ref)
-    await env.engine.pollers[E].poll_once("visit")
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 10), ref)
+    await env.engine.pollers[Side.EMIAS].poll_once("visit")
     await env.database.write(lambda tx: mark_for_recreation(tx, env, copy))
     if not recreated:
         env.gosuslugi.reject_writes("visit", "slot_taken", when=lambda doc: "10:00" in doc["Начало приёма"])
-    await env.engine.deliverers[G].run_until_idle(0.0)
+    await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
     assert [write.op for write in env.gosuslugi.written("visit")][1] == "delete"
     assert len(env.gosuslugi.refs("visit")) == recreated
-    env.emias.put("visit", visit(E, ANNA, 9), ref)
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9), ref)
 
 
 @pytest.mark.parametrize("winner", BOTH)
@@ -227,7 +229,10 @@ async def test_own_delete_that_a_rollback_lost_needs_a_decision(machine: Machine
         await env.synchronize()
         await release_stops(env)
         await env.synchronize()
-        assert (visits(env, E), await env.states("visit")) == ([(ANNA, 9, "booked")], {"conflict": 1})
+        assert (visits(env, Side.EMIAS), await env.states("visit")) == (
+            [(ANNA, 9, "booked")],
+            {"conflict": 1},
+        )
 
         (conflict,) = await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher))
         app: Any = SimpleNamespace(
@@ -239,7 +244,11 @@ async def test_own_delete_that_a_rollback_lost_needs_a_decision(machine: Machine
         assert (await show_conflict(app, ShowConflict(id=conflict.id))).before_rollback
         await resolve_conflict(app, ResolveConflict(id=conflict.id, take=winner.value))
         await env.synchronize()
-        assert visits(env, G) == visits(env, E) == ([(ANNA, 9, "booked")] if winner is E else [])
+        assert (
+            visits(env, Side.GOSUSLUGI)
+            == visits(env, Side.EMIAS)
+            == ([(ANNA, 9, "booked")] if winner is Side.EMIAS else [])
+        )
 
 
 @pytest.mark.parametrize("same_page", [True, False])
@@ -249,9 +258,9 @@ async def test_pending_own_delete_needs_a_decision_once_a_restored_snapshot_is_d
     copy = await back_up_with_a_visit(machine)
     async with machine.run() as env:
         await replace_copy(env, copy, recreated=False)
-        other = env.emias.put("visit", visit(E, BORIS, 12))
+        other = env.emias.put("visit", visit(Side.EMIAS, BORIS, 12))
         await ingest(env, [env.emias.observation("visit", other)])
-        await env.engine.deliverers[G].run_until_idle(0.0)
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         (evidence,) = env.gosuslugi.refs("visit")
     machine.restore_snapshot()
     async with machine.run() as env:
@@ -262,7 +271,7 @@ async def test_pending_own_delete_needs_a_decision_once_a_restored_snapshot_is_d
         assert await stops(env) == [("MM-BRAKE-ROLLBACK", "origin:unknown")]
         await release_stops(env)
         await env.synchronize()
-        assert visits(env, E) == [(ANNA, 9, "booked"), (BORIS, 12, "booked")]
+        assert visits(env, Side.EMIAS) == [(ANNA, 9, "booked"), (BORIS, 12, "booked")]
         assert await env.states("visit") == {"conflict": 1, "level": 1}
 
 
@@ -276,10 +285,10 @@ async def test_cancellation_of_a_recreated_copy_is_propagated_after_a_rollback(m
         await ingest(env, [env.gosuslugi.observation("visit", copy)])
         assert await env.states("visit") == {"conflict": 1}
         (new_copy,) = env.gosuslugi.refs("visit")
-        env.gosuslugi.put("visit", visit(G, ANNA, 9, "cancelled"), new_copy)
+        env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 9, "cancelled"), new_copy)
         await release_stops(env)
         await env.synchronize()
-        assert visits(env, G) == visits(env, E) == [(ANNA, 9, "cancelled")]
+        assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(ANNA, 9, "cancelled")]
 
 
 async def test_copy_that_was_recreated_before_a_rollback_needs_no_decision(machine: Machine) -> None:
@@ -292,7 +301,7 @@ async def test_copy_that_was_recreated_before_a_rollback_needs_no_decision(machi
         await env.synchronize()
         await release_stops(env)
         await env.synchronize()
-        assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked")]
+        assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(ANNA, 9, "booked")]
         assert await env.states("visit") == {"level": 1}
 
 
@@ -312,7 +321,7 @@ async def test_deletion_after_a_recovery_is_propagated(
         tombstone = env.gosuslugi.observation("visit", copy)
         await ingest(env, [tombstone if dated else msgspec.structs.replace(tombstone, stamp=None)])
         await env.synchronize()
-        assert visits(env, E) == ([] if propagated else [(ANNA, 9, "booked")])
+        assert visits(env, Side.EMIAS) == ([] if propagated else [(ANNA, 9, "booked")])
 
 
 async def deliver_without_polling(env: MemoryEnv, side: Side) -> None:
@@ -321,7 +330,9 @@ async def deliver_without_polling(env: MemoryEnv, side: Side) -> None:
 
 
 def conclusions(env: MemoryEnv) -> list[str]:
-    return [without_correction_mark(fields["conclusion"]) for fields in records(env, G, "result")]
+    return [
+        without_correction_mark(fields["conclusion"]) for fields in records(env, Side.GOSUSLUGI, "result")
+    ]
 
 
 async def test_corrected_result_is_not_reverted_before_its_source_is_read_again(machine: Machine) -> None:
@@ -332,55 +343,55 @@ async def test_corrected_result_is_not_reverted_before_its_source_is_read_again(
         await env.synchronize()
     machine.restore_file()
     async with machine.run() as env:
-        await env.engine.pollers[G].poll_once("result")
-        await deliver_without_polling(env, G)
+        await env.engine.pollers[Side.GOSUSLUGI].poll_once("result")
+        await deliver_without_polling(env, Side.GOSUSLUGI)
         assert conclusions(env) == ["corrected"]
         await env.synchronize()
         assert (conclusions(env), await env.states("result")) == (["corrected"], {"level": 1})
 
 
 async def test_replaced_booking_is_not_booked_again_after_a_rollback(machine: Machine) -> None:
-    booking = machine.systems[G].put("visit", visit(G, ANNA, 9))
+    booking = machine.systems[Side.GOSUSLUGI].put("visit", visit(Side.GOSUSLUGI, ANNA, 9))
     await machine.prepare()
     async with machine.run() as env:
         (ref,) = env.emias.refs("visit")
-        env.emias.put("visit", visit(E, ANNA, 10), ref)
-        await env.engine.pollers[E].poll_once("visit")
+        env.emias.put("visit", visit(Side.EMIAS, ANNA, 10), ref)
+        await env.engine.pollers[Side.EMIAS].poll_once("visit")
         await env.database.write(lambda tx: mark_for_recreation(tx, env, booking))
         await env.synchronize()
         (copy,) = env.gosuslugi.refs("visit")
         assert copy != booking
     machine.restore_file()
     async with machine.run() as env:
-        await env.engine.pollers[E].poll_once("visit")
+        await env.engine.pollers[Side.EMIAS].poll_once("visit")
         await ingest(env, [env.gosuslugi.observation("visit", copy)])
-        await deliver_without_polling(env, E)
+        await deliver_without_polling(env, Side.EMIAS)
         await env.synchronize()
-        assert visits(env, E) == visits(env, G) == [(ANNA, 10, "booked")]
+        assert visits(env, Side.EMIAS) == visits(env, Side.GOSUSLUGI) == [(ANNA, 10, "booked")]
 
 
 async def test_pending_write_is_sent_once_its_source_is_read_again(machine: Machine) -> None:
     await back_up_with_a_visit(machine)
     async with machine.run() as env:
         (ref,) = env.emias.refs("visit")
-        env.emias.put("visit", visit(E, ANNA, 10), ref)
-        await env.engine.pollers[E].poll_once("visit")
+        env.emias.put("visit", visit(Side.EMIAS, ANNA, 10), ref)
+        await env.engine.pollers[Side.EMIAS].poll_once("visit")
         await env.database.write(lambda tx: recover(tx, env.context, machine.files))
-        await deliver_without_polling(env, G)
-        assert visits(env, G) == [(ANNA, 9, "booked")]
-        await env.engine.pollers[E].poll_once("visit")
-        await deliver_without_polling(env, G)
-        assert visits(env, G) == [(ANNA, 10, "booked")]
+        await deliver_without_polling(env, Side.GOSUSLUGI)
+        assert visits(env, Side.GOSUSLUGI) == [(ANNA, 9, "booked")]
+        await env.engine.pollers[Side.EMIAS].poll_once("visit")
+        await deliver_without_polling(env, Side.GOSUSLUGI)
+        assert visits(env, Side.GOSUSLUGI) == [(ANNA, 10, "booked")]
 
 
 async def test_new_cancellation_does_not_wait_for_the_poll_after_a_rollback(machine: Machine) -> None:
     copy = await back_up_with_a_visit(machine)
     async with machine.run() as env:
         await env.database.write(lambda tx: recover(tx, env.context, machine.files))
-        env.gosuslugi.put("visit", visit(G, ANNA, 9, "cancelled"), copy)
+        env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 9, "cancelled"), copy)
         await ingest(env, [env.gosuslugi.observation("visit", copy)])
-        await deliver_without_polling(env, E)
-        assert visits(env, E) == [(ANNA, 9, "cancelled")]
+        await deliver_without_polling(env, Side.EMIAS)
+        assert visits(env, Side.EMIAS) == [(ANNA, 9, "cancelled")]
 
 
 async def test_clock_set_back_after_a_recovery_delays_no_write(machine: Machine) -> None:
@@ -390,9 +401,9 @@ async def test_clock_set_back_after_a_recovery_delays_no_write(machine: Machine)
         await env.database.write(lambda tx: recover(tx, env.context, machine.files))
         env.context.clock.skipped_seconds -= 3600
         (ref,) = env.emias.refs("visit")
-        env.emias.put("visit", visit(E, ANNA, 10), ref)
+        env.emias.put("visit", visit(Side.EMIAS, ANNA, 10), ref)
         await env.synchronize()
-        assert visits(env, G) == [(ANNA, 10, "booked")]
+        assert visits(env, Side.GOSUSLUGI) == [(ANNA, 10, "booked")]
 
 
 async def test_wrong_patients_copy_is_deleted_before_the_poll_after_a_rollback(machine: Machine) -> None:
@@ -400,10 +411,10 @@ async def test_wrong_patients_copy_is_deleted_before_the_poll_after_a_rollback(m
     async with machine.run() as env:
         (ref,) = env.emias.refs("result")
         env.emias.put("result", result(BORIS, "old"), ref)
-        await env.engine.pollers[E].poll_once("result")
+        await env.engine.pollers[Side.EMIAS].poll_once("result")
         await env.database.write(lambda tx: recover(tx, env.context, machine.files))
-        await deliver_without_polling(env, G)
-        assert results(env, G) == []
+        await deliver_without_polling(env, Side.GOSUSLUGI)
+        assert results(env, Side.GOSUSLUGI) == []
 
 
 @pytest.mark.parametrize("restore", [Machine.restore_file, Machine.restore_snapshot])
@@ -411,16 +422,16 @@ async def test_wrong_patients_copy_is_deleted_before_the_poll_after_a_rollback(m
 async def test_copy_from_the_lost_period_is_rejected_only_if_the_clinic_lacks_it(machine, restore, hour):
     await machine.prepare()
     async with machine.run() as env:
-        ref = env.emias.put("visit", visit(E, ANNA, 9))
+        ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
         await env.synchronize()
-    machine.systems[E].put("visit", visit(E, ANNA, hour), ref)
+    machine.systems[Side.EMIAS].put("visit", visit(Side.EMIAS, ANNA, hour), ref)
     restore(machine)
     async with machine.run() as env:
-        await env.engine.pollers[G].poll_once("visit")
-        await deliver_without_polling(env, G)
-        assert visits(env, G) == [(ANNA, 9, "booked")]
+        await env.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
+        await deliver_without_polling(env, Side.GOSUSLUGI)
+        assert visits(env, Side.GOSUSLUGI) == [(ANNA, 9, "booked")]
         await env.synchronize()
         await env.database.write(lambda tx: tx.execute("UPDATE delivery SET not_before = 0"))
         await env.synchronize()
-        assert visits(env, E) == [(ANNA, hour, "booked")]
-        assert visits(env, G) == [(ANNA, 9, "rejected")] * (hour != 9) + visits(env, E)
+        assert visits(env, Side.EMIAS) == [(ANNA, hour, "booked")]
+        assert visits(env, Side.GOSUSLUGI) == [(ANNA, 9, "rejected")] * (hour != 9) + visits(env, Side.EMIAS)

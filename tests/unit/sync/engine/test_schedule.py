@@ -31,8 +31,6 @@ from medmost.systems.contract import Cursor, Page
 from support.clocks import ManualClock
 from support.memory.app import MemoryEnv, mappings, memory_env
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
-
 
 def schedule(poll_interval: PollInterval | None = None) -> tuple[PollSchedule, ManualClock]:
     clock = ManualClock()
@@ -54,24 +52,26 @@ def test_interval_increases_under_load_and_recovers() -> None:
     scheduler, _ = schedule()
     intervals = []
     for error in [None, limited(), limited(), limited(), limited(), *[None] * 11]:
-        scheduler.reschedule(E, "policy", error, False)
-        intervals.append(scheduler.intervals[E, "policy"])
+        scheduler.reschedule(Side.EMIAS, "policy", error, False)
+        intervals.append(scheduler.intervals[Side.EMIAS, "policy"])
     assert intervals[:5] == [300, 450, 675, 900, 900]
     assert intervals[5:] == [840, 780, 720, 660, 600, 540, 480, 420, 360, 300, 300]
 
 
 def test_failed_calls_for_any_kind_increase_interval() -> None:
     scheduler, _ = schedule()
-    scheduler.reschedule(E, "policy", None, False)
-    scheduler.reschedule(E, "policy", None, True)
-    assert scheduler.intervals[E, "policy"] == 450
+    scheduler.reschedule(Side.EMIAS, "policy", None, False)
+    scheduler.reschedule(Side.EMIAS, "policy", None, True)
+    assert scheduler.intervals[Side.EMIAS, "policy"] == 450
 
 
 def test_outage_does_not_change_interval() -> None:
     scheduler, _ = schedule()
-    scheduler.reschedule(E, "policy", None, False)
-    scheduler.reschedule(E, "policy", Transient("MM-SYS-UNREACHABLE", "нет", "no", arrived=False), False)
-    assert scheduler.intervals[E, "policy"] == 300
+    scheduler.reschedule(Side.EMIAS, "policy", None, False)
+    scheduler.reschedule(
+        Side.EMIAS, "policy", Transient("MM-SYS-UNREACHABLE", "нет", "no", arrived=False), False
+    )
+    assert scheduler.intervals[Side.EMIAS, "policy"] == 300
 
 
 @given(poll_results=st.lists(st.sampled_from([None, limited(), limited(30.0), "slow"]), max_size=60))
@@ -79,31 +79,31 @@ def test_polling_interval_stays_between_5_and_15_minutes(poll_results: list[Any]
     scheduler, clock = schedule()
     for item in poll_results:
         error: MedmostError | None = None if item == "slow" else item
-        scheduler.reschedule(E, "policy", error, item == "slow")
-        pause = scheduler.next_poll[E, "policy"] - clock.at
+        scheduler.reschedule(Side.EMIAS, "policy", error, item == "slow")
+        pause = scheduler.next_poll[Side.EMIAS, "policy"] - clock.at
         assert 300 <= pause <= 900
         clock.at += pause
 
 
 def test_retry_after_takes_precedence() -> None:
     scheduler, clock = schedule()
-    scheduler.reschedule(E, "policy", limited(2000.0), False)
-    assert 2000 <= scheduler.next_poll[E, "policy"] - clock.at <= 2200
+    scheduler.reschedule(Side.EMIAS, "policy", limited(2000.0), False)
+    assert 2000 <= scheduler.next_poll[Side.EMIAS, "policy"] - clock.at <= 2200
 
 
 def test_fixed_interval_stays_fixed() -> None:
     scheduler, _ = schedule(PollInterval(60, 60))
     for error in (None, limited(), None):
-        scheduler.reschedule(E, "policy", error, False)
-        assert scheduler.intervals[E, "policy"] == 60
+        scheduler.reschedule(Side.EMIAS, "policy", error, False)
+        assert scheduler.intervals[Side.EMIAS, "policy"] == 60
 
 
 def test_clock_set_back_does_not_delay_poll() -> None:
     scheduler, clock = schedule()
-    scheduler.reschedule(E, "policy", None, False)
-    assert "policy" not in scheduler.due(E)
+    scheduler.reschedule(Side.EMIAS, "policy", None, False)
+    assert "policy" not in scheduler.due(Side.EMIAS)
     clock.at -= 86_400
-    assert "policy" in scheduler.due(E)
+    assert "policy" in scheduler.due(Side.EMIAS)
 
 
 def test_every_kind_is_polled_despite_frequent_restarts() -> None:
@@ -111,14 +111,16 @@ def test_every_kind_is_polled_despite_frequent_restarts() -> None:
     read: list[str] = []
     for _ in range(4):
         scheduler, clock = schedule()
-        read += scheduler.due(E, {("emias", kind): clock.at + at for at, kind in enumerate(read)})[:2]
+        read += scheduler.due(Side.EMIAS, {("emias", kind): clock.at + at for at, kind in enumerate(read)})[
+            :2
+        ]
     assert read == list(scheduler.context.mappings)
 
 
 def test_invalid_page_is_retried_soon() -> None:
     scheduler, clock = schedule()
-    scheduler.reschedule(E, "policy", Transient("MM-SYS-PAGE", "не то", "not it"), False)
-    assert scheduler.next_poll[E, "policy"] - clock.at <= 5
+    scheduler.reschedule(Side.EMIAS, "policy", Transient("MM-SYS-PAGE", "не то", "not it"), False)
+    assert scheduler.next_poll[Side.EMIAS, "policy"] - clock.at <= 5
 
 
 @pytest.mark.parametrize("code", ["MM-SYS-PAGE", "MM-SYS-DOWN", "MM-SYS-REFUSED", "MM-SYS-DENIED"])
@@ -126,23 +128,23 @@ def test_failing_list_is_retried_with_backoff(code: str) -> None:
     scheduler, clock = schedule(PollInterval(300, 300))
     pauses = []
     for _ in range(8):
-        scheduler.reschedule(E, "policy", MedmostError(code, "не то", "not it"), False)
-        pauses.append(scheduler.next_poll[E, "policy"] - clock.at)
+        scheduler.reschedule(Side.EMIAS, "policy", MedmostError(code, "не то", "not it"), False)
+        pauses.append(scheduler.next_poll[Side.EMIAS, "policy"] - clock.at)
     assert pauses == [5, 10, 20, 40, 80, 160, 300, 300]
-    scheduler.reschedule(E, "policy", None, False)
-    scheduler.reschedule(E, "policy", MedmostError(code, "не то", "not it"), False)
-    assert scheduler.next_poll[E, "policy"] - clock.at == 5
+    scheduler.reschedule(Side.EMIAS, "policy", None, False)
+    scheduler.reschedule(Side.EMIAS, "policy", MedmostError(code, "не то", "not it"), False)
+    assert scheduler.next_poll[Side.EMIAS, "policy"] - clock.at == 5
 
 
 def test_end_of_outage_does_not_restart_failed_poll() -> None:
     scheduler, _ = schedule()
     down = Transient("MM-SYS-DOWN", "ошибка", "it failed")
     for kind in scheduler.context.mappings:
-        scheduler.reschedule(E, kind, None, False)
-    scheduler.reschedule(E, "visit", down, False)
-    scheduler.reschedule(E, "policy", down, False, reachable=False)
-    scheduler.after_outage(E)
-    assert set(scheduler.due(E)) == set(scheduler.context.mappings) - {"visit"}
+        scheduler.reschedule(Side.EMIAS, kind, None, False)
+    scheduler.reschedule(Side.EMIAS, "visit", down, False)
+    scheduler.reschedule(Side.EMIAS, "policy", down, False, reachable=False)
+    scheduler.after_outage(Side.EMIAS)
+    assert set(scheduler.due(Side.EMIAS)) == set(scheduler.context.mappings) - {"visit"}
 
 
 async def test_one_of_many_processes_holds_polling_lease(tmp_path: Path) -> None:
@@ -198,7 +200,7 @@ async def test_long_polling_cycle_renews_its_lease(tmp_path: Path) -> None:
     async with slow_pages(tmp_path, clock, each=LEASE_SECONDS - 1) as env:
         rival = ContendedLease(env, clock)
         assert await rival.own.is_leader()
-        poll_result = await env.engine.pollers[E].poll_once("policy", leadership=rival)
+        poll_result = await env.engine.pollers[Side.EMIAS].poll_once("policy", leadership=rival)
         assert (poll_result.read, poll_result.lease_lost) == (5, False)
         assert rival.denied == [True] * 5
 
@@ -208,10 +210,10 @@ async def test_poller_stops_after_losing_lease(tmp_path: Path) -> None:
     async with slow_pages(tmp_path, clock, each=1.0) as env:
         rival = ContendedLease(env, clock, silence=LEASE_SECONDS)
         assert await rival.own.is_leader()
-        poll_result = await env.engine.pollers[E].poll_once("policy", leadership=rival)
+        poll_result = await env.engine.pollers[Side.EMIAS].poll_once("policy", leadership=rival)
         assert (rival.denied, poll_result.read, poll_result.lease_lost) == ([True, False], 1, True)
         clock.at += 61
-        rest = await env.engine.pollers[E].poll_once("policy")
+        rest = await env.engine.pollers[Side.EMIAS].poll_once("policy")
         assert (rest.lease_lost, len(env.emias.refs("policy"))) == (False, 5)
         assert await env.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM pair").fetchone()) == (5,)
 
@@ -230,7 +232,7 @@ async def test_page_read_after_lease_expiry_is_not_stored(tmp_path: Path) -> Non
         before = await env.database.read(all_rows)
         leader = SuspendedLeader(env.context.clock, env.context.writer, env.database, "poll.emias")
         assert await Leader.is_leader(leader)
-        poll_result = await env.engine.pollers[E].poll_once("policy", leadership=leader)
+        poll_result = await env.engine.pollers[Side.EMIAS].poll_once("policy", leadership=leader)
         assert (poll_result.read, poll_result.lease_lost) == (0, True)
         assert await env.database.read(all_rows) == before
 
@@ -253,7 +255,7 @@ async def test_page_from_previous_lease_term_is_not_stored(tmp_path: Path) -> No
                 yield page
 
         env.emias.changes = stopped  # type: ignore[method-assign]  # advances the clock for each page
-        poll_result = await env.engine.pollers[E].poll_once("policy", leadership=leader.term())
+        poll_result = await env.engine.pollers[Side.EMIAS].poll_once("policy", leadership=leader.term())
         assert (poll_result.read, poll_result.lease_lost) == (0, True)
         assert await leader.is_leader()
 
@@ -310,7 +312,7 @@ async def test_unavailable_system_is_not_reported_as_stale(tmp_path: Path) -> No
     async with memory_env(tmp_path, clock=clock) as env:
         fresh = Freshness(env.context, env.database, PollInterval())
         clock.at += 10_000
-        await fresh.check({G: None, E: clock.at - 60})
+        await fresh.check({Side.GOSUSLUGI: None, Side.EMIAS: clock.at - 60})
         assert not fresh.stale
 
 
@@ -368,7 +370,7 @@ def test_invalid_window_is_rejected(text: str) -> None:
 async def test_planned_work_is_not_reported_as_outage(tmp_path: Path) -> None:
     """Nothing is sent and no alert is raised. Pending deliveries resume automatically afterward."""
     clock = ManualClock(at("2026-11-23 02:30"))
-    windows = {G: (Window(None, 120, 120),)}
+    windows = {Side.GOSUSLUGI: (Window(None, 120, 120),)}
     async with memory_env(
         tmp_path,
         clock=clock,
@@ -380,8 +382,8 @@ async def test_planned_work_is_not_reported_as_outage(tmp_path: Path) -> None:
         env.gosuslugi.start_outage()
         stop = asyncio.Event()
         running = asyncio.create_task(env.engine.run(stop))
-        env.emias.put("policy", mappings()["policy"].write(E, example, None))
-        env.engine.poll_now(E)
+        env.emias.put("policy", mappings()["policy"].write(Side.EMIAS, example, None))
+        env.engine.poll_now(Side.EMIAS)
         async with asyncio.timeout(20):
             while not (await env.database.read(deliveries.pending))["due"]:
                 await asyncio.sleep(0.02)

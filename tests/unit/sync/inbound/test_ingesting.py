@@ -35,7 +35,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.stepped.systems import Behavior
 from support.stepped.users import UNLINKED_PATIENT
 from support.stepped.world import CIPHER
-from unit.sync.test_exchange_rules import LOST, NUMBER, Bench, E, G
+from unit.sync.test_exchange_rules import LOST, NUMBER, Bench
 
 
 @pytest.fixture
@@ -61,7 +61,7 @@ def visit(bench: Bench, side: Side, ref: str, patient: str = NUMBER, **fields: A
 
 # ---------------------------------------------------------------- changes
 def test_only_pages_with_changes_are_journaled(bench: Bench) -> None:
-    observation = bench.systems[G].observation("policy", bench.enter(G))
+    observation = bench.systems[Side.GOSUSLUGI].observation("policy", bench.enter(Side.GOSUSLUGI))
     for _ in range(2):
         bench.receive(observation)
     (entry,) = bench.database.read_sync(lambda tx: journal.newest(tx, act="test"))
@@ -71,7 +71,7 @@ def test_only_pages_with_changes_are_journaled(bench: Bench) -> None:
 
 def test_cursor_commits_with_its_page(bench: Bench) -> None:
     """rule: cursor-with-page"""
-    page, cursor = [visit(bench, E, "1")], ("emias", "visit", {"after": "1"})
+    page, cursor = [visit(bench, Side.EMIAS, "1")], ("emias", "visit", {"after": "1"})
     bench.database.write_sync(
         lambda tx: ingest_list_page(tx, bench.context, page, action="poll", cursor=cursor)
     )
@@ -97,7 +97,7 @@ def test_delivery_uses_correlation_id_of_record_or_page(bench: Bench) -> None:
     ids = []
     for number, own in ((NUMBER, "own"), ("7756410834100001", "")):
         observation = bench.context.map_observation(
-            bench.systems[G].observation("policy", bench.enter(G, number))
+            bench.systems[Side.GOSUSLUGI].observation("policy", bench.enter(Side.GOSUSLUGI, number))
         )
         observation.correlation = own
         bench.database.write_sync(
@@ -118,15 +118,20 @@ def test_only_a_sample_of_unchanged_records_is_mapped(bench: Bench, case: str, m
     """All records are mapped if one is invalid, or while a field is held (rule: held-field)."""
     policy = bench.context.mappings["policy"]
     docs = [
-        bench.users.document("policy", G, bench.users.new_fields("policy", f"77564108341{number:05}"))
+        bench.users.document(
+            "policy", Side.GOSUSLUGI, bench.users.new_fields("policy", f"77564108341{number:05}")
+        )
         for number in range(40)
     ]
     page = [
-        Observation(side=G, kind="policy", ref=str(at), version=1, doc=doc) for at, doc in enumerate(docs)
+        Observation(side=Side.GOSUSLUGI, kind="policy", ref=str(at), version=1, doc=doc)
+        for at, doc in enumerate(docs)
     ]
     copies = [
         msgspec.structs.replace(
-            item, side=E, doc=policy.write(E, policy.read(G, item.doc or {}).fields, None)
+            item,
+            side=Side.EMIAS,
+            doc=policy.write(Side.EMIAS, policy.read(Side.GOSUSLUGI, item.doc or {}).fields, None),
         )
         for item in page
     ]
@@ -139,7 +144,7 @@ def test_only_a_sample_of_unchanged_records_is_mapped(bench: Bench, case: str, m
     if case == "a record maps differently":
         page[0] = msgspec.structs.replace(page[0], doc=docs[0] | {"Дата рождения": "вчера"})
     elif case == "a field is held":
-        bench.context.schema_watch.hold((G, "policy"), "phone")
+        bench.context.schema_watch.hold((Side.GOSUSLUGI, "policy"), "phone")
     known: dict[int, Any] = {}
     bench.database.write_sync(
         lambda tx: ingest_list_page(tx, bench.context, page, action="poll", mapped=known)
@@ -152,9 +157,9 @@ def test_silent_change_is_ingested_only_during_repair(bench: Bench, state: str) 
     """After a manual edit of its database, a system returns different values with the same version."""
     g, e = bench.synced_policy()
     if state == "behind":
-        bench.edit(E, e, "name", "Петрова")
-        bench.poll_policies(E)
-    observation = bench.systems[G].observation("policy", g)
+        bench.edit(Side.EMIAS, e, "name", "Петрова")
+        bench.poll_policies(Side.EMIAS)
+    observation = bench.systems[Side.GOSUSLUGI].observation("policy", g)
     silent = msgspec.structs.replace(
         observation, doc={**(observation.doc or {}), "Телефон": "+7(910)7777777"}
     )
@@ -166,7 +171,7 @@ def test_silent_change_is_ingested_only_during_repair(bench: Bench, state: str) 
 
 def test_record_that_becomes_valid_is_ingested(bench: Bench) -> None:
     """This happens after a mapping is corrected, although the record itself is unchanged."""
-    observation = bench.systems[G].observation("policy", bench.enter(G))
+    observation = bench.systems[Side.GOSUSLUGI].observation("policy", bench.enter(Side.GOSUSLUGI))
     bench.receive(
         msgspec.structs.replace(observation, doc={**(observation.doc or {}), "Дата рождения": "вчера"})
     )
@@ -177,15 +182,15 @@ def test_record_that_becomes_valid_is_ingested(bench: Bench) -> None:
 
 def test_mix_up_is_reported_once(bench: Bench) -> None:
     """Every polling cycle returns the record again until an operator reviews it."""
-    bench.receive(visit(bench, E, "1"))
-    other = msgspec.structs.replace(visit(bench, E, "1", "7756410834100001"), version=2)
+    bench.receive(visit(bench, Side.EMIAS, "1"))
+    other = msgspec.structs.replace(visit(bench, Side.EMIAS, "1", "7756410834100001"), version=2)
     assert [ingest_record(bench, other, "poll") for _ in range(2)] == [1, 0]
     assert (bench.row.state, bench.row.pair.emias.version) == ("quarantined", 1)  # not stored
 
 
 def test_mix_up_ends_when_record_is_deleted(bench: Bench) -> None:
-    bench.receive(visit(bench, E, "1"))
-    other = msgspec.structs.replace(visit(bench, E, "1", "7756410834100001"), version=2)
+    bench.receive(visit(bench, Side.EMIAS, "1"))
+    other = msgspec.structs.replace(visit(bench, Side.EMIAS, "1", "7756410834100001"), version=2)
     for observation in (other, msgspec.structs.replace(other, version=3, doc=None)):
         bench.receive(observation)
     assert bench.rows() == []
@@ -193,11 +198,11 @@ def test_mix_up_ends_when_record_is_deleted(bench: Bench) -> None:
 
 def test_identity_hold_survives_deletion(bench: Bench) -> None:
     """rule: never-by-name"""
-    bench.enter(G)
-    bench.poll_policies(G)
+    bench.enter(Side.GOSUSLUGI)
+    bench.poll_policies(Side.GOSUSLUGI)
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
-    doc = bench.users.document("policy", E, bench.users.new_fields("policy", NUMBER)) | person
-    observation = Observation(side=E, kind="policy", ref="e", version=1, doc=doc)
+    doc = bench.users.document("policy", Side.EMIAS, bench.users.new_fields("policy", NUMBER)) | person
+    observation = Observation(side=Side.EMIAS, kind="policy", ref="e", version=1, doc=doc)
     for item in (observation, msgspec.structs.replace(observation, version=2, doc=None)):
         bench.receive(item)
     assert bench.row.pair.hold == "identity"
@@ -205,14 +210,16 @@ def test_identity_hold_survives_deletion(bench: Bench) -> None:
 
 def test_invalid_record_gets_identity_check_while_create_is_in_flight(bench: Bench) -> None:
     """A user entered a record with the same number before the create arrived (rule: never-by-name)."""
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    bench.start_delivery(E)
+    bench.start_delivery(Side.EMIAS)
     person = {"firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
-    doc = bench.users.document("policy", E, bench.users.new_fields("policy", NUMBER)) | person
+    doc = bench.users.document("policy", Side.EMIAS, bench.users.new_fields("policy", NUMBER)) | person
     for version, born in ((1, "вчера"), (2, "1950-01-01")):
         bench.receive(
-            Observation(side=E, kind="policy", ref="e", version=version, doc=doc | {"birthDate": born})
+            Observation(
+                side=Side.EMIAS, kind="policy", ref="e", version=version, doc=doc | {"birthDate": born}
+            )
         )
     assert bench.row.pair.hold == "identity"
 
@@ -221,8 +228,8 @@ def test_corrected_result_moves_to_correct_patient(bench: Bench) -> None:
     """All other identifying fields are unchanged (rule: patient-stays)."""
     fields = bench.users.new_fields("result", NUMBER)
     for version, patient in ((1, NUMBER), (2, "7756410834100001")):
-        doc = bench.users.document("result", E, fields | {"policy_number": patient})
-        bench.receive(Observation(side=E, kind="result", ref="1", version=version, doc=doc))
+        doc = bench.users.document("result", Side.EMIAS, fields | {"policy_number": patient})
+        bench.receive(Observation(side=Side.EMIAS, kind="result", ref="1", version=version, doc=doc))
     known = [(row.pair.emias.current or {}).get("policy_number") for row in bench.rows()]
     assert known == ["7756410834100001"]
 
@@ -236,28 +243,31 @@ def test_result_reassigned_to_erased_patient_is_not_stored(
     )
     fields = bench.users.new_fields("result", NUMBER)
     for version, patient in ((1, NUMBER), (2, UNLINKED_PATIENT), (3, UNLINKED_PATIENT)):
-        doc = bench.users.document("result", E, fields | {"policy_number": patient})
-        bench.receive(Observation(side=E, kind="result", ref="1", version=version, doc=doc))
+        doc = bench.users.document("result", Side.EMIAS, fields | {"policy_number": patient})
+        bench.receive(Observation(side=Side.EMIAS, kind="result", ref="1", version=version, doc=doc))
     assert bench.rows() == []
 
 
 def test_unlinked_patient_is_stored_as_blind_index(bench: Bench) -> None:
     """The index is used to find the visit once the policy is linked."""
-    bench.receive(visit(bench, E, "1", UNLINKED_PATIENT))
+    bench.receive(visit(bench, Side.EMIAS, "1", UNLINKED_PATIENT))
     assert bench.row.patient_index == patient_index(CIPHER, UNLINKED_PATIENT)
 
 
 def test_previous_record_of_moved_visit_does_not_cancel_it(bench: Bench) -> None:
     """rule: moved-visit-stays-paired"""
-    previous, moved = visit(bench, E, "1"), visit(bench, E, "2", **bench.users.time_slot())
+    previous, moved = visit(bench, Side.EMIAS, "1"), visit(bench, Side.EMIAS, "2", **bench.users.time_slot())
     bench.receive(previous)
     bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
-    bench.receive(msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2))
+    bench.receive(msgspec.structs.replace(visit(bench, Side.EMIAS, "1", status="cancelled"), version=2))
     assert (bench.row.pair.emias.current or {})["status"] == "booked"
 
 
 def test_list_may_contain_deleted_records(bench: Bench) -> None:
-    page = [Observation(side=E, kind="visit", ref="1", version=1, doc=None), visit(bench, E, "2")]
+    page = [
+        Observation(side=Side.EMIAS, kind="visit", ref="1", version=1, doc=None),
+        visit(bench, Side.EMIAS, "2"),
+    ]
     assert (
         bench.database.write_sync(
             lambda tx: ingest_list_page(tx, bench.context, page, action="poll")
@@ -268,7 +278,7 @@ def test_list_may_contain_deleted_records(bench: Bench) -> None:
 
 def test_tombstone_with_stored_version_is_sampled_like_any_unchanged_record(bench: Bench) -> None:
     g, _ = bench.synced_policy()
-    page = [msgspec.structs.replace(bench.systems[G].observation("policy", g), doc=None)]
+    page = [msgspec.structs.replace(bench.systems[Side.GOSUSLUGI].observation("policy", g), doc=None)]
     result = bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, action="poll"))
     assert (result.new_count, bench.row.state) == (0, "level")
 
@@ -282,14 +292,14 @@ def test_list_is_marked_if_the_key_of_a_record_is_unreadable(
     bench: Bench, fields: dict[str, None], marked: bool
 ) -> None:
     """Any create could duplicate such a record (rule: look-before-repeat)."""
-    bench.receive(visit(bench, E, "1", **fields))
+    bench.receive(visit(bench, Side.EMIAS, "1", **fields))
     assert (bench.row.state == "invalid") is bool(fields)
     assert bench.database.read_sync(lambda tx: bool(unknown_keys.refs(tx, "emias", "visit"))) is marked
 
 
 def test_valid_record_without_a_key_does_not_mark_its_list(bench: Bench) -> None:
     """The key of a custom kind can include an optional field."""
-    record = bench.context.map_observation(visit(bench, E, "1"))
+    record = bench.context.map_observation(visit(bench, Side.EMIAS, "1"))
     record.key_index = None
     bench.database.write_sync(lambda tx: _mark_unknown_keys(UnitOfWork(tx, bench.context, "test"), [record]))
     assert not bench.database.read_sync(lambda tx: bool(unknown_keys.refs(tx, "emias", "visit")))
@@ -298,18 +308,18 @@ def test_valid_record_without_a_key_does_not_mark_its_list(bench: Bench) -> None
 @pytest.mark.parametrize(("version", "state"), [(1, "behind"), (2, "quarantined")])
 def test_other_person_is_a_mix_up_unless_the_version_is_older(bench: Bench, version: int, state: str) -> None:
     """rule: patient-stays"""
-    doc = bench.users.document("policy", E, bench.users.new_fields("policy", NUMBER))
+    doc = bench.users.document("policy", Side.EMIAS, bench.users.new_fields("policy", NUMBER))
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
     other = doc | person | {"policyNumber": "7756410834100001"}
-    bench.receive(Observation(side=E, kind="policy", ref="e", version=2, doc=doc))
-    bench.receive(Observation(side=E, kind="policy", ref="e", version=version, doc=other))
+    bench.receive(Observation(side=Side.EMIAS, kind="policy", ref="e", version=2, doc=doc))
+    bench.receive(Observation(side=Side.EMIAS, kind="policy", ref="e", version=version, doc=other))
     assert bench.row.state == state
 
 
 def test_quarantine_persists_after_record_is_correct_again(bench: Bench) -> None:
     """rule: patient-stays"""
     for version, patient in ((1, NUMBER), (2, "7756410834100001"), (3, NUMBER)):
-        bench.receive(msgspec.structs.replace(visit(bench, E, "1", patient), version=version))
+        bench.receive(msgspec.structs.replace(visit(bench, Side.EMIAS, "1", patient), version=version))
     assert bench.row.state == "quarantined"
 
 
@@ -317,10 +327,10 @@ def test_quarantine_persists_after_record_is_correct_again(bench: Bench) -> None
 def test_record_without_stored_body_is_journaled_once(bench: Bench, case: str) -> None:
     if case == "deleted":
         g, _ = bench.synced_policy()
-        bench.systems[G].remove("policy", g)
-        observation = bench.systems[G].observation("policy", g)
+        bench.systems[Side.GOSUSLUGI].remove("policy", g)
+        observation = bench.systems[Side.GOSUSLUGI].observation("policy", g)
     else:
-        observation = visit(bench, E, "1", UNLINKED_PATIENT)
+        observation = visit(bench, Side.EMIAS, "1", UNLINKED_PATIENT)
     for _ in range(2):
         bench.receive(observation)
     assert len(bench.database.read_sync(lambda tx: journal.newest(tx, act="test"))) == 1
@@ -328,16 +338,18 @@ def test_record_without_stored_body_is_journaled_once(bench: Bench, case: str) -
 
 # ---------------------------------------------------------------- which records may be synchronized
 def test_visit_requested_by_patient_needs_no_link(bench: Bench) -> None:
-    observation = visit(bench, E, "1", UNLINKED_PATIENT)
+    observation = visit(bench, Side.EMIAS, "1", UNLINKED_PATIENT)
     ingest_record(bench, observation, CITIZEN_REQUEST, requested=True)
     assert bench.row.state == "behind"
-    bench.receive(msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2))
+    bench.receive(
+        msgspec.structs.replace(visit(bench, Side.EMIAS, "1", UNLINKED_PATIENT, room="7"), version=2)
+    )
     assert (bench.row.pair.emias.current or {})["room"] == "7"
 
 
 def test_known_visit_needs_no_link_once_patient_changes_it(bench: Bench) -> None:
-    bench.receive(visit(bench, E, "1", UNLINKED_PATIENT))
-    changed = msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2)
+    bench.receive(visit(bench, Side.EMIAS, "1", UNLINKED_PATIENT))
+    changed = msgspec.structs.replace(visit(bench, Side.EMIAS, "1", UNLINKED_PATIENT, room="7"), version=2)
     ingest_record(bench, changed, CITIZEN_REQUEST, requested=True)
     assert (bench.row.pair.emias.current or {}).get("room") == "7"
 
@@ -345,7 +357,7 @@ def test_known_visit_needs_no_link_once_patient_changes_it(bench: Bench) -> None
 @pytest.mark.parametrize("patient", [NUMBER, UNLINKED_PATIENT])
 def test_new_visit_that_was_moved_is_indexed_and_stored_only_with_link(bench: Bench, patient: str) -> None:
     """A reference to another visit excludes the record from the fast path."""
-    moved = visit(bench, E, "2", patient)
+    moved = visit(bench, Side.EMIAS, "2", patient)
     bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     assert (bench.row.pair.emias.current is not None) is (patient == NUMBER)
     assert bench.row.patient_index == patient_index(CIPHER, patient)
@@ -354,7 +366,7 @@ def test_new_visit_that_was_moved_is_indexed_and_stored_only_with_link(bench: Be
 
 def test_visit_with_invalid_policy_number_is_reported_as_invalid(bench: Bench) -> None:
     """The patient is still known, so the visit does not wait for a link."""
-    observation = visit(bench, E, "1")
+    observation = visit(bench, Side.EMIAS, "1")
     bench.receive(observation)
     doc = {name: "?" if value == NUMBER else value for name, value in (observation.doc or {}).items()}
     assert doc != observation.doc
@@ -364,8 +376,8 @@ def test_visit_with_invalid_policy_number_is_reported_as_invalid(bench: Bench) -
 
 def test_visit_records_are_paired_without_link(bench: Bench) -> None:
     """Only a blind index of the time slot is stored. It identifies the copy once the policy is linked."""
-    bench.receive(visit(bench, E, "1", UNLINKED_PATIENT))
-    bench.receive(visit(bench, G, "a", UNLINKED_PATIENT))
+    bench.receive(visit(bench, Side.EMIAS, "1", UNLINKED_PATIENT))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "a", UNLINKED_PATIENT))
     assert (bench.row.pair.gosuslugi.ref, bench.row.pair.emias.ref) == ("a", "1")
 
 
@@ -374,16 +386,18 @@ def test_slot_of_unlinked_patient_is_taken_until_cancellation(
     bench: Bench, change: dict[str, str], hold: str | None
 ) -> None:
     """Nothing else is known about the visit, and a slot must not be booked twice."""
-    bench.receive(visit(bench, E, "1", UNLINKED_PATIENT))
-    bench.receive(msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, **change), version=2))
-    bench.receive(visit(bench, E, "2", UNLINKED_PATIENT))
+    bench.receive(visit(bench, Side.EMIAS, "1", UNLINKED_PATIENT))
+    bench.receive(
+        msgspec.structs.replace(visit(bench, Side.EMIAS, "1", UNLINKED_PATIENT, **change), version=2)
+    )
+    bench.receive(visit(bench, Side.EMIAS, "2", UNLINKED_PATIENT))
     assert [row.pair.hold for row in bench.rows()] == [None, hold]
 
 
 def test_slot_of_visit_canceled_before_first_read_is_free(bench: Bench) -> None:
     """This also applies to an unlinked patient, about whom nothing else is known."""
-    bench.receive(visit(bench, E, "1", UNLINKED_PATIENT, status="cancelled"))
-    bench.receive(visit(bench, E, "2", UNLINKED_PATIENT))
+    bench.receive(visit(bench, Side.EMIAS, "1", UNLINKED_PATIENT, status="cancelled"))
+    bench.receive(visit(bench, Side.EMIAS, "2", UNLINKED_PATIENT))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
 
 
@@ -404,17 +418,20 @@ def start_double_entry(bench: Bench, kind: str) -> None:
 def test_late_copy_is_not_counted_as_second_entry(bench: Bench) -> None:
     """The copy was sent before the kind returned to double entry, so no user entered it."""
     bench.poll_both("visit")
-    bench.receive(visit(bench, G, "a"))
-    task = bench.start_delivery(E)
+    bench.receive(visit(bench, Side.GOSUSLUGI, "a"))
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=False)
     start_double_entry(bench, "visit")
-    bench.receive(bench.systems[E].observation("visit", *bench.systems[E].refs("visit")))
+    bench.receive(bench.systems[Side.EMIAS].observation("visit", *bench.systems[Side.EMIAS].refs("visit")))
     assert bench.database.read_sync(lambda tx: comparisons.count_by_verdict(tx, ["visit"])) == {}
 
 
 def test_visit_read_after_linking_is_not_a_new_entry(bench: Bench) -> None:
     """Double entry compares only newly entered visits, not those that already existed."""
-    known = [visit(bench, E, "1", UNLINKED_PATIENT), visit(bench, G, "a", UNLINKED_PATIENT)]
+    known = [
+        visit(bench, Side.EMIAS, "1", UNLINKED_PATIENT),
+        visit(bench, Side.GOSUSLUGI, "a", UNLINKED_PATIENT),
+    ]
     for observation in known:
         bench.receive(observation)
     start_double_entry(bench, "visit")
@@ -422,7 +439,7 @@ def test_visit_read_after_linking_is_not_a_new_entry(bench: Bench) -> None:
     compared = []
     for item in (
         *known,
-        msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2),
+        msgspec.structs.replace(visit(bench, Side.EMIAS, "1", UNLINKED_PATIENT, room="7"), version=2),
     ):
         bench.receive(item)
         compared.append(len(bench.database.read_sync(lambda tx: comparisons.unresolved_for_pair(tx, 1))))
@@ -430,13 +447,13 @@ def test_visit_read_after_linking_is_not_a_new_entry(bench: Bench) -> None:
 
 
 # ---------------------------------------------------------------- safety stop counters
-def cycle_counters(bench: Bench, side: Side = G) -> CycleCounters:
+def cycle_counters(bench: Bench, side: Side = Side.GOSUSLUGI) -> CycleCounters:
     return bench.database.write_sync(
         lambda tx: cursors.add_to_counters(tx, side.value, "policy", CycleCounters(0, 0, 0))
     )
 
 
-def start_cycle(bench: Bench, side: Side = G) -> None:
+def start_cycle(bench: Bench, side: Side = Side.GOSUSLUGI) -> None:
     bench.clock.at += 60.0
     bench.database.write_sync(lambda tx: cursors.start_cycle(tx, side.value, "policy", bench.clock.at))
 
@@ -454,14 +471,16 @@ def test_only_reverted_system_counts_as_restored(
     that differs.
     """
     g, e = bench.synced_policy()
-    old = bench.systems[G].observation("policy", g)
-    bench.edit(G, g, "name", "Иванова")
-    bench.edit(E, e, "name", "Петрова")
+    old = bench.systems[Side.GOSUSLUGI].observation("policy", g)
+    bench.edit(Side.GOSUSLUGI, g, "name", "Иванова")
+    bench.edit(Side.EMIAS, e, "name", "Петрова")
     bench.poll_policies()
     assert bench.row.state == "conflict"
     if later_pass:
         start_cycle(bench)
-    ingest_record(bench, old if version == 1 else bench.systems[G].observation("policy", g), action)
+    ingest_record(
+        bench, old if version == 1 else bench.systems[Side.GOSUSLUGI].observation("policy", g), action
+    )
     assert cycle_counters(bench).older == older
 
 
@@ -481,28 +500,28 @@ def test_only_changes_to_synchronized_records_are_counted(
     if known == "level":
         g, _ = bench.synced_policy()
     else:
-        g = bench.enter(G)
-        bench.poll_policies(G)
+        g = bench.enter(Side.GOSUSLUGI)
+        bench.poll_policies(Side.GOSUSLUGI)
     for edit in edits:
         start_cycle(bench)
-        bench.systems[G].edit("policy", g, **edit)
-        ingest_record(bench, bench.systems[G].observation("policy", g), "poll")
+        bench.systems[Side.GOSUSLUGI].edit("policy", g, **edit)
+        ingest_record(bench, bench.systems[Side.GOSUSLUGI].observation("policy", g), "poll")
     assert cycle_counters(bench).changes == changes
 
 
 def test_own_writes_are_not_counted(bench: Bench) -> None:
     """A poll may return a write before its response arrives (rule: stops-count-others)."""
     g, e = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    task = bench.start_delivery(E)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=False)
-    start_cycle(bench, E)
-    ingest_record(bench, bench.systems[E].observation("policy", e), "poll")
-    assert cycle_counters(bench, E) == CycleCounters(0, 0, 0)
-    bench.systems[E].remove("policy", e)
-    ingest_record(bench, bench.systems[E].observation("policy", e), "poll")
-    assert cycle_counters(bench, E).deletes == 1
+    start_cycle(bench, Side.EMIAS)
+    ingest_record(bench, bench.systems[Side.EMIAS].observation("policy", e), "poll")
+    assert cycle_counters(bench, Side.EMIAS) == CycleCounters(0, 0, 0)
+    bench.systems[Side.EMIAS].remove("policy", e)
+    ingest_record(bench, bench.systems[Side.EMIAS].observation("policy", e), "poll")
+    assert cycle_counters(bench, Side.EMIAS).deletes == 1
 
 
 @pytest.mark.parametrize(("own_operation", "deletes"), [(None, 1), ("put", 0), ("delete", 0)])
@@ -512,27 +531,29 @@ def test_only_external_deletes_are_counted_once(
     """A delete that conflicts with an update in flight causes no write (rule: stops-count-others)."""
     g, e = bench.synced_policy()
     if own_operation == "put":
-        bench.edit(G, g, "phone", "+7(910)1111111")
+        bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
     elif own_operation:
         bench.delete_unreviewed(g)
-    bench.poll_policies(G)
+    bench.poll_policies(Side.GOSUSLUGI)
     assert [
         request.op
-        for request in bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
+        for request in bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.EMIAS, 1)).requests
     ] == ([own_operation] if own_operation else [])
     for version in (5, 6):
-        ingest_record(bench, Observation(side=E, kind="policy", ref=e, version=version, doc=None), "poll")
-    assert cycle_counters(bench, E).deletes == deletes
+        ingest_record(
+            bench, Observation(side=Side.EMIAS, kind="policy", ref=e, version=version, doc=None), "poll"
+        )
+    assert cycle_counters(bench, Side.EMIAS).deletes == deletes
 
 
 # ---------------------------------------------------------------- record counters
 def test_counters_record_outcome_of_each_record(bench: Bench) -> None:
     """A known record with no new information counts as unchanged."""
     bench.poll_policies()
-    observation = bench.systems[G].observation("policy", bench.enter(G))
+    observation = bench.systems[Side.GOSUSLUGI].observation("policy", bench.enter(Side.GOSUSLUGI))
     bench.receive(observation)
-    bench.start_delivery(E)
-    unreadable = msgspec.structs.replace(observation, side=E, ref="e", doc={"policyNumber": NUMBER})
+    bench.start_delivery(Side.EMIAS)
+    unreadable = msgspec.structs.replace(observation, side=Side.EMIAS, ref="e", doc={"policyNumber": NUMBER})
     for _ in range(2):
         bench.receive(unreadable)
     query = "SELECT system, account, count FROM books WHERE account NOT IN ('detected', 'delivered')"
@@ -541,7 +562,7 @@ def test_counters_record_outcome_of_each_record(bench: Bench) -> None:
 
 
 def test_records_left_out_of_a_page_are_counted_as_unchanged(bench: Bench) -> None:
-    left_out = {(E, "policy"): 3, (E, "visit"): 0}
+    left_out = {(Side.EMIAS, "policy"): 3, (Side.EMIAS, "visit"): 0}
     bench.database.write_sync(
         lambda tx: ingest_list_page(tx, bench.context, [], action="poll", unchanged=left_out)
     )
@@ -552,30 +573,32 @@ def test_records_left_out_of_a_page_are_counted_as_unchanged(bench: Bench) -> No
 
 def test_observed_create_needs_no_read_back_after_lost_response(bench: Bench) -> None:
     """The record is observed both before and after the response is lost (rule: unanswered-until-seen)."""
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    task = bench.start_delivery(E)
+    task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=False)
-    (e,) = bench.systems[E].refs("policy")
-    bench.receive(bench.systems[E].observation("policy", e))
+    (e,) = bench.systems[Side.EMIAS].refs("policy")
+    bench.receive(bench.systems[Side.EMIAS].observation("policy", e))
     bench.step(task, Transient(*LOST))
     bench.commit_results()
-    bench.receive(bench.systems[E].observation("policy", e))
+    bench.receive(bench.systems[Side.EMIAS].observation("policy", e))
     assert (bench.row.state, bench.due()) == ("level", [])
 
 
 # ---------------------------------------------------------------- resumed deliveries
 def test_dead_delivery_resumes_on_next_change(bench: Bench) -> None:
     g, _ = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    bench.step(bench.start_delivery(E), Transient(*LOST))
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    bench.step(bench.start_delivery(Side.EMIAS), Transient(*LOST))
     bench.commit_results()
     bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET state = 'dead'"))
-    bench.receive(bench.systems[E].observation("policy", bench.systems[E].refs("policy")[0]))
+    bench.receive(
+        bench.systems[Side.EMIAS].observation("policy", bench.systems[Side.EMIAS].refs("policy")[0])
+    )
     assert bench.due() == [("emias", "dead")]
-    bench.edit(G, g, "phone", "+7(910)2222222")
-    bench.poll_policies(G)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)2222222")
+    bench.poll_policies(Side.GOSUSLUGI)
     assert bench.due() == [("emias", "due")]
 
 
@@ -583,44 +606,44 @@ def test_dead_delivery_resumes_on_next_change(bench: Bench) -> None:
 def test_read_back_resumes_once_record_is_valid(bench: Bench, request_pending: bool) -> None:
     """A read-back that is already in flight is not started again (rule: one-request-at-a-time)."""
     g, e = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    bench.step(bench.start_delivery(E), Transient(*LOST))
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    bench.step(bench.start_delivery(Side.EMIAS), Transient(*LOST))
     bench.commit_results()
-    bench.systems[E].edit("policy", e, birthDate="вчера")
+    bench.systems[Side.EMIAS].edit("policy", e, birthDate="вчера")
     bench.clock.at += 60.0
-    bench.complete(bench.start_delivery(E))
+    bench.complete(bench.start_delivery(Side.EMIAS))
     assert bench.due() == [("emias", "waiting")]
     if request_pending:
         bench.clock.at += 600.0
-        bench.start_delivery(E)
-    bench.systems[E].edit("policy", e, birthDate="1985-03-15")
-    bench.receive(bench.systems[E].observation("policy", e))
+        bench.start_delivery(Side.EMIAS)
+    bench.systems[Side.EMIAS].edit("policy", e, birthDate="1985-03-15")
+    bench.receive(bench.systems[Side.EMIAS].observation("policy", e))
     assert bench.due() == [("emias", "in_flight" if request_pending else "due")]
 
 
 def test_change_does_not_shorten_backoff(bench: Bench) -> None:
     g, _ = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
-    bench.step(bench.start_delivery(E), Transient(*LOST))
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
+    bench.step(bench.start_delivery(Side.EMIAS), Transient(*LOST))
     bench.commit_results()
-    bench.edit(G, g, "phone", "+7(910)2222222")
-    bench.poll_policies(G)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)2222222")
+    bench.poll_policies(Side.GOSUSLUGI)
     assert bench.due() == [("emias", "waiting")]
 
 
 def test_record_is_sent_once_its_parent_exists(bench: Bench) -> None:
     """It does not matter how medmost learns about the parent (rule: parents-first)."""
-    g = bench.enter(G)
+    g = bench.enter(Side.GOSUSLUGI)
     bench.poll_both("visit")
     bench.poll_policies()
-    observation = bench.systems[G].observation("policy", g)
-    bench.receive(visit(bench, G, "a"))
+    observation = bench.systems[Side.GOSUSLUGI].observation("policy", g)
+    bench.receive(visit(bench, Side.GOSUSLUGI, "a"))
     requests = [
         request
         for _ in range(2)
-        for request in bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
+        for request in bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.EMIAS, 1)).requests
     ]
     error = Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason="", means="unknown_parent")
     outcome = Outcome(request=requests[1], result=SendResult.REFUSED, error=error)
@@ -629,13 +652,13 @@ def test_record_is_sent_once_its_parent_exists(bench: Bench) -> None:
     waits = (DeliveryState.WAITING, f"{WaitReason.PARENT}:1")
     assert bench.database.read_sync(lambda tx: tx.execute(query).fetchall()) == [waits]
     mapping = bench.context.mappings["policy"]
-    doc = mapping.write(E, mapping.read(G, observation.doc or {}).fields, None)
-    bench.receive(Observation(side=E, kind="policy", ref="e", version=1, doc=doc))
+    doc = mapping.write(Side.EMIAS, mapping.read(Side.GOSUSLUGI, observation.doc or {}).fields, None)
+    bench.receive(Observation(side=Side.EMIAS, kind="policy", ref="e", version=1, doc=doc))
     assert bench.database.read_sync(lambda tx: tx.execute(query).fetchone())[0] == DeliveryState.DUE
 
 
 def test_ordinary_edit_of_a_policy_ends_no_overwritten_period(bench: Bench) -> None:
     _, e = bench.synced_policy()
-    bench.systems[E].edit("policy", e, phone="+79100000001")
-    bench.poll_policies(E)
+    bench.systems[Side.EMIAS].edit("policy", e, phone="+79100000001")
+    bench.poll_policies(Side.EMIAS)
     assert (bench.row.pair.emias.version, bench.row.pair.emias.restored_at_ms) == (2, None)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain.record import BOTH
+from medmost.domain.record import Side
 from medmost.features.audit.compare import audit
 from medmost.features.citizen.history import SentRecord
 from medmost.features.citizen.presenters import record_of
@@ -19,7 +19,6 @@ from support.memory.app import MemoryEnv, mappings, memory_env
 from support.memory.fhir_clinic import Clinic, coded, observation, patient, ref, report
 from support.memory.samples import POLICY_NUMBER, document
 
-G, E = BOTH
 CORRECTED = r"Результат исправлен \d\d\.\d\d\.\d{4} \d\d:\d\d"
 
 
@@ -28,10 +27,10 @@ def potassium(value, flag: str = "N") -> dict:
 
 
 async def deliver_result(env: MemoryEnv, **members) -> str:
-    env.emias.put("policy", document("policy", E))
+    env.emias.put("policy", document("policy", Side.EMIAS))
     await env.link(POLICY_NUMBER)
     usual = {"conclusion": None, "observations": [potassium(2.1)]}
-    result = env.emias.put("result", document("result", E) | usual | members)
+    result = env.emias.put("result", document("result", Side.EMIAS) | usual | members)
     await env.synchronize()
     return result
 
@@ -48,7 +47,7 @@ async def differences(env: MemoryEnv) -> list[str]:
 
 
 async def repair(env: MemoryEnv, id_: str) -> None:
-    record = env.context.map_observation(await env.systems[E].read("result", id_))
+    record = env.context.map_observation(await env.systems[Side.EMIAS].read("result", id_))
     await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], action=REPAIR))
 
 
@@ -58,11 +57,11 @@ async def counted_changes(env: MemoryEnv) -> int:
 
 
 def test_critical_value_is_marked_in_its_row_and_first_in_the_conclusion() -> None:
-    doc = document("result", E) | {
+    doc = document("result", Side.EMIAS) | {
         "observations": [potassium(4), potassium(7.0, "HH")],
         "conclusion": "Текст",
     }
-    fields = mappings()["result"].read(E, doc).fields
+    fields = mappings()["result"].read(Side.EMIAS, doc).fields
     assert [row["name"] for row in fields["observations"]] == ["Калий", "Калий — критически высокое значение"]
     assert fields["conclusion"].splitlines()[:2] == [
         "Внимание, критическое значение: Калий 7,0 ммоль/л",
@@ -83,8 +82,8 @@ def test_critical_value_is_marked_in_its_row_and_first_in_the_conclusion() -> No
     ],
 )
 def test_specimen_is_named_unless_it_is_evident(title: str, specimen: str, conclusion: str | None) -> None:
-    doc = document("result", E) | {"title": title, "specimen": specimen, "conclusion": None}
-    assert mappings()["result"].read(E, doc).fields["conclusion"] == conclusion
+    doc = document("result", Side.EMIAS) | {"title": title, "specimen": specimen, "conclusion": None}
+    assert mappings()["result"].read(Side.EMIAS, doc).fields["conclusion"] == conclusion
 
 
 @pytest.mark.parametrize(
@@ -165,7 +164,9 @@ async def test_new_wording_does_not_replace_a_signed_document(tmp_path: Path) ->
     clinic = Clinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         await deliver_in_earlier_wording(clinic, env)
-        env.context.mappings["result"] = env.context.mappings["result"].with_kind(sole_writer_sides=(G,))
+        env.context.mappings["result"] = env.context.mappings["result"].with_kind(
+            sole_writer_sides=(Side.GOSUSLUGI,)
+        )
         await repair(env, "r")
         await env.synchronize()
         assert (len(env.gosuslugi.written("result")), await differences(env)) == (1, [])

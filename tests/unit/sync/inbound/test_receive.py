@@ -17,12 +17,11 @@ from medmost.mapping import load_mappings
 from medmost.sync.inbound.webhooks import Receiver
 from support.memory.app import memory_env
 
-E, G = Side.EMIAS, Side.GOSUSLUGI
 POLICY = load_mappings()["policy"]
 
 
 def policy() -> dict[str, Any]:
-    return POLICY.write(E, {rule.name: rule.example for rule in POLICY.rule.fields}, None)
+    return POLICY.write(Side.EMIAS, {rule.name: rule.example for rule in POLICY.rule.fields}, None)
 
 
 @pytest.mark.parametrize("news", [False, True])
@@ -57,7 +56,7 @@ async def test_rereading_overlap_saves_nothing(tmp_path: Path) -> None:
             "SELECT MAX(row_version), (SELECT SUM(count) FROM books WHERE account = 'unchanged') FROM pair"
         )
         before = await env.database.read(lambda tx: tx.execute(query).fetchone())
-        await env.engine.pollers[E].poll_once("policy", "everything")
+        await env.engine.pollers[Side.EMIAS].poll_once("policy", "everything")
         after = await env.database.read(lambda tx: tx.execute(query).fetchone())
         assert after == (before[0], before[1] + 1)
 
@@ -68,7 +67,8 @@ async def test_concurrent_webhooks_share_a_transaction(tmp_path: Path) -> None:
         example = {rule.name: rule.example for rule in POLICY.rule.fields} | {"snils": None}
         for number in range(30):
             env.emias.put(
-                "policy", POLICY.write(E, example | {"policy_number": f"77564108341{number:05}"}, None)
+                "policy",
+                POLICY.write(Side.EMIAS, example | {"policy_number": f"77564108341{number:05}"}, None),
             )
         await env.synchronize()
         receiver = Receiver(

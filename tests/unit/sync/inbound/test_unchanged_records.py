@@ -9,12 +9,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from medmost.domain.record import BOTH, Doc, Observation
+from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import MIN_SAMPLE_SIZE, ingest_list_page
 from medmost.sync.pairs.context import Context, MappedObservation
 from support.stepped.systems import Behavior
-from unit.sync.test_exchange_rules import Bench, G
+from unit.sync.test_exchange_rules import Bench
 
 COUNT = 200
 
@@ -46,7 +46,9 @@ def listed(bench: Bench) -> list[Observation]:
         ("level",)
     ]
     return [
-        msgspec.structs.replace(item, side=G, doc=bench.users.document("policy", G, fields))
+        msgspec.structs.replace(
+            item, side=Side.GOSUSLUGI, doc=bench.users.document("policy", Side.GOSUSLUGI, fields)
+        )
         for item, fields in zip(page, policies, strict=True)
     ]
 
@@ -83,7 +85,7 @@ def test_changed_codes_are_detected_in_unchanged_records(bench: Bench, listed: l
     """rule: held-field"""
     held = bench.context.schema_watch.held
     ingest_page(bench, [changed(item, Пол="1-M") for item in listed])
-    assert held == {(G, "policy"): {"sex"}}
+    assert held == {(Side.GOSUSLUGI, "policy"): {"sex"}}
     ingest_page(bench, listed)
     assert held == {}
 
@@ -117,7 +119,7 @@ def test_known_unchanged_records_are_counted_but_not_mapped(bench: Bench, listed
 
     before = counted()
     mapped: dict[int, MappedObservation] = {}
-    page, left_out = [*headers[:7], new, *headers[8:100]], {(G, "policy"): COUNT - 100}
+    page, left_out = [*headers[:7], new, *headers[8:100]], {(Side.GOSUSLUGI, "policy"): COUNT - 100}
     learned = bench.database.write_sync(
         lambda tx: ingest_list_page(tx, bench.context, page, action="poll", mapped=mapped, unchanged=left_out)
     ).new_count

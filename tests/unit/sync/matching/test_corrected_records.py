@@ -17,7 +17,7 @@ from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.stepped.systems import Behavior
 from support.stepped.users import PATIENTS
-from unit.sync.test_exchange_rules import Bench, E, G
+from unit.sync.test_exchange_rules import Bench
 
 ANNA, BORIS, *_ = PATIENTS
 
@@ -29,7 +29,7 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
     test_bench.close()
 
 
-def synchronize(bench: Bench, kind: str, side: Side = E) -> Fields:
+def synchronize(bench: Bench, kind: str, side: Side = Side.EMIAS) -> Fields:
     """Enter Anna's record on `side`, synchronize it and return its fields."""
     fields = bench.users.new_fields(kind, ANNA)
     bench.systems[side].put(kind, bench.users.document(kind, side, fields))
@@ -42,7 +42,7 @@ def synchronize(bench: Bench, kind: str, side: Side = E) -> Fields:
     return fields
 
 
-def next_version(bench: Bench, fields: Fields, side: Side = E, **changes: Any) -> MappedObservation:
+def next_version(bench: Bench, fields: Fields, side: Side = Side.EMIAS, **changes: Any) -> MappedObservation:
     """Return the next version of the record, assigned to Boris and with the given changes."""
     kind, state = bench.row.pair.kind, bench.row.pair.side(side)
     doc = bench.users.document(kind, side, fields | {"policy_number": BORIS} | changes)
@@ -250,13 +250,13 @@ def test_record_reassigned_to_an_erased_patient_gets_no_pair(
     bench.database.write_sync(lambda tx: tx.execute("DELETE FROM link WHERE policy_index = ?", (patient,)))
     monkeypatch.setattr(cipher, "erased", frozenset({cipher.erasure_marker(patient)}))
     assert in_work(bench, lambda work: reassign_record(work, work.rows[1], record), keep=True) is None
-    assert in_work(bench, lambda work: work.alias("result", E, observation.ref)[0]) is None
+    assert in_work(bench, lambda work: work.alias("result", Side.EMIAS, observation.ref)[0]) is None
 
 
 def test_altered_copy_is_deleted_and_recreated(bench: Bench) -> None:
     """The authoritative side still has the record. Only its copy was reassigned."""
     fields = synchronize(bench, "result")
-    record = next_version(bench, fields, G)
+    record = next_version(bench, fields, Side.GOSUSLUGI)
     previous, stray, _ = reassign(bench, record)
     assert (previous.emias.presence, previous.gosuslugi.presence, previous.hold) == (
         Presence.HERE,

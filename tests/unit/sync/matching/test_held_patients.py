@@ -26,7 +26,7 @@ from medmost.sync.rereads.quarantine import (
 )
 from medmost.sync.waits.slot_waits import wait_for_slot
 from support.stepped.systems import Behavior
-from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
+from unit.sync.test_exchange_rules import NUMBER, Bench
 
 
 @pytest.fixture
@@ -40,7 +40,7 @@ def hold(bench: Bench, pair: int) -> None:
     def write(tx: Transaction) -> None:
         work = UnitOfWork(tx, bench.context, "test")
         work.load([pair])
-        quarantine(work, work.rows[pair], E)
+        quarantine(work, work.rows[pair], Side.EMIAS)
         work.save()
 
     for _ in range(2):
@@ -49,12 +49,14 @@ def hold(bench: Bench, pair: int) -> None:
 
 def visit(bench: Bench) -> PairRow:
     """Create a Gosuslugi visit that is missing from EMIAS."""
-    bench.systems[G].put("visit", bench.users.document("visit", G, bench.users.new_fields("visit", NUMBER)))
-    bench.finish(bench.poll(G, "visit"))
+    bench.systems[Side.GOSUSLUGI].put(
+        "visit", bench.users.document("visit", Side.GOSUSLUGI, bench.users.new_fields("visit", NUMBER))
+    )
+    bench.finish(bench.poll(Side.GOSUSLUGI, "visit"))
     return bench.row
 
 
-def read_record(bench: Bench, row: PairRow, side: Side = G) -> MappedObservation:
+def read_record(bench: Bench, row: PairRow, side: Side = Side.GOSUSLUGI) -> MappedObservation:
     return bench.context.map_observation(
         bench.systems[side].observation(row.pair.kind, str(row.pair.side(side).ref))
     )
@@ -87,20 +89,29 @@ def test_repeated_mismatch_of_a_visit_changes_nothing(bench: Bench) -> None:
 
 def test_mismatch_of_a_policy_is_recorded_once_for_each_system(bench: Bench) -> None:
     bench.synced_policy()
-    records = [read_record(bench, bench.row, side) for side in (G, G, E, E)]
+    records = [
+        read_record(bench, bench.row, side)
+        for side in (Side.GOSUSLUGI, Side.GOSUSLUGI, Side.EMIAS, Side.EMIAS)
+    ]
     assert [observe_mismatch(bench, record) for record in records] == [True, False, True, False]
 
 
 def test_webhook_for_unknown_or_closed_record_quarantines_nothing(bench: Bench) -> None:
     g, _ = bench.synced_policy()
-    assert not bench.database.write_sync(lambda tx: quarantine_ref(tx, bench.context, "policy", G, "unknown"))
+    assert not bench.database.write_sync(
+        lambda tx: quarantine_ref(tx, bench.context, "policy", Side.GOSUSLUGI, "unknown")
+    )
     bench.database.write_sync(lambda tx: tx.execute("UPDATE pair SET state = 'closed'"))
-    assert not bench.database.write_sync(lambda tx: quarantine_ref(tx, bench.context, "policy", G, g))
+    assert not bench.database.write_sync(
+        lambda tx: quarantine_ref(tx, bench.context, "policy", Side.GOSUSLUGI, g)
+    )
 
 
 def test_mix_up_in_webhook_quarantines_record(bench: Bench) -> None:
     g, _ = bench.synced_policy()
-    assert bench.database.write_sync(lambda tx: quarantine_ref(tx, bench.context, "policy", G, g))
+    assert bench.database.write_sync(
+        lambda tx: quarantine_ref(tx, bench.context, "policy", Side.GOSUSLUGI, g)
+    )
     assert bench.row.state == PairState.QUARANTINED
 
 
@@ -109,7 +120,7 @@ def read_legacy_batch(bench: Bench) -> tuple[int, str | None]:
     """Process one EMIAS batch. Return the number of records read and the saved position."""
     read_count = 0
     task = bench.start_task(
-        "former", read_legacy_quarantined(bench.context, bench.database, bench.pollers[E])
+        "former", read_legacy_quarantined(bench.context, bench.database, bench.pollers[Side.EMIAS])
     )
     while bench.step(task):
         read_count += task.at is not None and task.at.call == "read" and task.at.before
@@ -119,7 +130,7 @@ def read_legacy_batch(bench: Bench) -> tuple[int, str | None]:
 def test_legacy_quarantined_records_are_read_once(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quarantined, "BATCH_SIZE", 1)
     bench.synced_policy()
-    bench.enter(G, "7756410834100001")
+    bench.enter(Side.GOSUSLUGI, "7756410834100001")
     bench.synchronize(3)
     first, second = (row.pair.id for row in bench.rows())
     for pair in (first, second):
@@ -133,7 +144,7 @@ def test_legacy_quarantined_records_are_read_once(bench: Bench, monkeypatch: pyt
 def test_temporarily_unreadable_record_is_skipped(bench: Bench) -> None:
     _, e = bench.synced_policy()
     hold(bench, bench.row.pair.id)
-    bench.pollers[E].read_backoff.active_refs = lambda: {("policy", e)}  # type: ignore[method-assign]  # read rejected
+    bench.pollers[Side.EMIAS].read_backoff.active_refs = lambda: {("policy", e)}  # type: ignore[method-assign]  # read rejected
     assert read_legacy_batch(bench) == (0, str(bench.row.pair.id))
 
 
@@ -159,7 +170,7 @@ def test_quarantine_ends_when_record_is_deleted(
 
     bench.database.write_sync(change)
     assert bench.row.pair.hold == expected_hold
-    assert refs(bench) == ({G, E} if presence == "here" else {G})
+    assert refs(bench) == ({Side.GOSUSLUGI, Side.EMIAS} if presence == "here" else {Side.GOSUSLUGI})
 
 
 def refs(bench: Bench) -> set[Side]:
@@ -202,7 +213,7 @@ def test_only_operator_releases_quarantined_policy(bench: Bench) -> None:
     bench.synced_policy()
     row = bench.row
     hold(bench, row.pair.id)
-    mapped = [read_record(bench, row, side) for side in (G, E)]
+    mapped = [read_record(bench, row, side) for side in (Side.GOSUSLUGI, Side.EMIAS)]
     assert (
         bench.database.write_sync(
             lambda tx: release_corrected(tx, bench.context, [row.pair.id], mapped, "way")
@@ -214,15 +225,15 @@ def test_only_operator_releases_quarantined_policy(bench: Bench) -> None:
 
 def test_record_without_time_slot_does_not_wait_for_one(bench: Bench) -> None:
     """A policy has no time slot, and the slot of an unlinked visit is unknown."""
-    bench.enter(G)
-    bench.poll_policies(G)
+    bench.enter(Side.GOSUSLUGI)
+    bench.poll_policies(Side.GOSUSLUGI)
 
     def wait(tx: Transaction) -> None:
         work = UnitOfWork(tx, bench.context, "test")
         work.load([1])
-        wait_for_slot(work, work.rows[1], E)
+        wait_for_slot(work, work.rows[1], Side.EMIAS)
         work.rows[1].pair.gosuslugi.current = None
-        wait_for_slot(work, work.rows[1], E)
+        wait_for_slot(work, work.rows[1], Side.EMIAS)
         work.save()
 
     bench.database.write_sync(wait)

@@ -24,19 +24,7 @@ from medmost.sync.matching.patient import (
 )
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from unit.sync.pairs.test_replanning import (
-    ANNA,
-    BORIS,
-    E,
-    G,
-    example,
-    here,
-    pair,
-    sent,
-    state,
-    synced_pair,
-    work,
-)
+from unit.sync.pairs.test_replanning import ANNA, BORIS, example, here, pair, sent, state, synced_pair, work
 
 __all__ = ["state", "work"]  # fixtures
 OTHER_PERSON: dict[str, Any] = {
@@ -52,7 +40,7 @@ BAD = (Problem("phone", "format", "text"),)
 
 
 def next_version(
-    work: UnitOfWork, kind: str, *, version: int = 2, side: Side = E, **changes: Any
+    work: UnitOfWork, kind: str, *, version: int = 2, side: Side = Side.EMIAS, **changes: Any
 ) -> MappedObservation:
     """Return the next version of a record, with the given changes."""
     fields = example(kind, **changes)
@@ -196,12 +184,12 @@ def test_corrected_record_ends_identity_hold(
 # ---------------------------------------------------------------- write responses
 def test_response_with_other_patient_is_detected(work: UnitOfWork) -> None:
     row, other_reading = synced_pair(work), Reading(example("policy", **OTHER_PERSON), ())
-    assert not response_has_other_patient(row, E, other_reading), "no write is pending"
+    assert not response_has_other_patient(row, Side.EMIAS, other_reading), "no write is pending"
     row.pair.emias.sent = sent("put", phone="1")
-    assert response_has_other_patient(row, E, other_reading)
-    assert not response_has_other_patient(row, E, Reading(example("policy"), ()))
-    assert not response_has_other_patient(row, E, None)
-    assert not response_has_other_patient(row, E, Reading(example("policy", **OTHER_PERSON), BAD))
+    assert response_has_other_patient(row, Side.EMIAS, other_reading)
+    assert not response_has_other_patient(row, Side.EMIAS, Reading(example("policy"), ()))
+    assert not response_has_other_patient(row, Side.EMIAS, None)
+    assert not response_has_other_patient(row, Side.EMIAS, Reading(example("policy", **OTHER_PERSON), BAD))
 
 
 def test_create_response_must_contain_sent_number(work: UnitOfWork) -> None:
@@ -209,21 +197,21 @@ def test_create_response_must_contain_sent_number(work: UnitOfWork) -> None:
     row = pair(work, "policy", plan=False)
     other = Reading(example("policy", policy_number=BORIS), ())
     row.pair.emias.sent = sent("create", **example("policy"))
-    assert response_has_other_patient(row, E, other)
-    assert not response_has_other_patient(row, E, Reading(example("policy"), ()))
-    assert not response_has_other_patient(row, E, Reading(example("policy", policy_number=None), ()))
+    assert response_has_other_patient(row, Side.EMIAS, other)
+    assert not response_has_other_patient(row, Side.EMIAS, Reading(example("policy"), ()))
+    assert not response_has_other_patient(row, Side.EMIAS, Reading(example("policy", policy_number=None), ()))
     row.pair.emias.sent = sent("put", **example("policy"))
-    assert not response_has_other_patient(row, E, other)
+    assert not response_has_other_patient(row, Side.EMIAS, other)
 
 
 # ---------------------------------------------------------------- outgoing writes
 def is_for(work: UnitOfWork, row: PairRow, doc: Any) -> bool:
     kind = work.context.kind(row.pair.kind)
-    return is_for_this_patient(work, row, kind, G, doc)
+    return is_for_this_patient(work, row, kind, Side.GOSUSLUGI, doc)
 
 
 def document(work: UnitOfWork, kind: str, **changes: Any) -> Any:
-    return work.context.mappings[kind].write(G, example(kind, **changes), None)
+    return work.context.mappings[kind].write(Side.GOSUSLUGI, example(kind, **changes), None)
 
 
 def test_write_must_refer_to_patient_of_pair(work: UnitOfWork) -> None:
@@ -264,14 +252,14 @@ def test_non_personal_record_is_always_allowed(work: UnitOfWork) -> None:
 
 def test_incident_is_reported_once(work: UnitOfWork) -> None:
     row = synced_pair(work)
-    quarantine(work, row, E)
+    quarantine(work, row, Side.EMIAS)
     assert (row.pair.hold, row.state, work.journal_fields) == (
         "quarantined",
         "quarantined",
         {"incident": "MM-OTHER-PERSON emias"},
     )
     work.journal_fields.clear()
-    quarantine(work, row, E)
+    quarantine(work, row, Side.EMIAS)
     assert work.journal_fields == {}
 
 
@@ -281,13 +269,13 @@ def test_write_of_a_kind_without_patients_is_allowed(work: UnitOfWork) -> None:
 
 def test_personal_kind_without_a_patient_field_is_never_written(work: UnitOfWork) -> None:
     kind = msgspec.structs.replace(work.context.kind("visit"), patient=None)
-    assert not is_for_this_patient(work, pair(work, "visit", plan=False), kind, G, None)
+    assert not is_for_this_patient(work, pair(work, "visit", plan=False), kind, Side.GOSUSLUGI, None)
 
 
 def test_patient_of_a_kind_that_is_not_personal_may_change(work: UnitOfWork) -> None:
     kind = msgspec.structs.replace(work.context.kind("visit"), personal=False)
     doc = document(work, "visit", policy_number=BORIS)
-    assert is_for_this_patient(work, synced_pair(work, "visit"), kind, G, doc)
+    assert is_for_this_patient(work, synced_pair(work, "visit"), kind, Side.GOSUSLUGI, doc)
 
 
 def test_identity_hold_of_a_visit_is_not_released_by_comparing_its_records(work: UnitOfWork) -> None:

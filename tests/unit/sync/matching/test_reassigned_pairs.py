@@ -18,8 +18,6 @@ from medmost.domain.reassignment import (
 from medmost.domain.record import Pair, Rejection, Side, SideState
 from medmost.domain.states import Hold
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
-
 
 def kind(source: Side | None = None) -> Kind:
     return Kind(
@@ -58,23 +56,23 @@ def test_only_patient_may_differ(day: str, same: bool) -> None:
     assert same_key_except_patient(kind(), known, remote) is same
 
 
-@pytest.mark.parametrize("source", [None, E])
+@pytest.mark.parametrize("source", [None, Side.EMIAS])
 def test_copy_created_by_medmost_is_deleted(source: Side | None) -> None:
     stored_pair = pair(holds={"quarantined"}, rejection=Rejection.parse("emias X"))
-    detach_record(stored_pair, E, copied=True)
+    detach_record(stored_pair, Side.EMIAS, copied=True)
     assert (stored_pair.hold, stored_pair.rejection, stored_pair.emias.presence, stored_pair.emias.ref) == (
         Hold.REASSIGNED,
         None,
         "gone",
         None,
     )
-    assert writes(stored_pair, kind(source)) == {G: "delete"}
+    assert writes(stored_pair, kind(source)) == {Side.GOSUSLUGI: "delete"}
 
 
 @pytest.mark.parametrize(("text", "copied"), [("a", False), ("b", True)])
 def test_record_entered_or_edited_by_user_causes_conflict(text: str, copied: bool) -> None:
     stored_pair = pair(text)
-    detach_record(stored_pair, E, copied=copied)
+    detach_record(stored_pair, Side.EMIAS, copied=copied)
     merged = merge(stored_pair, kind())
     assert (merged.writes, list(merged.conflicts)) == ({}, [WHOLE_RECORD])
 
@@ -82,36 +80,36 @@ def test_record_entered_or_edited_by_user_causes_conflict(text: str, copied: boo
 def test_copy_is_deleted_even_without_stored_body() -> None:
     """The record bodies of an unlinked patient are erased."""
     stored_pair = pair()
-    detach_record(stored_pair, E, copied=False)
+    detach_record(stored_pair, Side.EMIAS, copied=False)
     stored_pair.gosuslugi.current = stored_pair.gosuslugi.baseline = None
-    assert writes(stored_pair, kind(E)) == {G: "delete"}
+    assert writes(stored_pair, kind(Side.EMIAS)) == {Side.GOSUSLUGI: "delete"}
     stored_pair.rejection = Rejection.parse("gosuslugi X")
-    assert writes(stored_pair, kind(E)) == {}
+    assert writes(stored_pair, kind(Side.EMIAS)) == {}
     stored_pair.rejection, stored_pair.gosuslugi = None, SideState(presence="gone")
-    assert side_to_delete(stored_pair, kind(E)) is None
-    assert merge(stored_pair, kind(E)).finished
+    assert side_to_delete(stored_pair, kind(Side.EMIAS)) is None
+    assert merge(stored_pair, kind(Side.EMIAS)).finished
 
 
 def test_altered_copy_is_recreated() -> None:
     stored_pair = pair(holds={"quarantined"})
-    recreate_copy(stored_pair, G)
+    recreate_copy(stored_pair, Side.GOSUSLUGI)
     assert (stored_pair.hold, stored_pair.gosuslugi.ref, stored_pair.gosuslugi.incarnation) == (None, None, 1)
-    assert writes(stored_pair, kind(E)) == {G: "create"}
+    assert writes(stored_pair, kind(Side.EMIAS)) == {Side.GOSUSLUGI: "create"}
 
 
 def test_deleting_record_ends_quarantine() -> None:
     stored_pair = pair(holds={"quarantined"})
     stored_pair.emias = SideState(ref="e1", version=4, presence="gone")
-    assert writes(stored_pair, kind(E)) == {}
-    end_quarantine(stored_pair, E, known=True)
-    assert writes(stored_pair, kind(E)) == {G: "delete"}
+    assert writes(stored_pair, kind(Side.EMIAS)) == {}
+    end_quarantine(stored_pair, Side.EMIAS, known=True)
+    assert writes(stored_pair, kind(Side.EMIAS)) == {Side.GOSUSLUGI: "delete"}
 
 
 def test_deleting_the_correct_record_does_not_end_quarantine() -> None:
     stored_pair = pair(holds={"quarantined"})
     stored_pair.gosuslugi.mismatched = True
     stored_pair.emias = SideState(ref="e1", version=4, presence="gone")
-    end_quarantine(stored_pair, E, known=True)
+    end_quarantine(stored_pair, Side.EMIAS, known=True)
     assert stored_pair.hold == "quarantined"
 
 
@@ -119,19 +117,19 @@ def test_deleting_unrelated_record_does_not_delete_the_other() -> None:
     """The records were matched only by key, so deleting one implies nothing about the other."""
     stored_pair = pair(holds={"quarantined"})
     stored_pair.emias = SideState(ref="e1", version=4, presence="gone")
-    end_quarantine(stored_pair, E, known=False)
-    assert (stored_pair.emias.presence, writes(stored_pair, kind(E))) == ("never", {})
+    end_quarantine(stored_pair, Side.EMIAS, known=False)
+    assert (stored_pair.emias.presence, writes(stored_pair, kind(Side.EMIAS))) == ("never", {})
 
 
 def test_side_without_record_stays_empty() -> None:
     stored_pair = Pair(id=1, kind="thing", holds={"quarantined"})
     stored_pair.gosuslugi = SideState(ref="g1", version=4, presence="gone")
-    end_quarantine(stored_pair, G, known=True)
+    end_quarantine(stored_pair, Side.GOSUSLUGI, known=True)
     assert (stored_pair.emias.presence, stored_pair.gosuslugi.presence) == ("never", "gone")
 
 
 def test_unread_record_is_read_once_the_other_is_deleted() -> None:
     stored_pair = Pair(id=1, kind="thing", holds={"quarantined"}, emias=SideState(ref="e1"))
     stored_pair.gosuslugi = SideState(ref="g1", version=4, presence="gone")
-    end_quarantine(stored_pair, G, known=True)
+    end_quarantine(stored_pair, Side.GOSUSLUGI, known=True)
     assert (stored_pair.emias.presence, stored_pair.gosuslugi.presence) == ("here", "never")

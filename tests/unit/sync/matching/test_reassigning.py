@@ -25,7 +25,6 @@ from support.console.conflicts import listed_conflicts
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.patients import visits
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
 ANNA, BORIS = "7756410834123459", "7752410895000045"
 PATIENT_FIELDS: dict[str, Fields] = {
@@ -44,7 +43,7 @@ PATIENT_FIELDS: dict[str, Fields] = {
         "sex": "male",
     },
 }
-POLICY_FIELD = {G: "Номер полиса", E: "policyNumber"}
+POLICY_FIELD = {Side.GOSUSLUGI: "Номер полиса", Side.EMIAS: "policyNumber"}
 
 
 def record(kind: str, side: Side, **changes: Any) -> dict[str, Any]:
@@ -75,13 +74,13 @@ async def events(env: MemoryEnv) -> list[str]:
 async def test_corrected_record_moves_to_new_patient(tmp_path: Path, kind: str) -> None:
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        ref = env.emias.put(kind, record(kind, E, policy_number=ANNA))
+        ref = env.emias.put(kind, record(kind, Side.EMIAS, policy_number=ANNA))
         await env.synchronize()
-        assert patients(env, G, kind) == [ANNA]
+        assert patients(env, Side.GOSUSLUGI, kind) == [ANNA]
         env.emias.edit(kind, ref, policyNumber=BORIS)
         await env.synchronize()
-        assert patients(env, G, kind) == [BORIS]
-        assert patients(env, E, kind) == [BORIS]
+        assert patients(env, Side.GOSUSLUGI, kind) == [BORIS]
+        assert patients(env, Side.EMIAS, kind) == [BORIS]
         assert await env.states(kind) == {"level": 1}
         assert "reassigned MM-PATIENT-CORRECTED" in await events(env)
 
@@ -90,25 +89,28 @@ async def test_corrected_booking_moves_to_new_patient(tmp_path: Path) -> None:
     """The reverse direction: a citizen booked the visit, and medmost created the EMIAS copy."""
     async with memory_env(tmp_path, clock=ManualClock()) as env:
         await register(env, ANNA, BORIS)
-        ref = env.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
+        ref = env.gosuslugi.put("visit", record("visit", Side.GOSUSLUGI, policy_number=ANNA, status="booked"))
         await env.synchronize()
-        env.gosuslugi.edit("visit", ref, **{POLICY_FIELD[G]: BORIS})
+        env.gosuslugi.edit("visit", ref, **{POLICY_FIELD[Side.GOSUSLUGI]: BORIS})
         await env.synchronize()
-        assert (patients(env, E, "visit"), patients(env, G, "visit")) == ([BORIS], [BORIS])
+        assert (patients(env, Side.EMIAS, "visit"), patients(env, Side.GOSUSLUGI, "visit")) == (
+            [BORIS],
+            [BORIS],
+        )
 
 
 async def test_record_entered_by_patient_causes_conflict(tmp_path: Path) -> None:
     """Anna booked the visit herself, so reassigning it in EMIAS does not delete it automatically."""
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        env.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
+        env.gosuslugi.put("visit", record("visit", Side.GOSUSLUGI, policy_number=ANNA, status="booked"))
         await env.synchronize()
         env.emias.edit("visit", env.emias.refs("visit")[0], policyNumber=BORIS)
         await env.engine.poll_once()
         env.skip_waits()
         await env.engine.run_until_idle(600)
         await env.synchronize()
-        assert sorted(patients(env, G, "visit")) == sorted([ANNA, BORIS])
+        assert sorted(patients(env, Side.GOSUSLUGI, "visit")) == sorted([ANNA, BORIS])
         (item,) = await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher))
         assert item.field == "*"
 
@@ -116,12 +118,12 @@ async def test_record_entered_by_patient_causes_conflict(tmp_path: Path) -> None
 async def test_edited_copy_is_not_deleted(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        ref = env.emias.put("visit", record("visit", E, policy_number=ANNA, status="booked"))
+        ref = env.emias.put("visit", record("visit", Side.EMIAS, policy_number=ANNA, status="booked"))
         await env.synchronize()
         env.gosuslugi.edit("visit", env.gosuslugi.refs("visit")[0], Комментарий="приду с ребёнком")
         env.emias.edit("visit", ref, policyNumber=BORIS)
         await env.synchronize()
-        assert sorted(patients(env, G, "visit")) == sorted([ANNA, BORIS])
+        assert sorted(patients(env, Side.GOSUSLUGI, "visit")) == sorted([ANNA, BORIS])
         assert await env.states("visit") == {"conflict": 1, "level": 1}
 
 
@@ -129,11 +131,11 @@ async def test_altered_copy_is_recreated_for_its_patient(tmp_path: Path) -> None
     """EMIAS is authoritative for results, so reassigning the Gosuslugi copy is reverted."""
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        env.emias.put("result", record("result", E, policy_number=ANNA))
+        env.emias.put("result", record("result", Side.EMIAS, policy_number=ANNA))
         await env.synchronize()
-        env.gosuslugi.edit("result", env.gosuslugi.refs("result")[0], **{POLICY_FIELD[G]: BORIS})
+        env.gosuslugi.edit("result", env.gosuslugi.refs("result")[0], **{POLICY_FIELD[Side.GOSUSLUGI]: BORIS})
         await env.synchronize()
-        assert patients(env, G, "result") == [ANNA]
+        assert patients(env, Side.GOSUSLUGI, "result") == [ANNA]
         assert await env.states("result") == {"level": 1}
 
 
@@ -144,42 +146,45 @@ async def test_wrong_copy_is_deleted_regardless_of_links(
     """The correct patient gets a copy only if linked. The previous patient's copy is always deleted."""
     async with memory_env(tmp_path) as env:
         await register(env, ANNA)
-        ref = env.emias.put("result", record("result", E, policy_number=ANNA))
+        ref = env.emias.put("result", record("result", Side.EMIAS, policy_number=ANNA))
         await env.synchronize()
-        assert patients(env, G, "result") == [ANNA]
+        assert patients(env, Side.GOSUSLUGI, "result") == [ANNA]
         if ANNA not in linked:
             (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
             assert await env.database.write(lambda tx: close_link(tx, env.context, link.id, "anna"))
         await env.link(*(number for number in linked if number != ANNA))
         env.emias.edit("result", ref, policyNumber=BORIS)
         await env.synchronize()
-        assert patients(env, G, "result") == expected
+        assert patients(env, Side.GOSUSLUGI, "result") == expected
 
 
 async def test_read_only_stage_deletes_nothing(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        ref = env.emias.put("result", record("result", E, policy_number=ANNA))
+        ref = env.emias.put("result", record("result", Side.EMIAS, policy_number=ANNA))
         await env.synchronize()
         await env.database.write(lambda tx: stages.set_stage(tx, "result", "observe"))
         env.emias.edit("result", ref, policyNumber=BORIS)
         await env.synchronize()
-        assert patients(env, G, "result") == [ANNA]
+        assert patients(env, Side.GOSUSLUGI, "result") == [ANNA]
         await env.database.write(lambda tx: stages.set_stage(tx, "result", "full"))
         await env.synchronize()
-        assert patients(env, G, "result") == [BORIS]
+        assert patients(env, Side.GOSUSLUGI, "result") == [BORIS]
 
 
 async def test_mass_correction_triggers_safety_stop(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        results = [record("result", E, policy_number=ANNA, document_id=f"d-{number}") for number in range(30)]
+        results = [
+            record("result", Side.EMIAS, policy_number=ANNA, document_id=f"d-{number}")
+            for number in range(30)
+        ]
         refs = [env.emias.put("result", item) for item in results]
         await env.synchronize()
         for ref in refs:
             env.emias.edit("result", ref, policyNumber=BORIS)
         await env.synchronize()
-        assert patients(env, G, "result").count(ANNA) == 30
+        assert patients(env, Side.GOSUSLUGI, "result").count(ANNA) == 30
         assert "brake MM-BRAKE-DELETES" in await events(env)
 
 
@@ -189,31 +194,31 @@ async def test_lost_request_or_response_leaves_exactly_one_copy(tmp_path: Path, 
     async with memory_env(tmp_path) as env:
         systems = env.systems
         await register(env, ANNA, BORIS)
-        ref = env.emias.put("result", record("result", E, policy_number=ANNA))
+        ref = env.emias.put("result", record("result", Side.EMIAS, policy_number=ANNA))
         await env.synchronize()
         env.emias.edit("result", ref, policyNumber=BORIS)
         getattr(env.gosuslugi, fault)(1)
         await env.engine.poll_once()
-        await env.engine.deliverers[G].run_until_idle(0.05)
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.05)
     # Simulate a restart.
     async with memory_env(tmp_path, systems=systems) as env:
         env.skip_waits()
         await env.synchronize()
         await env.engine.run_until_idle(600)
         await env.synchronize()
-        assert patients(env, G, "result") == [BORIS]
+        assert patients(env, Side.GOSUSLUGI, "result") == [BORIS]
 
 
 async def test_reverted_correction_leaves_one_record(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        ref = env.emias.put("result", record("result", E, policy_number=ANNA))
+        ref = env.emias.put("result", record("result", Side.EMIAS, policy_number=ANNA))
         await env.synchronize()
         env.emias.edit("result", ref, policyNumber=BORIS)
         await env.engine.poll_once()
         env.emias.edit("result", ref, policyNumber=ANNA)
         await env.synchronize()
-        assert patients(env, G, "result") == [ANNA]
+        assert patients(env, Side.GOSUSLUGI, "result") == [ANNA]
         assert await env.states("result") == {"level": 1}
 
 
@@ -221,7 +226,7 @@ async def test_reverted_correction_leaves_one_record(tmp_path: Path) -> None:
 async def quarantined(env: MemoryEnv, kind: str) -> str:
     """Create Anna's record and quarantine it at its current version, as the earlier release did."""
     await register(env, ANNA, BORIS)
-    ref = env.emias.put(kind, record(kind, E, policy_number=ANNA))
+    ref = env.emias.put(kind, record(kind, Side.EMIAS, policy_number=ANNA))
     await env.synchronize()
 
     def hold(tx: Any) -> None:
@@ -242,7 +247,7 @@ async def test_quarantined_record_is_deleted_with_its_source(tmp_path: Path, kin
         ref = await quarantined(env, kind)
         env.emias.remove(kind, ref)
         await env.synchronize()
-        assert patients(env, G, kind) == []
+        assert patients(env, Side.GOSUSLUGI, kind) == []
         assert await env.states(kind) == {}
 
 
@@ -250,7 +255,7 @@ async def test_quarantined_correction_can_be_released(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         ref = await quarantined(env, "result")
         env.emias.edit("result", ref, policyNumber=BORIS)
-        key = record("result", E)["documentId"]
+        key = record("result", Side.EMIAS)["documentId"]
         app = SimpleNamespace(
             context=env.context,
             database=env.database,
@@ -260,7 +265,7 @@ async def test_quarantined_correction_can_be_released(tmp_path: Path) -> None:
         )
         assert (await operate(app, "pairs.release", {"kind": "result", "key": key}))[0] == 0  # type: ignore[arg-type]
         await env.synchronize()
-        assert patients(env, G, "result") == [BORIS]
+        assert patients(env, Side.GOSUSLUGI, "result") == [BORIS]
 
 
 async def release_all(env: MemoryEnv, kind: str) -> list[int]:
@@ -293,13 +298,13 @@ async def test_operator_releases_record_with_corrected_key_and_patient(
 ) -> None:
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        ref = env.emias.put(kind, record(kind, E, policy_number=ANNA))
+        ref = env.emias.put(kind, record(kind, Side.EMIAS, policy_number=ANNA))
         await env.synchronize()
         env.emias.edit(kind, ref, policyNumber=BORIS, **change)
         await env.synchronize()
         assert await env.states(kind) == {"quarantined": 1}
         assert await release_all(env, kind) == [0]
-        assert patients(env, G, kind) == [BORIS]
+        assert patients(env, Side.GOSUSLUGI, kind) == [BORIS]
         assert await env.states(kind) == {"level": 1}
 
 
@@ -309,7 +314,9 @@ async def test_swapped_records_can_be_released(tmp_path: Path, monkeypatch: pyte
         await register(env, ANNA, BORIS)
         series = {ANNA: "A1", BORIS: "B1"}
         refs = {
-            item: env.emias.put("vaccination", record("vaccination", E, policy_number=item, series=batch))
+            item: env.emias.put(
+                "vaccination", record("vaccination", Side.EMIAS, policy_number=item, series=batch)
+            )
             for item, batch in series.items()
         }
         await env.synchronize()
@@ -332,7 +339,7 @@ async def legacy_quarantine(env: MemoryEnv, monkeypatch: pytest.MonkeyPatch, cha
     The record is quarantined, and polling does not return it again.
     """
     await register(env, ANNA, BORIS)
-    ref = env.emias.put("result", record("result", E, policy_number=ANNA))
+    ref = env.emias.put("result", record("result", Side.EMIAS, policy_number=ANNA))
     await env.synchronize()
     with monkeypatch.context() as release:
         release.setattr(ingest, "is_correction", lambda *_: False)
@@ -345,7 +352,7 @@ async def legacy_quarantine(env: MemoryEnv, monkeypatch: pytest.MonkeyPatch, cha
             env.emias.remove("result", ref)
             await env.synchronize()
     assert await env.states("result") == {"quarantined": 1}
-    assert patients(env, G, "result") == [ANNA]
+    assert patients(env, Side.GOSUSLUGI, "result") == [ANNA]
     await env.database.write(lambda tx: tx.execute("DELETE FROM setting WHERE name LIKE 'quarantine_read.%'"))
 
 
@@ -358,7 +365,7 @@ async def test_upgrade_rereads_legacy_quarantined_records(
         while await read_pending_records(env.context, env.database, env.engine.pollers):
             continue
         await env.engine.run_until_idle(1.0)
-        assert patients(env, G, "result") == expected
+        assert patients(env, Side.GOSUSLUGI, "result") == expected
         reads = env.emias.calls["read"]
         assert await read_pending_records(env.context, env.database, env.engine.pollers) == 0
         assert env.emias.calls["read"] == reads
@@ -374,7 +381,7 @@ async def test_repair_releases_corrected_records(tmp_path: Path, monkeypatch: py
     async with memory_env(tmp_path) as env:
         await legacy_quarantine(env, monkeypatch, "corrected")
         assert await run_repair(env) == 1
-        assert patients(env, G, "result") == [BORIS]
+        assert patients(env, Side.GOSUSLUGI, "result") == [BORIS]
         assert await run_repair(env) == 0
 
 
@@ -396,9 +403,9 @@ async def test_repair_leaves_mix_up_for_review(tmp_path: Path) -> None:
 # ---------------------------------------------------------------- records of different patients
 async def two_patients(env: MemoryEnv) -> dict[Side, str]:
     """Create results with the same number: Anna's in Gosuslugi and Boris's in EMIAS."""
-    refs = {G: env.gosuslugi.put("result", record("result", G, policy_number=ANNA))}
+    refs = {Side.GOSUSLUGI: env.gosuslugi.put("result", record("result", Side.GOSUSLUGI, policy_number=ANNA))}
     await register(env, ANNA, BORIS)
-    refs[E] = env.emias.put("result", record("result", E, policy_number=BORIS))
+    refs[Side.EMIAS] = env.emias.put("result", record("result", Side.EMIAS, policy_number=BORIS))
     await env.synchronize()
     assert await env.states("result") == {"quarantined": 1}
     assert env.gosuslugi.written() == []
@@ -408,26 +415,26 @@ async def two_patients(env: MemoryEnv) -> dict[Side, str]:
 async def test_deleting_one_unrelated_record_retains_the_other(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         refs = await two_patients(env)
-        env.emias.remove("result", refs[E])
+        env.emias.remove("result", refs[Side.EMIAS])
         await env.synchronize()
-        assert patients(env, G, "result") == [ANNA]
+        assert patients(env, Side.GOSUSLUGI, "result") == [ANNA]
         assert await env.states("result") == {"foreign": 1}
 
 
 async def test_deleting_wrong_record_unblocks_correct_one(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         refs = await two_patients(env)
-        env.gosuslugi.remove("result", refs[G])
+        env.gosuslugi.remove("result", refs[Side.GOSUSLUGI])
         await env.synchronize()
-        assert patients(env, G, "result") == [BORIS]
+        assert patients(env, Side.GOSUSLUGI, "result") == [BORIS]
 
 
 async def test_edit_does_not_resolve_patient_mismatch(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         refs = await two_patients(env)
-        env.emias.edit("result", refs[E], conclusion="новое")
+        env.emias.edit("result", refs[Side.EMIAS], conclusion="новое")
         await env.synchronize()
-        assert patients(env, G, "result") == [ANNA]
+        assert patients(env, Side.GOSUSLUGI, "result") == [ANNA]
         assert await env.states("result") == {"quarantined": 1}
 
 
@@ -436,16 +443,16 @@ async def test_copy_corrected_before_response_is_not_a_mix_up(tmp_path: Path) ->
     """The origin ID identifies the original patient, although medmost never read the copy as Anna's."""
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        env.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
+        env.gosuslugi.put("visit", record("visit", Side.GOSUSLUGI, policy_number=ANNA, status="booked"))
         env.emias.drop_responses(1)
         await env.engine.poll_once()
-        await env.engine.deliverers[E].run_until_idle(0.05)
+        await env.engine.deliverers[Side.EMIAS].run_until_idle(0.05)
         env.emias.edit("visit", env.emias.refs("visit")[0], policyNumber=BORIS)
         await env.engine.poll_once()
         env.skip_waits()
         await env.engine.run_until_idle(600)
         await env.synchronize()
-        assert sorted(patients(env, G, "visit")) == sorted([ANNA, BORIS])
+        assert sorted(patients(env, Side.GOSUSLUGI, "visit")) == sorted([ANNA, BORIS])
         assert await env.states("visit") == {"conflict": 1, "level": 1}
 
 
@@ -453,12 +460,12 @@ async def test_older_version_does_not_change_patient(tmp_path: Path) -> None:
     """A late page returns the record as Anna's. Boris is unlinked, so no body is stored to compare with."""
     async with memory_env(tmp_path) as env:
         await register(env, ANNA)
-        ref = env.emias.put("result", record("result", E, policy_number=ANNA))
+        ref = env.emias.put("result", record("result", Side.EMIAS, policy_number=ANNA))
         await env.synchronize()
         previous = env.context.map_observation(env.emias.observation("result", ref))
         env.emias.edit("result", ref, policyNumber=BORIS)
         await env.synchronize()
-        assert patients(env, G, "result") == []
+        assert patients(env, Side.GOSUSLUGI, "result") == []
         await env.database.write(lambda tx: ingest_mapped(tx, env.context, [previous], action="test"))
         assert await env.states("result") == {"no_consent": 1}
 
@@ -466,7 +473,7 @@ async def test_older_version_does_not_change_patient(tmp_path: Path) -> None:
 async def test_edit_and_correction_on_same_page_are_both_applied(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        ref = env.emias.put("result", record("result", E, policy_number=ANNA))
+        ref = env.emias.put("result", record("result", Side.EMIAS, policy_number=ANNA))
         await env.synchronize()
         page = []
         for change in ({"conclusion": "Норма"}, {"policyNumber": BORIS}):
@@ -474,21 +481,21 @@ async def test_edit_and_correction_on_same_page_are_both_applied(tmp_path: Path)
             page.append(env.context.map_observation(env.emias.observation("result", ref)))
         await env.database.write(lambda tx: ingest_mapped(tx, env.context, page, action="test"))
         await env.synchronize()
-        assert patients(env, G, "result") == [BORIS]
+        assert patients(env, Side.GOSUSLUGI, "result") == [BORIS]
 
 
 async def test_canceled_visit_frees_slot_for_corrected_visit(tmp_path: Path) -> None:
     """Boris, who is unlinked, had canceled a visit in the same time slot."""
     async with memory_env(tmp_path) as env:
         await register(env, ANNA)
-        other = env.emias.put("visit", record("visit", E, policy_number=BORIS, status="booked"))
+        other = env.emias.put("visit", record("visit", Side.EMIAS, policy_number=BORIS, status="booked"))
         await env.synchronize()
         env.emias.edit("visit", other, status="CANCELLED")
-        ref = env.emias.put("visit", record("visit", E, policy_number=ANNA, status="booked"))
+        ref = env.emias.put("visit", record("visit", Side.EMIAS, policy_number=ANNA, status="booked"))
         await env.synchronize()
         env.emias.edit("visit", ref, policyNumber=BORIS)
         await env.synchronize()
-        assert patients(env, G, "visit") == []
+        assert patients(env, Side.GOSUSLUGI, "visit") == []
         assert await env.states("visit") == {"no_consent": 2}
 
 
@@ -496,7 +503,7 @@ async def test_delete_is_not_attributed_to_previous_patient(tmp_path: Path) -> N
     """The record still has the origin ID of Anna's pair, whose own entry is waiting for review."""
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        env.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
+        env.gosuslugi.put("visit", record("visit", Side.GOSUSLUGI, policy_number=ANNA, status="booked"))
         await env.synchronize()
         (ref,) = env.emias.refs("visit")
         env.emias.edit("visit", ref, policyNumber=BORIS)
@@ -511,7 +518,7 @@ async def test_delete_is_not_attributed_to_previous_patient(tmp_path: Path) -> N
                 action="test",
             )
         )
-        assert patients(env, G, "visit") == [ANNA]
+        assert patients(env, Side.GOSUSLUGI, "visit") == [ANNA]
         assert await env.states("visit") == {"conflict": 1}
         bound = "SELECT COUNT(*) FROM pair WHERE kind = 'visit' AND state != 'closed' AND e_ref = ?"
         assert await env.database.read(lambda tx: tx.execute(bound, (ref,)).fetchone()[0]) == 0
@@ -521,7 +528,7 @@ async def test_delete_is_not_attributed_to_visit_retained_by_operator(tmp_path: 
     """Anna's visit is due to be recreated in EMIAS when its old copy, now Boris's, is deleted."""
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        env.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
+        env.gosuslugi.put("visit", record("visit", Side.GOSUSLUGI, policy_number=ANNA, status="booked"))
         await env.synchronize()
         (ref,) = env.emias.refs("visit")
         env.emias.edit("visit", ref, policyNumber=BORIS)
@@ -542,8 +549,8 @@ async def test_delete_is_not_attributed_to_visit_retained_by_operator(tmp_path: 
         ended = env.context.map_observation(env.emias.observation("visit", ref))
         await env.database.write(lambda tx: ingest_mapped(tx, env.context, [ended], action="test"))
         await env.synchronize()
-        assert patients(env, G, "visit") == [ANNA]
-        assert [status for _, _, status in visits(env, G)] == ["rejected"]
+        assert patients(env, Side.GOSUSLUGI, "visit") == [ANNA]
+        assert [status for _, _, status in visits(env, Side.GOSUSLUGI)] == ["rejected"]
 
 
 async def test_late_webhook_for_quarantined_record_triggers_read(
@@ -562,7 +569,7 @@ async def test_late_webhook_for_quarantined_record_triggers_read(
         receiver = Receiver(env.context, env.database, env.emias, env.engine.wakeup, "whsec_" + "AAAA" * 8)
         await receiver._ingest("late", "result", {"id": ref, "version": late.version, "record": late.doc})
         await env.synchronize()
-        assert patients(env, G, "result") == [BORIS]
+        assert patients(env, Side.GOSUSLUGI, "result") == [BORIS]
         (copy,) = env.gosuslugi.refs("result")
         assert env.gosuslugi.doc("result", copy)["Заключение"] == "Норма"
 
@@ -570,28 +577,28 @@ async def test_late_webhook_for_quarantined_record_triggers_read(
 async def test_visit_moved_and_corrected_before_read_reaches_its_patient(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        previous = env.emias.put("visit", record("visit", E, policy_number=ANNA, status="booked"))
+        previous = env.emias.put("visit", record("visit", Side.EMIAS, policy_number=ANNA, status="booked"))
         await env.synchronize()
         hour = {"starts_at": "2026-12-02T09:00:00+03:00", "ends_at": "2026-12-02T09:12:00+03:00"}
-        moved = record("visit", E, policy_number=BORIS, status="booked", **hour)
+        moved = record("visit", Side.EMIAS, policy_number=BORIS, status="booked", **hour)
         later = env.emias.put("visit", moved | {"movedFrom": previous})
         env.emias.edit("visit", previous, status="CANCELLED", movedTo=later)
         await env.synchronize()
-        assert patients(env, G, "visit") == [BORIS]
+        assert patients(env, Side.GOSUSLUGI, "visit") == [BORIS]
         assert "quarantined" not in await env.states("visit")
 
 
 async def test_previous_copy_is_deleted_although_its_unconfirmed_update_is_unreadable(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        ref = env.emias.put("result", record("result", E, policy_number=ANNA))
+        ref = env.emias.put("result", record("result", Side.EMIAS, policy_number=ANNA))
         await env.synchronize()
         env.emias.edit("result", ref, conclusion="Уточнено")
         env.gosuslugi.drop_responses()
-        await env.engine.pollers[E].poll_once("result")
-        await env.engine.deliverers[G].run_until_idle(0.0)
+        await env.engine.pollers[Side.EMIAS].poll_once("result")
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         await env.database.write(partial(report_death, context=env.context, link_id=1))
-        await env.engine.pollers[G].poll_once("result")
+        await env.engine.pollers[Side.GOSUSLUGI].poll_once("result")
         env.emias.edit("result", ref, policyNumber=BORIS)
         await env.synchronize()
-        assert patients(env, G, "result") == [BORIS]
+        assert patients(env, Side.GOSUSLUGI, "result") == [BORIS]

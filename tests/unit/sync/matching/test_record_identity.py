@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain.record import BOTH, Doc
+from medmost.domain.record import Doc, Side
 from medmost.features.pairs.release import release_pair
 from medmost.features.pairs.schemas import ReleasePair
 from medmost.store import erasure
@@ -31,7 +31,6 @@ from support.memory.patients import (
 )
 from support.memory.systems import both_systems
 
-G, E = BOTH
 NEW_NUMBER = "7756410834100004"
 
 
@@ -43,11 +42,14 @@ async def env(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
 
 
 def vaccination(patient: str = ANNA, day: int = 1) -> Doc:
-    return document("vaccination", E, policy_number=patient, date=f"2026-10-{day:02}")
+    return document("vaccination", Side.EMIAS, policy_number=patient, date=f"2026-10-{day:02}")
 
 
 def shown_vaccinations(env: MemoryEnv) -> list[tuple[str, int]]:
-    return [(fields["policy_number"], int(fields["date"][8:10])) for fields in records(env, G, "vaccination")]
+    return [
+        (fields["policy_number"], int(fields["date"][8:10]))
+        for fields in records(env, Side.GOSUSLUGI, "vaccination")
+    ]
 
 
 async def erase_anna(env: MemoryEnv) -> None:
@@ -71,16 +73,20 @@ async def holds(env: MemoryEnv, kind: str) -> list[str | None]:
 
 # ---------------------------------------------------------------- erasure
 async def test_changes_during_an_erasure_reach_the_copies_after_a_new_link(env: MemoryEnv) -> None:
-    deleted, moved, _ = (env.emias.put("visit", visit(E, ANNA, hour)) for hour in (9, 10, 11))
+    deleted, moved, _ = (env.emias.put("visit", visit(Side.EMIAS, ANNA, hour)) for hour in (9, 10, 11))
     report, dose = env.emias.put("result", result(ANNA, "1")), env.emias.put("vaccination", vaccination())
     await erase_anna(env)
     env.emias.remove("visit", deleted)
-    env.emias.put("visit", visit(E, BORIS, 12), moved)
+    env.emias.put("visit", visit(Side.EMIAS, BORIS, 12), moved)
     env.emias.remove("result", report)
     env.emias.put("vaccination", vaccination(day=2), dose)
     await link_anna(env)
-    assert visits(env, G) == [(ANNA, 11, "booked"), (BORIS, 12, "booked")]
-    assert (results(env, G), shown_vaccinations(env), env.emias.written()) == ([], [(ANNA, 2)], [])
+    assert visits(env, Side.GOSUSLUGI) == [(ANNA, 11, "booked"), (BORIS, 12, "booked")]
+    assert (results(env, Side.GOSUSLUGI), shown_vaccinations(env), env.emias.written()) == (
+        [],
+        [(ANNA, 2)],
+        [],
+    )
     assert await env.database.read(lambda tx: tx.execute("SELECT * FROM pruned_ref").fetchall()) == []
 
 
@@ -88,16 +94,16 @@ async def test_changes_during_an_erasure_reach_the_copies_after_a_new_link(env: 
 async def test_copy_whose_source_has_vanished_is_held_until_it_is_deleted(
     env: MemoryEnv, listed: bool
 ) -> None:
-    env.emias.put("visit", visit(E, ANNA, 8))
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 8))
     await env.synchronize()
     lose_visit = env.emias.back_up()
-    env.emias.put("visit", visit(E, ANNA, 9, "arrived"))
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, "arrived"))
     await erase_anna(env)
     lose_visit()
     if not listed:
         await env.database.write(lambda tx: tx.execute("DELETE FROM erased_record"))
     await link_anna(env)
-    assert (visits(env, E), await holds(env, "visit")) == ([(ANNA, 8, "booked")], ["orphaned"])
+    assert (visits(env, Side.EMIAS), await holds(env, "visit")) == ([(ANNA, 8, "booked")], ["orphaned"])
     env.gosuslugi.remove("visit", env.gosuslugi.refs("visit")[-1])
     await env.synchronize()
     assert await env.states("visit") == {"level": 1}
@@ -108,28 +114,28 @@ async def test_only_an_explicit_release_creates_a_visit_from_its_copy(
     env: MemoryEnv, check_only: bool
 ) -> None:
     lose_visit = env.emias.back_up()
-    env.emias.put("visit", visit(E, ANNA, 9, "arrived"))
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, "arrived"))
     await erase_anna(env)
     lose_visit()
     await link_anna(env)
     (id_,) = await env.database.read(lambda tx: pairs.ids_in_states(tx, ["visit"], ["ambiguous"], 10))
     await release_pair(Clinic(env, ManualClock()).app, ReleasePair(pair=id_, check_only=check_only))
-    assert visits(env, E) == ([] if check_only else [(ANNA, 9, "arrived")])
+    assert visits(env, Side.EMIAS) == ([] if check_only else [(ANNA, 9, "arrived")])
 
 
 async def test_orphaned_booking_is_rejected_and_shown_again_if_its_source_returns(env):
     lose_visit = env.emias.back_up()
-    env.emias.put("visit", visit(E, ANNA, 9))
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
     return_visit = env.emias.back_up()
     await erase_anna(env)
     lose_visit()
     await link_anna(env)
     await env.synchronize()
-    assert (visits(env, G), visits(env, E)) == ([(ANNA, 9, "rejected")], [])
+    assert (visits(env, Side.GOSUSLUGI), visits(env, Side.EMIAS)) == ([(ANNA, 9, "rejected")], [])
     return_visit()
-    await env.engine.pollers[E].poll_once("visit", "everything")
+    await env.engine.pollers[Side.EMIAS].poll_once("visit", "everything")
     await env.synchronize()
-    assert (ANNA, 9, "booked") in visits(env, G)
+    assert (ANNA, 9, "booked") in visits(env, Side.GOSUSLUGI)
     assert env.emias.written("visit") == []
 
 
@@ -145,7 +151,10 @@ async def test_edited_result_under_a_reused_id_does_not_replace_the_copy(
     restore()
     env.emias.edit("result", env.emias.put("result", result(ANNA, "new")), conclusion="Уточнено")
     await env.synchronize()
-    assert (results(env, G), await holds(env, "result")) == ([("lost", ANNA), ("new", ANNA)], ["orphaned"])
+    assert (results(env, Side.GOSUSLUGI), await holds(env, "result")) == (
+        [("lost", ANNA), ("new", ANNA)],
+        ["orphaned"],
+    )
     env.emias.put("result", result(ANNA, "lost"))
     await env.synchronize()
     assert await env.states("result") == {"level": 2}
@@ -158,7 +167,7 @@ async def test_tombstone_with_a_known_version_does_not_delete_the_last_copy(env:
     restore()
     env.emias.remove("result", env.emias.put("result", result(BORIS, "mistake")))
     await env.synchronize()
-    assert (results(env, G), await holds(env, "result")) == ([("lost", ANNA)], ["orphaned"])
+    assert (results(env, Side.GOSUSLUGI), await holds(env, "result")) == ([("lost", ANNA)], ["orphaned"])
 
 
 # ---------------------------------------------------------------- reassignments
@@ -167,7 +176,7 @@ async def test_invalid_record_leaves_the_wrong_patient(env: MemoryEnv) -> None:
     await env.synchronize()
     env.emias.edit("result", ref, policyNumber=BORIS, status="?")
     await env.synchronize()
-    assert (results(env, G), await env.states("result")) == ([], {"invalid": 1})
+    assert (results(env, Side.GOSUSLUGI), await env.states("result")) == ([], {"invalid": 1})
 
 
 @pytest.mark.parametrize("confirmed", [True, False])
@@ -191,12 +200,12 @@ async def test_copies_stay_while_a_merged_card_is_under_review(env: MemoryEnv, s
     refs = {"result": env.emias.put("result", result(ANNA, "1"))}
     refs["vaccination"] = env.emias.put("vaccination", vaccination())
     await env.synchronize()
-    married = records(env, E, "policy")[0] | {"last_name": "Зимина", "policy_number": NEW_NUMBER}
-    env.emias.put("policy", document("policy", E, **married))
+    married = records(env, Side.EMIAS, "policy")[0] | {"last_name": "Зимина", "policy_number": NEW_NUMBER}
+    env.emias.put("policy", document("policy", Side.EMIAS, **married))
     for kind, ref in refs.items():
         env.emias.edit(kind, ref, policyNumber=NEW_NUMBER)
     await env.synchronize()
-    assert (results(env, G), shown_vaccinations(env)) == ([("1", ANNA)], [(ANNA, 1)])
+    assert (results(env, Side.GOSUSLUGI), shown_vaccinations(env)) == ([("1", ANNA)], [(ANNA, 1)])
     (card,) = await env.database.read(lambda tx: pairs.ids_in_states(tx, ["policy"], ["ambiguous"], 10))
     await env.database.write(
         lambda tx: record_holder_decision(tx, env.context, card, same=same, actor="operator")

@@ -35,8 +35,6 @@ from support.memory.patients import (
 )
 from support.memory.systems import both_systems
 
-G, E = BOTH
-
 
 @pytest.fixture
 async def env(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
@@ -65,31 +63,35 @@ async def test_cancellation_never_reaches_visit_that_reuses_id(
     await env.engine.pollers[side.other].poll_once("visit")
     await env.engine.deliverers[side].run_until_idle(0.0)
     await env.synchronize()
-    assert visits(env, G) == visits(env, E) == [(ANNA, 9, "cancelled"), (BORIS, 10, "booked")]
+    assert (
+        visits(env, Side.GOSUSLUGI)
+        == visits(env, Side.EMIAS)
+        == [(ANNA, 9, "cancelled"), (BORIS, 10, "booked")]
+    )
     assert await env.states("visit") == {"level": 2}
 
 
 async def test_every_concurrent_write_is_preceded_by_a_read(env: MemoryEnv) -> None:
     restore = env.emias.back_up()
     for hour in (9, 10, 11):
-        env.emias.put("visit", visit(E, ANNA, hour))
+        env.emias.put("visit", visit(Side.EMIAS, ANNA, hour))
     await env.synchronize()
     restore()
     for hour, ref in zip((9, 10, 11), env.gosuslugi.refs("visit"), strict=True):
-        env.emias.put("visit", visit(E, BORIS, hour + 4))
+        env.emias.put("visit", visit(Side.EMIAS, BORIS, hour + 4))
         env.gosuslugi.remove("visit", ref)
-    await env.engine.pollers[G].poll_once("visit")
-    await env.engine.deliverers[E].run_until_idle(0.0)
-    assert visits(env, E) == [(BORIS, hour, "booked") for hour in (13, 14, 15)]
+    await env.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
+    await env.engine.deliverers[Side.EMIAS].run_until_idle(0.0)
+    assert visits(env, Side.EMIAS) == [(BORIS, hour, "booked") for hour in (13, 14, 15)]
 
 
 async def test_patient_is_compared_even_if_version_and_time_match(env: MemoryEnv) -> None:
-    ref = env.emias.put("visit", visit(E, ANNA, 9))
+    ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
     await env.synchronize()
-    env.emias.return_wrong_record("visit", ref, env.emias.put("visit", visit(E, BORIS, 10)))
-    env.gosuslugi.put("visit", visit(G, ANNA, 9, "cancelled"), env.gosuslugi.refs("visit")[0])
-    await env.engine.pollers[G].poll_once("visit")
-    await env.engine.deliverers[E].run_until_idle(0.0)
+    env.emias.return_wrong_record("visit", ref, env.emias.put("visit", visit(Side.EMIAS, BORIS, 10)))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 9, "cancelled"), env.gosuslugi.refs("visit")[0])
+    await env.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
+    await env.engine.deliverers[Side.EMIAS].run_until_idle(0.0)
     assert (env.emias.written("visit"), await env.states("visit")) == ([], {"quarantined": 1})
 
 
@@ -102,7 +104,7 @@ async def test_reused_id_of_deleted_record_is_a_new_record(env: MemoryEnv) -> No
     restore()
     assert env.emias.put("result", result(BORIS, "new")) == ref
     await env.synchronize()
-    assert results(env, G) == [("new", BORIS)]
+    assert results(env, Side.GOSUSLUGI) == [("new", BORIS)]
 
 
 async def test_created_copy_can_receive_id_of_lost_copy(env: MemoryEnv) -> None:
@@ -112,55 +114,55 @@ async def test_created_copy_can_receive_id_of_lost_copy(env: MemoryEnv) -> None:
     restore()
     env.emias.put("result", result(BORIS, "second"))
     await env.synchronize()
-    assert results(env, G) == [("first", ANNA), ("second", BORIS)]
+    assert results(env, Side.GOSUSLUGI) == [("first", ANNA), ("second", BORIS)]
 
 
 @pytest.mark.parametrize("lost_edits", [1, 3], ids=["same version", "older version"])
 async def test_edits_that_reuse_a_version_are_propagated(env: MemoryEnv, lost_edits: int) -> None:
     analysis = env.emias.put("result", result(ANNA, "lab", conclusion="в работе"))
-    booking = env.emias.put("visit", visit(E, ANNA, 9, comment=None))
+    booking = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, comment=None))
     restore = env.emias.back_up()
     for _ in range(lost_edits):
         env.emias.put("result", result(ANNA, "lab", conclusion="положительно"), analysis)
-        env.emias.put("visit", visit(E, ANNA, 9, comment="натощак"), booking)
+        env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, comment="натощак"), booking)
     await env.synchronize()
     restore()
     env.emias.put("result", result(ANNA, "lab", conclusion="отрицательно"), analysis)
-    env.emias.put("visit", visit(E, ANNA, 9, "cancelled", comment=None), booking)
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, "cancelled", comment=None), booking)
     await env.synchronize()
-    assert [without_correction_mark(fields["conclusion"]) for fields in records(env, G, "result")] == [
-        "отрицательно"
-    ]
-    assert visits(env, G) == [(ANNA, 9, "cancelled")]
-    assert [fields["comment"] for fields in records(env, E, "visit")] == ["натощак"]
+    assert [
+        without_correction_mark(fields["conclusion"]) for fields in records(env, Side.GOSUSLUGI, "result")
+    ] == ["отрицательно"]
+    assert visits(env, Side.GOSUSLUGI) == [(ANNA, 9, "cancelled")]
+    assert [fields["comment"] for fields in records(env, Side.EMIAS, "visit")] == ["натощак"]
     assert [finding for finding in await env.database.read(drift.active) if finding.risk == "breaking"] == []
 
 
 async def test_write_to_reverted_record_repeats_lost_updates(env: MemoryEnv) -> None:
-    env.emias.put("visit", visit(E, ANNA, 9, comment="первый"))
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, comment="первый"))
     await env.synchronize()
     restore, (copy,) = env.emias.back_up(), env.gosuslugi.refs("visit")
-    env.gosuslugi.put("visit", visit(G, ANNA, 9, comment="второй"), copy)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 9, comment="второй"), copy)
     await env.synchronize()
     restore()
-    env.gosuslugi.put("visit", visit(G, ANNA, 9, "cancelled", comment="второй"), copy)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 9, "cancelled", comment="второй"), copy)
     await env.synchronize()
-    assert [(fields["status"], fields["comment"]) for fields in records(env, E, "visit")] == [
+    assert [(fields["status"], fields["comment"]) for fields in records(env, Side.EMIAS, "visit")] == [
         ("cancelled", "второй")
     ]
 
 
 async def test_recovery_procedure_resynchronizes_both_systems(env: MemoryEnv) -> None:
     hours = range(23)
-    booked = [env.emias.put("visit", visit(E, ANNA, hour)) for hour in hours]
+    booked = [env.emias.put("visit", visit(Side.EMIAS, ANNA, hour)) for hour in hours]
     await env.synchronize()
     restore = env.emias.back_up()
     for hour, ref in zip(hours, env.gosuslugi.refs("visit"), strict=True):
-        env.gosuslugi.put("visit", visit(G, ANNA, hour, "cancelled"), ref)
-    env.gosuslugi.put("visit", visit(G, BORIS, 23))
+        env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, hour, "cancelled"), ref)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, BORIS, 23))
     await env.synchronize()
     restore()
-    env.emias.put("visit", visit(E, ANNA, 0, room="999"), booked[0])
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 0, room="999"), booked[0])
     await env.synchronize()
     assert [code for code, _ in await stops(env)] == ["MM-BRAKE-VERSIONS"]
 
@@ -169,7 +171,7 @@ async def test_recovery_procedure_resynchronizes_both_systems(env: MemoryEnv) ->
     await release_stops(env)
     await env.synchronize()
     expected = [*((ANNA, hour, "cancelled") for hour in hours), (BORIS, 23, "booked")]
-    assert visits(env, G) == visits(env, E) == expected
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == expected
     assert await env.states("visit") == {"level": 24}
 
 
@@ -183,23 +185,23 @@ async def test_delayed_response_from_before_restore_is_ignored(env: MemoryEnv) -
     await env.synchronize()
     await env.database.write(lambda tx: ingest_mapped(tx, env.context, [delayed], action=WEBHOOK))
     await env.synchronize()
-    assert [without_correction_mark(fields["conclusion"]) for fields in records(env, G, "result")] == [
-        "после"
-    ]
+    assert [
+        without_correction_mark(fields["conclusion"]) for fields in records(env, Side.GOSUSLUGI, "result")
+    ] == ["после"]
 
 
 @pytest.mark.parametrize("change", ["upgraded row", "new time", "clock skew"])
 async def test_unchanged_record_causes_no_write_and_is_skipped_afterward(env: MemoryEnv, change: str) -> None:
-    env.context.skews[E] = 40.5
-    ref = env.emias.put("visit", visit(E, ANNA, 9))
+    env.context.skews[Side.EMIAS] = 40.5
+    ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
     await env.synchronize()
     if change == "upgraded row":
         await env.database.write(lambda tx: tx.execute("UPDATE pair SET e_modified = NULL"))
     elif change == "new time":
         env.emias._of("visit")[ref].stamp += timedelta(hours=1)
-    env.context.skews[E] = 43.25
+    env.context.skews[Side.EMIAS] = 43.25
     writes = len(env.gosuslugi.written() + env.emias.written())
-    await env.engine.pollers[E].poll_once("visit", "everything")
+    await env.engine.pollers[Side.EMIAS].poll_once("visit", "everything")
     await env.synchronize()
     assert len(env.gosuslugi.written() + env.emias.written()) == writes
     listed = ListedVersions()
@@ -211,13 +213,13 @@ async def test_unchanged_record_causes_no_write_and_is_skipped_afterward(env: Me
 
 async def test_update_is_not_sent_to_nonexistent_id(env: MemoryEnv) -> None:
     restore = env.emias.back_up()
-    env.emias.put("visit", visit(E, ANNA, 9))
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
     await env.synchronize()
     restore()
-    env.emias.before_call("write", lambda: env.emias.put("visit", visit(E, BORIS, 10)))
-    env.gosuslugi.put("visit", visit(G, ANNA, 9, "cancelled"), env.gosuslugi.refs("visit")[0])
-    await env.engine.pollers[G].poll_once("visit")
-    await env.engine.deliverers[E].run_until_idle(0.0)
+    env.emias.before_call("write", lambda: env.emias.put("visit", visit(Side.EMIAS, BORIS, 10)))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 9, "cancelled"), env.gosuslugi.refs("visit")[0])
+    await env.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
+    await env.engine.deliverers[Side.EMIAS].run_until_idle(0.0)
     assert env.emias.written("visit") == []
 
 
@@ -228,14 +230,16 @@ async def audit_and_repair(env: MemoryEnv) -> None:
 
 async def test_id_of_a_lost_record_can_be_reused_for_the_same_patient(env: MemoryEnv) -> None:
     restore = env.gosuslugi.back_up()
-    env.emias.put("visit", visit(E, ANNA, 9))
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
     await env.synchronize()
     (lost,) = env.gosuslugi.refs("visit")
     restore()
     await audit_and_repair(env)
-    assert env.gosuslugi.put("visit", visit(G, ANNA, 10)) == lost
+    assert env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 10)) == lost
     await env.synchronize()
-    assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked"), (ANNA, 10, "booked")]
+    assert (
+        visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(ANNA, 9, "booked"), (ANNA, 10, "booked")]
+    )
 
 
 @pytest.mark.parametrize("side", BOTH)
@@ -247,7 +251,9 @@ async def test_new_visit_of_the_same_patient_is_not_taken_for_a_move(env: Memory
     restore()
     assert restored.put("visit", visit(side, ANNA, 10)) == lost
     await env.synchronize()
-    assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked"), (ANNA, 10, "booked")]
+    assert (
+        visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(ANNA, 9, "booked"), (ANNA, 10, "booked")]
+    )
 
 
 async def move_and_replace_copy(env: MemoryEnv, ref: str) -> None:
@@ -255,19 +261,19 @@ async def move_and_replace_copy(env: MemoryEnv, ref: str) -> None:
 
     def mark_for_recreation(tx) -> None:
         work = UnitOfWork(tx, env.context, "test")
-        row = work.rows[work.alias("visit", E, ref)[0]]
+        row = work.rows[work.alias("visit", Side.EMIAS, ref)[0]]
         row.pair.gosuslugi.must_recreate = True
         replan(work, row)
         work.save()
 
-    env.emias.put("visit", visit(E, ANNA, 10), ref)
-    await env.engine.pollers[E].poll_once("visit")
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 10), ref)
+    await env.engine.pollers[Side.EMIAS].poll_once("visit")
     await env.database.write(mark_for_recreation)
 
 
 @pytest.mark.parametrize("status", ["booked", "cancelled"])
 async def test_replaced_copy_is_held_if_a_restore_revives_it(env: MemoryEnv, status: str) -> None:
-    ref = env.emias.put("visit", visit(E, ANNA, 9))
+    ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
     await env.synchronize()
     restore = env.gosuslugi.back_up()
     await move_and_replace_copy(env, ref)
@@ -275,24 +281,24 @@ async def test_replaced_copy_is_held_if_a_restore_revives_it(env: MemoryEnv, sta
     assert [write.op for write in env.gosuslugi.written("visit")] == ["create", "delete", "create"]
     restore()
     if status == "cancelled":
-        env.gosuslugi.put("visit", visit(G, ANNA, 9, status), env.gosuslugi.refs("visit")[0])
+        env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 9, status), env.gosuslugi.refs("visit")[0])
     await audit_and_repair(env)
     await env.synchronize()
-    assert visits(env, E) == [(ANNA, 10, "booked")]
+    assert visits(env, Side.EMIAS) == [(ANNA, 10, "booked")]
     assert (await env.states("visit"))["ambiguous"] == 1
     shown = [(ANNA, 9, "rejected"), (ANNA, 10, "booked")] if status == "booked" else [(ANNA, 9, status)]
-    assert visits(env, G) == shown
+    assert visits(env, Side.GOSUSLUGI) == shown
 
 
 async def test_delete_is_not_sent_to_nonexistent_id(env):
     restore = env.gosuslugi.back_up()
-    ref = env.emias.put("visit", visit(E, ANNA, 9))
+    ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
     await env.synchronize()
     restore()
-    env.gosuslugi.before_call("delete", lambda: env.gosuslugi.put("visit", visit(G, BORIS, 10)))
+    env.gosuslugi.before_call("delete", lambda: env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, BORIS, 10)))
     env.emias.remove("visit", ref)
-    await env.engine.pollers[E].poll_once("visit")
-    await env.engine.deliverers[G].run_until_idle(0.0)
+    await env.engine.pollers[Side.EMIAS].poll_once("visit")
+    await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
     assert [write.op for write in env.gosuslugi.written("visit")] == ["create"]
 
 
@@ -301,19 +307,19 @@ async def test_lost_record_is_repaired_despite_an_unconfirmed_update(tmp_path: P
     async with memory_env(tmp_path, systems=both_systems(), clock=clock) as env:
         await register_patients(env)
         restore = env.gosuslugi.back_up()
-        ref = env.emias.put("visit", visit(E, ANNA, 9))
+        ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
         await env.synchronize()
-        env.emias.put("visit", visit(E, ANNA, 9, room="12"), ref)
+        env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, room="12"), ref)
         env.gosuslugi.drop_responses()
-        await env.engine.pollers[E].poll_once("visit")
-        await env.engine.deliverers[G].run_until_idle(0.0)
+        await env.engine.pollers[Side.EMIAS].poll_once("visit")
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         restore()
         clock.at += env.context.lease + 1
-        await env.engine.deliverers[G].run_until_idle(0.0)
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         await audit_and_repair(env)
         clock.at += 60
-        await env.engine.deliverers[G].run_until_idle(0.0)
-        assert [fields["room"] for fields in records(env, G, "visit")] == ["12"]
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+        assert [fields["room"] for fields in records(env, Side.GOSUSLUGI, "visit")] == ["12"]
 
 
 @pytest.mark.parametrize("expired", [True, False])
@@ -322,18 +328,18 @@ async def test_lost_record_is_repaired_once_its_unconfirmed_delete_expires(tmp_p
     async with memory_env(tmp_path, systems=both_systems(), clock=clock) as env:
         await register_patients(env)
         restore = env.gosuslugi.back_up()
-        ref = env.emias.put("visit", visit(E, ANNA, 9))
+        ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
         await env.synchronize()
         await move_and_replace_copy(env, ref)
         env.gosuslugi.drop_responses()
-        await env.engine.deliverers[G].run_until_idle(0.0)
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         restore()
         clock.at += env.context.lease + 1 if expired else 1
-        await env.engine.deliverers[G].run_until_idle(0.0)
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         await audit_and_repair(env)
-        await env.engine.deliverers[G].run_until_idle(0.0)
-        assert visits(env, G) == ([(ANNA, 10, "booked")] if expired else [])
-        assert visits(env, E) == [(ANNA, 10, "booked")]
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+        assert visits(env, Side.GOSUSLUGI) == ([(ANNA, 10, "booked")] if expired else [])
+        assert visits(env, Side.EMIAS) == [(ANNA, 10, "booked")]
 
 
 async def test_one_faulty_response_does_not_revive_a_deleted_record(env: MemoryEnv) -> None:
@@ -348,15 +354,15 @@ async def test_one_faulty_response_does_not_revive_a_deleted_record(env: MemoryE
     await env.database.write(
         lambda tx: ingest_mapped(tx, env.context, [env.context.map_observation(faulty)], action=WEBHOOK)
     )
-    await env.engine.deliverers[G].run_until_idle(0.0)
-    assert results(env, G) == []
+    await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+    assert results(env, Side.GOSUSLUGI) == []
 
 
 async def test_previous_record_of_a_moved_visit_is_not_held_after_a_restore(env: MemoryEnv) -> None:
-    previous = env.emias.put("visit", visit(E, ANNA, 9))
+    previous = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
     await env.synchronize()
-    env.emias.put("visit", visit(E, ANNA, 10) | {"movedFrom": previous})
-    env.emias.put("visit", visit(E, ANNA, 9, "cancelled"), previous)
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 10) | {"movedFrom": previous})
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, "cancelled"), previous)
     await env.synchronize()
     restore = env.emias.back_up()
     env.emias.put("result", result(ANNA, "lost"))
@@ -364,8 +370,8 @@ async def test_previous_record_of_a_moved_visit_is_not_held_after_a_restore(env:
     restore()
     env.emias.put("result", result(BORIS, "new"))
     await env.synchronize()
-    await env.engine.pollers[E].poll_once("visit", "everything")
-    assert visits(env, G) == [(ANNA, 10, "booked")]
+    await env.engine.pollers[Side.EMIAS].poll_once("visit", "everything")
+    assert visits(env, Side.GOSUSLUGI) == [(ANNA, 10, "booked")]
     assert await env.states("visit") == {"level": 1}
 
 
@@ -389,26 +395,26 @@ async def test_id_of_a_record_that_was_deleted_unread_can_be_reused(
     env.systems[booked_at].put("visit", visit(booked_at, ANNA, 9))
     await env.synchronize()
     assert env.systems[restored].refs("visit") == [ref]
-    assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked")]
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(ANNA, 9, "booked")]
     assert await env.states("visit") == {"level": 1}
 
 
 async def test_repair_finds_a_record_behind_a_tombstone_without_a_time(env: MemoryEnv) -> None:
-    await lose_a_tombstone(env, E)
+    await lose_a_tombstone(env, Side.EMIAS)
     await env.database.write(lambda tx: tx.execute("UPDATE alias SET gone_modified = NULL"))
-    env.emias.put("visit", visit(E, ANNA, 9))
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
     await env.synchronize()
-    assert visits(env, G) == []
+    assert visits(env, Side.GOSUSLUGI) == []
     await audit_and_repair(env)
     await env.synchronize()
-    assert visits(env, G) == [(ANNA, 9, "booked")]
+    assert visits(env, Side.GOSUSLUGI) == [(ANNA, 9, "booked")]
 
 
 @pytest.mark.parametrize("same_page", [True, False])
 async def test_outdated_page_does_not_revive_a_record_that_was_deleted_unread(
     env: MemoryEnv, same_page: bool
 ) -> None:
-    ref = env.emias.put("visit", visit(E, ANNA, 9))
+    ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
     outdated = env.emias.observation("visit", ref)
     env.emias.remove("visit", ref)
     tombstone = env.emias.observation("visit", ref)
@@ -422,16 +428,16 @@ async def test_copy_can_receive_a_previous_id_of_the_same_patients_other_visit(
     env: MemoryEnv, response_lost: bool
 ) -> None:
     restore = env.gosuslugi.back_up()
-    ref = env.emias.put("visit", visit(E, ANNA, 9))
+    ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
     await env.synchronize()
     await move_and_replace_copy(env, ref)
     await env.synchronize()
     restore()
-    env.emias.put("visit", visit(E, ANNA, 11))
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 11))
     if response_lost:
         env.gosuslugi.drop_responses()
     await env.synchronize()
-    assert visits(env, G) == [(ANNA, 11, "booked")]
+    assert visits(env, Side.GOSUSLUGI) == [(ANNA, 11, "booked")]
     assert await env.states("visit") == {"level": 2}
 
 
@@ -446,7 +452,9 @@ async def test_tombstone_with_a_reused_version_needs_a_decision(env: MemoryEnv, 
     assert restored.put("visit", visit(side, BORIS, 10)) == lost
     restored.remove("visit", lost)
     await env.synchronize()
-    status = "cancelled" if side is E else "booked"  # the portal never shows a booking that the clinic lacks
+    status = (
+        "cancelled" if side is Side.EMIAS else "booked"
+    )  # the portal never shows a booking that the clinic lacks
     assert (visits(env, side.other), await env.states("visit")) == ([(ANNA, 9, status)], {"conflict": 1})
 
 
@@ -456,23 +464,23 @@ async def test_booking_can_receive_a_previous_id_of_another_visit(
     env: MemoryEnv, patient: str, recreated_first: bool
 ) -> None:
     restore = env.gosuslugi.back_up()
-    ref = env.emias.put("visit", visit(E, ANNA, 9))
+    ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
     await env.synchronize()
     (previous,) = env.gosuslugi.refs("visit")
     await move_and_replace_copy(env, ref)
     await env.synchronize()
     restore()
-    assert env.gosuslugi.put("visit", visit(G, patient, 11)) == previous
+    assert env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, patient, 11)) == previous
     if recreated_first:  # the pair's current record is then newer than the booking
-        env.emias.put("visit", visit(E, ANNA, 10, room="2"), ref)
-        await env.engine.pollers[E].poll_once("visit")
+        env.emias.put("visit", visit(Side.EMIAS, ANNA, 10, room="2"), ref)
+        await env.engine.pollers[Side.EMIAS].poll_once("visit")
         await env.database.write(lambda tx: repair_lost_copy(tx, env, ref))
-        await env.engine.deliverers[G].run_until_idle(0.0)
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         assert len(env.gosuslugi.refs("visit")) == 2
     await env.synchronize()
-    assert visits(env, E) == [(ANNA, 10, "booked"), (patient, 11, "booked")]
+    assert visits(env, Side.EMIAS) == [(ANNA, 10, "booked"), (patient, 11, "booked")]
 
 
 def repair_lost_copy(tx, env: MemoryEnv, ref: str) -> None:
-    task = RepairTask(refs.pair_id_for(tx, "visit", E.value, ref), lost=[G])
+    task = RepairTask(refs.pair_id_for(tx, "visit", Side.EMIAS.value, ref), lost=[Side.GOSUSLUGI])
     repair_pairs(tx, env.context, "test", [task], "")

@@ -34,7 +34,7 @@ from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.waits.postpone import pending_parent
 from medmost.systems.contract import Accepted, Unready
 from support.stepped.systems import Behavior
-from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
+from unit.sync.test_exchange_rules import NUMBER, Bench
 
 
 @pytest.fixture
@@ -46,13 +46,13 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
 
 def created(bench: Bench) -> OutboundRequest:
     """Enter a policy in Gosuslugi and return its create request, claimed but not sent."""
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
     return claimed(bench)
 
 
 def claimed(bench: Bench) -> OutboundRequest:
-    (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
+    (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.EMIAS, 1)).requests
     return request
 
 
@@ -62,7 +62,9 @@ def apply_result(bench: Bench, request: OutboundRequest, send_result: SendResult
 
 
 def waiting(bench: Bench, pair: int = 1) -> tuple[DeliveryState, str] | None:
-    row: Delivery | None = bench.database.read_sync(lambda tx: of_pairs(tx, [pair])).get((pair, E.value))
+    row: Delivery | None = bench.database.read_sync(lambda tx: of_pairs(tx, [pair])).get(
+        (pair, Side.EMIAS.value)
+    )
     return None if row is None else (row.state, row.reason)
 
 
@@ -79,7 +81,9 @@ def not_before(bench: Bench) -> float:
 
 def response(bench: Bench, request: OutboundRequest, ref: str = "made") -> Observation:
     """Return the EMIAS observation of the record that this request created."""
-    return Observation(side=E, kind="policy", ref=ref, version=1, doc=request.doc, origin=request.origin)
+    return Observation(
+        side=Side.EMIAS, kind="policy", ref=ref, version=1, doc=request.doc, origin=request.origin
+    )
 
 
 @pytest.mark.parametrize(
@@ -160,18 +164,18 @@ def test_response_after_poll_completes_delivery(bench: Bench) -> None:
 def test_created_record_bound_to_another_pair_holds_both(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     request = created(bench)
-    bench.enter(E, "7756410834100003")
-    bench.poll_policies(E)
-    (taken,) = bench.systems[E].refs("policy")
+    bench.enter(Side.EMIAS, "7756410834100003")
+    bench.poll_policies(Side.EMIAS)
+    (taken,) = bench.systems[Side.EMIAS].refs("policy")
     apply_result(bench, request, SendResult.OK, observation=response(bench, request, taken))
     assert [row.pair.hold for row in bench.rows()] == [Hold.DUPLICATE, Hold.DUPLICATE]
 
 
 def test_create_that_returned_another_pairs_record_does_not_reuse_its_key(bench: Bench) -> None:
     request = created(bench)
-    bench.enter(E, "7756410834100003")
-    bench.poll_policies(E)
-    (taken,) = bench.systems[E].refs("policy")
+    bench.enter(Side.EMIAS, "7756410834100003")
+    bench.poll_policies(Side.EMIAS)
+    (taken,) = bench.systems[Side.EMIAS].refs("policy")
     apply_result(bench, request, SendResult.OK, observation=response(bench, request, taken))
     state = bench.rows()[0].pair.emias
     assert (state.sent, state.incarnation) == (None, 1), "the idempotency key depends on the incarnation"
@@ -180,9 +184,9 @@ def test_create_that_returned_another_pairs_record_does_not_reuse_its_key(bench:
 def test_read_back_of_other_pairs_record_waits(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     request = created(bench)
-    bench.enter(E, "7756410834100003")
-    bench.poll_policies(E)
-    (taken,) = bench.systems[E].refs("policy")
+    bench.enter(Side.EMIAS, "7756410834100003")
+    bench.poll_policies(Side.EMIAS)
+    (taken,) = bench.systems[Side.EMIAS].refs("policy")
     apply_result(bench, request, SendResult.SEEN, observation=response(bench, request, taken))
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.BOUND)
 
@@ -245,8 +249,8 @@ def test_read_back_does_not_take_the_deleted_record_of_another_pair(bench: Bench
     first = created(bench)
     bench.receive(msgspec.structs.replace(response(bench, first), version=2, doc=None, origin=None))
     apply_result(bench, first, SendResult.OK, observation=response(bench, first))
-    bench.enter(G, "7756410834100001")
-    bench.poll_policies(G)
+    bench.enter(Side.GOSUSLUGI, "7756410834100001")
+    bench.poll_policies(Side.GOSUSLUGI)
     second = claimed(bench)
     apply_result(bench, second, SendResult.SEEN, observation=response(bench, second))
     assert waiting(bench, second.pair) == (DeliveryState.WAITING, WaitReason.BOUND)
@@ -276,8 +280,8 @@ def test_accepted_write_already_observed_unblocks_next(bench: Bench) -> None:
     """A change that the source made in the meantime is due immediately."""
     request = created(bench)
     bench.receive(response(bench, request))
-    bench.edit(G, bench.systems[G].refs("policy")[0], "phone", "+7(910)1111111")
-    bench.poll_policies(G)
+    bench.edit(Side.GOSUSLUGI, bench.systems[Side.GOSUSLUGI].refs("policy")[0], "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
     apply_result(bench, request, SendResult.ACCEPTED)
     assert waiting(bench) == (DeliveryState.DUE, "")
 
@@ -300,8 +304,8 @@ def test_update_confirmed_by_poll_unblocks_next(bench: Bench) -> None:
     request, returned = changed(bench)
     bench.receive(returned)
     assert bench.row.pair.emias.sent is None
-    bench.edit(G, bench.systems[G].refs("policy")[0], "phone", "+7(910)2222222")
-    bench.poll_policies(G)
+    bench.edit(Side.GOSUSLUGI, bench.systems[Side.GOSUSLUGI].refs("policy")[0], "phone", "+7(910)2222222")
+    bench.poll_policies(Side.GOSUSLUGI)
     apply_result(bench, request, SendResult.OK, observation=returned)
     assert waiting(bench) == (DeliveryState.DUE, "")
 
@@ -318,11 +322,11 @@ def test_response_for_erased_pair_is_ingested_as_new_record(bench: Bench) -> Non
 def changed(bench: Bench, **document: Any) -> tuple[OutboundRequest, Observation]:
     """Return a claimed phone number update for EMIAS and a response that contains it."""
     g, e = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
     request = claimed(bench)
     doc = {name: value for name, value in {**(request.doc or {}), **document}.items() if value is not None}
-    return request, Observation(side=E, kind="policy", ref=e, version=2, doc=doc)
+    return request, Observation(side=Side.EMIAS, kind="policy", ref=e, version=2, doc=doc)
 
 
 @pytest.mark.parametrize(
@@ -383,15 +387,15 @@ def test_record_reentered_during_delete_is_recreated(bench: Bench) -> None:
     """rule: own-delete-is-nobodys"""
     g, e = bench.synced_policy()
     bench.delete_unreviewed(g)
-    bench.poll_policies(G)
+    bench.poll_policies(Side.GOSUSLUGI)
     request = claimed(bench)
-    bench.enter(G)
-    bench.poll_policies(G)
+    bench.enter(Side.GOSUSLUGI)
+    bench.poll_policies(Side.GOSUSLUGI)
     apply_result(
         bench,
         request,
         SendResult.OK,
-        observation=Observation(side=E, kind="policy", ref=e, version=2, doc=None),
+        observation=Observation(side=Side.EMIAS, kind="policy", ref=e, version=2, doc=None),
     )
     assert bench.due() == [("emias", "due")]
 
@@ -399,10 +403,10 @@ def test_record_reentered_during_delete_is_recreated(bench: Bench) -> None:
 def test_tombstone_of_a_pairs_current_record_is_not_stored_separately(bench: Bench) -> None:
     g, e = bench.synced_policy()
     bench.delete_unreviewed(g)
-    bench.poll_policies(G)
-    tombstone = Observation(side=E, kind="policy", ref=e, version=2, doc=None, stamp=AFTER_RESTORE)
+    bench.poll_policies(Side.GOSUSLUGI)
+    tombstone = Observation(side=Side.EMIAS, kind="policy", ref=e, version=2, doc=None, stamp=AFTER_RESTORE)
     apply_result(bench, claimed(bench), SendResult.OK, observation=tombstone)
-    assert bench.database.read_sync(lambda tx: refs.tombstone_time(tx, "policy", E.value, e)) is None
+    assert bench.database.read_sync(lambda tx: refs.tombstone_time(tx, "policy", Side.EMIAS.value, e)) is None
 
 
 def test_update_of_concurrently_deleted_record_ends(bench: Bench) -> None:
@@ -440,7 +444,7 @@ def visit(bench: Bench, side: Side, ref: str, patient: str = NUMBER, **more: Any
 def booked(bench: Bench) -> OutboundRequest:
     """Return the create request for a visit booked in Gosuslugi."""
     bench.poll_both("visit")
-    bench.receive(visit(bench, G, "a"))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "a"))
     return claimed(bench)
 
 
@@ -448,7 +452,9 @@ def test_response_without_patient_is_not_a_mix_up(bench: Bench) -> None:
     """rule: patient-stays"""
     request = booked(bench)
     doc = {name: value for name, value in (request.doc or {}).items() if name != "policyNumber"}
-    observation = Observation(side=E, kind="visit", ref="made", version=1, doc=doc, origin=request.origin)
+    observation = Observation(
+        side=Side.EMIAS, kind="visit", ref="made", version=1, doc=doc, origin=request.origin
+    )
     apply_result(bench, request, SendResult.OK, observation=observation)
     assert bench.row.state == "invalid"
 
@@ -467,7 +473,9 @@ def test_response_with_other_patient_quarantines_pair(
     """Nothing from that record is stored (rule: patient-stays)."""
     request = booked(bench)
     doc = (request.doc or {}) | returned
-    observation = Observation(side=E, kind="visit", ref="made", version=1, doc=doc, origin=request.origin)
+    observation = Observation(
+        side=Side.EMIAS, kind="visit", ref="made", version=1, doc=doc, origin=request.origin
+    )
     apply_result(bench, request, SendResult.OK, observation=observation)
     assert (bench.row.state, bench.row.pair.emias.doc is None) == (state, state == "quarantined")
 
@@ -495,14 +503,14 @@ def test_response_for_another_organization_is_only_retried(bench: Bench) -> None
     mappings = load_mappings()
     bench.context = dataclasses.replace(bench.context, mappings=mappings)
     clinic = {rule.name: rule.example for rule in mappings["organization"].rule.fields}
-    doc = mappings["organization"].write(E, clinic, None)
-    bench.receive(Observation(side=E, kind="organization", ref="o", version=1, doc=doc))
+    doc = mappings["organization"].write(Side.EMIAS, clinic, None)
+    bench.receive(Observation(side=Side.EMIAS, kind="organization", ref="o", version=1, doc=doc))
 
     def start_write(tx: Any) -> OutboundRequest:
         stages.set_stage(tx, "organization", "full")
         cursors.start_cycle(tx, "gosuslugi", "organization", 1.0)
         cursors.finish_cycle(tx, "gosuslugi", "organization", 1.0)
-        (request,) = claim(tx, bench.context, G, 1).requests
+        (request,) = claim(tx, bench.context, Side.GOSUSLUGI, 1).requests
         return request
 
     apply_result(bench, bench.database.write_sync(start_write), SendResult.OTHER)
@@ -627,21 +635,23 @@ def test_persistent_duplicate_requires_review(bench: Bench) -> None:
 def test_create_does_not_treat_lasting_duplicate_as_parent(bench: Bench) -> None:
     """Only the record of a previous patient is going to be deleted."""
     request = created(bench)
-    e = bench.enter(E, "7756410834100001")
-    bench.poll_policies(E)
-    bench.edit(E, e, "key", NUMBER)
-    bench.poll_policies(E)
+    e = bench.enter(Side.EMIAS, "7756410834100001")
+    bench.poll_policies(Side.EMIAS)
+    bench.edit(Side.EMIAS, e, "key", NUMBER)
+    bench.poll_policies(Side.EMIAS)
     apply_result(bench, request, SendResult.DUPLICATE_KEY)
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.DUPLICATE_KEY)
 
 
-@pytest.mark.parametrize(("corrected_at", "reason"), [(G, "parent:1"), (E, WaitReason.DUPLICATE_KEY)])
+@pytest.mark.parametrize(
+    ("corrected_at", "reason"), [(Side.GOSUSLUGI, "parent:1"), (Side.EMIAS, WaitReason.DUPLICATE_KEY)]
+)
 def test_visit_waits_until_previous_patients_copy_is_deleted(
     bench: Bench, corrected_at: Side, reason: str
 ) -> None:
     """One system has corrected the patient, and the other still has the copy (rule: patient-stays)."""
     bench.poll_both("visit")
-    for side, ref in ((G, "a"), (E, "h")):
+    for side, ref in ((Side.GOSUSLUGI, "a"), (Side.EMIAS, "h")):
         bench.receive(visit(bench, side, ref))
 
     def corrected(tx: Any) -> None:
@@ -652,8 +662,8 @@ def test_visit_waits_until_previous_patients_copy_is_deleted(
         work.save()
 
     bench.database.write_sync(corrected)
-    bench.receive(visit(bench, G, "b"))
-    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 5)).requests
+    bench.receive(visit(bench, Side.GOSUSLUGI, "b"))
+    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.EMIAS, 5)).requests
     apply_result(bench, next(request for request in requests if request.pair == 2), SendResult.DUPLICATE_KEY)
     assert waiting(bench, 2) == (DeliveryState.WAITING, reason)
 
@@ -671,16 +681,16 @@ def confirm_create(bench: Bench, request: OutboundRequest, stamp: datetime, vers
 
 
 def phone_update(bench: Bench) -> OutboundRequest:
-    bench.edit(G, bench.systems[G].refs("policy")[0], "phone", "+7(910)1111111")
-    bench.poll_policies(G)
+    bench.edit(Side.GOSUSLUGI, bench.systems[Side.GOSUSLUGI].refs("policy")[0], "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
     return claimed(bench)
 
 
 def test_created_record_may_reuse_id_of_lost_record(bench: Bench) -> None:
     """rule: restored-system"""
     confirm_create(bench, created(bench), BEFORE_RESTORE)
-    bench.enter(G, "7756410834100001")
-    bench.poll_policies(G)
+    bench.enter(Side.GOSUSLUGI, "7756410834100001")
+    bench.poll_policies(Side.GOSUSLUGI)
     confirm_create(bench, claimed(bench), AFTER_RESTORE)
     assert [(row.pair.emias.ref, row.pair.hold) for row in bench.rows()] == [(None, None), ("made", None)]
 
@@ -690,14 +700,14 @@ def test_update_response_without_new_version_is_not_a_restore(bench: Bench) -> N
     request = phone_update(bench)
     returned = msgspec.structs.replace(stored, doc=request.doc, stamp=AFTER_RESTORE)
     apply_result(bench, request, SendResult.OK, observation=returned)
-    assert not bench.database.read_sync(lambda tx: settings.setting(tx, rescan_setting(E)))
+    assert not bench.database.read_sync(lambda tx: settings.setting(tx, rescan_setting(Side.EMIAS)))
     assert counter(bench, "delivered") == 2
 
 
 def test_tombstone_from_before_restore_does_not_apply_to_update(bench: Bench) -> None:
     """rule: restored-system"""
     request = created(bench)
-    bench.receive(Observation(side=E, kind="policy", ref="made", version=5, doc=None))
+    bench.receive(Observation(side=Side.EMIAS, kind="policy", ref="made", version=5, doc=None))
     stored = confirm_create(bench, request, BEFORE_RESTORE, version=6)
     apply_result(
         bench, phone_update(bench), SendResult.SEEN, observation=msgspec.structs.replace(stored, version=1)
@@ -836,12 +846,12 @@ def test_copy_is_found_by_slot_after_source_is_canceled(bench: Bench, before: st
     """The system stores no origin ID, so the search uses the sent values (rule: one-pair-per-record)."""
     request = booked(bench)
     if before is not None:
-        own = visit(bench, E, "own")
+        own = visit(bench, Side.EMIAS, "own")
         bench.receive(own)
         bench.receive(msgspec.structs.replace(own, version=2, doc=None))
-    bench.receive(msgspec.structs.replace(visit(bench, G, "a", status="cancelled"), version=2))
+    bench.receive(msgspec.structs.replace(visit(bench, Side.GOSUSLUGI, "a", status="cancelled"), version=2))
     unconfirmed = msgspec.structs.replace(request, unconfirmed=True, deadline_passed=True)
-    apply_result(bench, unconfirmed, SendResult.SEEN, observation=visit(bench, E, "made"))
+    apply_result(bench, unconfirmed, SendResult.SEEN, observation=visit(bench, Side.EMIAS, "made"))
     assert [(row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()] == [("a", "made")]
 
 
@@ -857,22 +867,22 @@ def test_rejection_is_stored_with_remote_message(bench: Bench, reason: str, expe
 def test_rejection_is_ignored_if_source_has_changed(bench: Bench, then: str) -> None:
     """The rejection applies to a value that the source no longer has."""
     g, _ = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
     request = claimed(bench)
     if then == "corrected":
-        bench.edit(G, g, "phone", "+7(910)2222222")
+        bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)2222222")
     else:
         bench.delete_unreviewed(g)
-    bench.poll_policies(G)
+    bench.poll_policies(Side.GOSUSLUGI)
     apply_result(bench, request, SendResult.REFUSED, error=rejection())
     assert claimed(bench).op == ("put" if then == "corrected" else "delete")
 
 
 def test_rejected_create_of_deleted_source_closes_pair(bench: Bench) -> None:
     request = created(bench)
-    bench.systems[G].remove("policy", *bench.systems[G].refs("policy"))
-    bench.poll_policies(G)
+    bench.systems[Side.GOSUSLUGI].remove("policy", *bench.systems[Side.GOSUSLUGI].refs("policy"))
+    bench.poll_policies(Side.GOSUSLUGI)
     apply_result(bench, request, SendResult.REFUSED, error=rejection())
     assert (bench.rows(), bench.due()) == ([], [])
 
@@ -892,9 +902,9 @@ def test_only_missing_parent_error_waits_for_parent(
 ) -> None:
     """The policy is still in flight, but the visit may be rejected for another reason."""
     bench.poll_both("visit")
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
-    bench.receive(visit(bench, G, "a"))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "a"))
     claimed(bench)
     apply_result(bench, claimed(bench), SendResult.REFUSED, error=rejection(means))
     assert (bench.rows()[1].state, waiting(bench, 2)) == (state, wait)
@@ -902,10 +912,10 @@ def test_only_missing_parent_error_waits_for_parent(
 
 def test_visit_rejected_for_other_reason_ignores_freed_slot(bench: Bench) -> None:
     request = booked(bench)
-    holder = visit(bench, E, "h", "7756410834100001")
+    holder = visit(bench, Side.EMIAS, "h", "7756410834100001")
     bench.receive(holder)
     apply_result(bench, request, SendResult.REFUSED, error=rejection())
-    deadline_passed = visit(bench, E, "h", "7756410834100001", status="cancelled")
+    deadline_passed = visit(bench, Side.EMIAS, "h", "7756410834100001", status="cancelled")
     bench.receive(msgspec.structs.replace(deadline_passed, version=2))
     assert (portal_write(bench)["status"], waiting(bench)) == ("rejected", None)
 
@@ -918,7 +928,9 @@ def test_visit_without_slot_is_rejected_at_source(bench: Bench, cancelled: bool)
     """EMIAS is authoritative for its time slots. A visit that has already ended is left unchanged."""
     request = booked(bench)
     if cancelled:
-        bench.receive(msgspec.structs.replace(visit(bench, G, "a", status="cancelled"), version=2))
+        bench.receive(
+            msgspec.structs.replace(visit(bench, Side.GOSUSLUGI, "a", status="cancelled"), version=2)
+        )
     apply_result(bench, request, SendResult.REFUSED, error=TAKEN)
     rejected = {"status": "rejected", "cancel_reason": "Это время уже занято"}
     assert portal_write(bench) == ({} if cancelled else rejected)
@@ -928,13 +940,15 @@ def portal_write(bench: Bench) -> dict[str, object]:
     """Return the fields that the first pair is about to write to Gosuslugi."""
     row = bench.rows()[0]
     writes = bench.database.read_sync(lambda tx: plan_pair(WorkingSet(tx, bench.context), row).merged.writes)
-    return writes[G].fields if G in writes else {}
+    return writes[Side.GOSUSLUGI].fields if Side.GOSUSLUGI in writes else {}
 
 
 def test_rejected_write_back_is_not_retried(bench: Bench) -> None:
     apply_result(bench, booked(bench), SendResult.REFUSED, error=TAKEN)
     for _ in ("as an update", "as a retraction"):
-        (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests
+        (request,) = bench.database.write_sync(
+            lambda tx: claim(tx, bench.context, Side.GOSUSLUGI, 1)
+        ).requests
         apply_result(bench, request, SendResult.REFUSED, error=rejection())
     assert (bench.row.state, bench.due()) == ("refused", [])
 
@@ -942,9 +956,11 @@ def test_rejected_write_back_is_not_retried(bench: Bench) -> None:
 def test_visit_that_cannot_move_returns_to_its_slot(bench: Bench) -> None:
     """The visit still has its previous slot, so its status does not become rejected."""
     bench.poll_both("visit")
-    for side, ref in ((G, "a"), (E, "h")):
+    for side, ref in ((Side.GOSUSLUGI, "a"), (Side.EMIAS, "h")):
         bench.receive(visit(bench, side, ref))
-    bench.receive(msgspec.structs.replace(visit(bench, G, "a", **bench.users.time_slot()), version=2))
+    bench.receive(
+        msgspec.structs.replace(visit(bench, Side.GOSUSLUGI, "a", **bench.users.time_slot()), version=2)
+    )
     apply_result(bench, claimed(bench), SendResult.REFUSED, error=TAKEN)
     assert bench.row.pair.rejection is None
     assert portal_write(bench).keys() & {"starts_at", "status"} == {"starts_at"}
@@ -956,19 +972,20 @@ def test_visit_waits_for_slot_taken_in_portal(bench: Bench, tries: int) -> None:
     free.
     """
     bench.poll_both("visit")
-    bench.receive(visit(bench, G, "h", "7756410834100001"))
-    bench.receive(visit(bench, E, "b"))
-    (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests
+    bench.receive(visit(bench, Side.GOSUSLUGI, "h", "7756410834100001"))
+    bench.receive(visit(bench, Side.EMIAS, "b"))
+    (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.GOSUSLUGI, 1)).requests
     set_attempts(bench, tries, WaitReason.SLOT_TAKEN)
     apply_result(bench, request, SendResult.REFUSED, error=TAKEN)
     assert bench.rows()[1].state == ("behind" if tries == 1 else "refused")
-    deadline_passed = visit(bench, G, "h", "7756410834100001", status="cancelled")
+    deadline_passed = visit(bench, Side.GOSUSLUGI, "h", "7756410834100001", status="cancelled")
     bench.receive(msgspec.structs.replace(deadline_passed, version=2))
     assert ("gosuslugi", "due") in bench.due()
 
 
 @pytest.mark.parametrize(
-    ("target", "op", "makes_way"), [(G, "put", True), (G, "create", False), (E, "put", False)]
+    ("target", "op", "makes_way"),
+    [(Side.GOSUSLUGI, "put", True), (Side.GOSUSLUGI, "create", False), (Side.EMIAS, "put", False)],
 )
 def test_only_move_in_portal_treats_duplicate_as_taken_slot(
     bench: Bench, target: Side, op: str, makes_way: bool
@@ -976,7 +993,7 @@ def test_only_move_in_portal_treats_duplicate_as_taken_slot(
     """Another visit of the same patient may be about to leave the slot (rule: swaps-make-way)."""
     bench.poll_both("visit")
     if op == "put":
-        for side in (G, E):
+        for side in (Side.GOSUSLUGI, Side.EMIAS):
             bench.receive(visit(bench, side, "a"))
     moved = visit(bench, target.other, "a", **bench.users.time_slot())
     bench.receive(msgspec.structs.replace(moved, version=2))
@@ -989,11 +1006,13 @@ def test_only_move_in_portal_treats_duplicate_as_taken_slot(
 def test_wait_for_key_of_moving_record_is_limited(bench: Bench, tries: int, state: str) -> None:
     """rule: swaps-make-way"""
     bench.poll_both("visit")
-    for side in (G, E):
+    for side in (Side.GOSUSLUGI, Side.EMIAS):
         bench.receive(visit(bench, side, "a"))
-    bench.receive(msgspec.structs.replace(visit(bench, E, "a", **bench.users.time_slot()), version=2))
-    bench.receive(visit(bench, E, "b"))
-    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5)).requests
+    bench.receive(
+        msgspec.structs.replace(visit(bench, Side.EMIAS, "a", **bench.users.time_slot()), version=2)
+    )
+    bench.receive(visit(bench, Side.EMIAS, "b"))
+    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.GOSUSLUGI, 5)).requests
     set_attempts(bench, tries, WaitReason.DUPLICATE_KEY)
     create = next(request for request in requests if request.op == "create")
     apply_result(bench, create, SendResult.REFUSED, error=rejection("duplicate"))
@@ -1009,17 +1028,19 @@ def parent_of(bench: Bench, pair: int, *, read: bool = True) -> int | None:
         work.load([pair])
         if not read:
             work.rows[pair].pair.gosuslugi.current = None
-        return pending_parent(work, work.rows[pair], E)
+        return pending_parent(work, work.rows[pair], Side.EMIAS)
 
     return bench.database.write_sync(query)
 
 
 def test_visit_waits_only_for_its_policy(bench: Bench) -> None:
     """Organizations and schedules are not synchronized in this setup (rule: parents-first)."""
-    bench.enter(G)
-    bench.systems[G].put("visit", bench.users.document("visit", G, bench.users.new_fields("visit", NUMBER)))
-    bench.poll_policies(G)
-    bench.finish(bench.poll(G, "visit"))
+    bench.enter(Side.GOSUSLUGI)
+    bench.systems[Side.GOSUSLUGI].put(
+        "visit", bench.users.document("visit", Side.GOSUSLUGI, bench.users.new_fields("visit", NUMBER))
+    )
+    bench.poll_policies(Side.GOSUSLUGI)
+    bench.finish(bench.poll(Side.GOSUSLUGI, "visit"))
     policy, visit = [row.pair.id for row in bench.rows()]
     assert (parent_of(bench, visit), parent_of(bench, visit, read=False)) == (policy, None)
     bench.synchronize(2)
@@ -1029,8 +1050,10 @@ def test_visit_waits_only_for_its_policy(bench: Bench) -> None:
 def test_child_is_due_as_soon_as_parent_exists(bench: Bench) -> None:
     """rule: parents-first"""
     request = created(bench)
-    bench.systems[G].put("visit", bench.users.document("visit", G, bench.users.new_fields("visit", NUMBER)))
-    bench.finish(bench.poll(G, "visit"))
+    bench.systems[Side.GOSUSLUGI].put(
+        "visit", bench.users.document("visit", Side.GOSUSLUGI, bench.users.new_fields("visit", NUMBER))
+    )
+    bench.finish(bench.poll(Side.GOSUSLUGI, "visit"))
     child = "UPDATE delivery SET state = 'waiting', reason = 'parent:1', not_before = 1e12 WHERE pair = 2"
     bench.database.write_sync(lambda tx: tx.execute(child))
     page = [bench.context.map_observation(response(bench, request))]
@@ -1038,15 +1061,17 @@ def test_child_is_due_as_soon_as_parent_exists(bench: Bench) -> None:
         bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, action="poll")).due_sides
         for _ in range(2)
     ]
-    assert owed == [{E}, set()]
-    assert bench.database.read_sync(lambda tx: of_pairs(tx, [2]))[2, E.value].state == DeliveryState.DUE
+    assert owed == [{Side.EMIAS}, set()]
+    assert (
+        bench.database.read_sync(lambda tx: of_pairs(tx, [2]))[2, Side.EMIAS.value].state == DeliveryState.DUE
+    )
 
 
 def test_self_referencing_organization_does_not_wait(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     kind = load_mappings()["organization"]
     monkeypatch.setitem(bench.context.mappings, "organization", kind)
     fields = {rule.name: rule.example for rule in kind.rule.fields}
-    doc = kind.write(G, fields | {"parent_oid": fields["oid"]}, None)
-    bench.receive(Observation(side=G, kind="organization", ref="1", version=1, doc=doc))
+    doc = kind.write(Side.GOSUSLUGI, fields | {"parent_oid": fields["oid"]}, None)
+    bench.receive(Observation(side=Side.GOSUSLUGI, kind="organization", ref="1", version=1, doc=doc))
     assert bench.row.pair.gosuslugi.presence == Presence.HERE
     assert parent_of(bench, bench.row.pair.id) is None

@@ -36,7 +36,7 @@ from support.console.conflicts import listed_conflicts
 from support.stepped.systems import Behavior
 from support.stepped.users import UNLINKED_PATIENT
 from support.stepped.world import CIPHER
-from unit.sync.test_exchange_rules import LOST, NUMBER, Bench, E, G
+from unit.sync.test_exchange_rules import LOST, NUMBER, Bench
 
 
 @pytest.fixture
@@ -49,7 +49,7 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
 @pytest.fixture
 def due(bench: Bench) -> Bench:
     """Create one Gosuslugi policy that is missing from EMIAS."""
-    bench.enter(G)
+    bench.enter(Side.GOSUSLUGI)
     bench.poll_policies()
     return bench
 
@@ -58,13 +58,13 @@ def visits(bench: Bench, number: int, patient: str = NUMBER) -> None:
     """Create `number` Gosuslugi visits that are missing from EMIAS."""
     for _ in range(number):
         fields = bench.users.new_fields("visit", patient)
-        bench.systems[G].put("visit", bench.users.document("visit", G, fields))
+        bench.systems[Side.GOSUSLUGI].put("visit", bench.users.document("visit", Side.GOSUSLUGI, fields))
     bench.poll_both("visit")
 
 
 def claims(bench: Bench, **more: Any) -> list[OutboundRequest]:
     limit = more.pop("limit", 5)
-    return bench.database.write_sync(lambda tx: claim(tx, bench.context, E, limit, **more)).requests
+    return bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.EMIAS, limit, **more)).requests
 
 
 def waits(bench: Bench) -> list[str]:
@@ -105,7 +105,7 @@ def test_patients_outside_rollout_percentage_wait(due: Bench) -> None:
 
 def test_create_waits_for_held_field(due: Bench) -> None:
     """The record would otherwise be created without the field (rule: held-field)."""
-    due.context.schema_watch.hold((E, "policy"), "phone")
+    due.context.schema_watch.hold((Side.EMIAS, "policy"), "phone")
     assert (claims(due), waits(due)) == ([], [WaitReason.HELD_FIELD])
 
 
@@ -118,8 +118,8 @@ def test_kind_waits_while_its_records_are_merged_again(due: Bench, side: Side) -
         lambda tx: settings.set_setting(tx, TASKS_SETTING, msgspec.json.encode([task]).decode())
     )
     kinds = [claimed.kind for claimed in claims(due, choose=lambda tx, kinds, room, take: take([1, 2]))]
-    assert kinds == (["visit"] if side is E else ["policy", "visit"])
-    assert waits(due) == ([WaitReason.HELD_FIELD] if side is E else [])
+    assert kinds == (["visit"] if side is Side.EMIAS else ["policy", "visit"])
+    assert waits(due) == ([WaitReason.HELD_FIELD] if side is Side.EMIAS else [])
 
 
 def test_booking_is_rejected_instead_of_sent_after_link_ends(bench: Bench) -> None:
@@ -127,14 +127,16 @@ def test_booking_is_rejected_instead_of_sent_after_link_ends(bench: Bench) -> No
     visits(bench, 1)
     bench.database.write_sync(lambda tx: tx.execute("DELETE FROM link"))
     assert (claims(bench), bench.due()) == ([], [("gosuslugi", "due")])
-    (rejection,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5)).requests
+    (rejection,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.GOSUSLUGI, 5)).requests
     assert rejection.op == "put"
 
 
 def test_visit_requested_by_patient_is_sent_without_link(bench: Bench) -> None:
     bench.poll_both("visit")
-    doc = bench.users.document("visit", G, bench.users.new_fields("visit", UNLINKED_PATIENT))
-    record = bench.context.map_observation(Observation(side=G, kind="visit", ref="a", version=1, doc=doc))
+    doc = bench.users.document("visit", Side.GOSUSLUGI, bench.users.new_fields("visit", UNLINKED_PATIENT))
+    record = bench.context.map_observation(
+        Observation(side=Side.GOSUSLUGI, kind="visit", ref="a", version=1, doc=doc)
+    )
     record.requested = True
     bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, [record], action=CITIZEN_REQUEST))
     assert [claimed.op for claimed in claims(bench)] == ["create"]
@@ -149,14 +151,16 @@ def test_decision_is_sent_after_undo_period(due: Bench, seconds: float, reasons:
 
 def test_only_creates_wait_for_first_full_read(bench: Bench) -> None:
     """The counterpart of a new record may not have been read yet. Existing records can be updated."""
-    g = bench.enter(G)
-    bench.receive(bench.systems[G].observation("policy", g))
+    g = bench.enter(Side.GOSUSLUGI)
+    bench.receive(bench.systems[Side.GOSUSLUGI].observation("policy", g))
     assert (claims(bench), waits(bench)) == ([], [WaitReason.FIRST_READING])
     mapping = bench.context.mappings["policy"]
-    doc = mapping.write(E, mapping.read(G, bench.remote_doc(G)).fields, None)
-    bench.receive(Observation(side=E, kind="policy", ref="e", version=1, doc=doc))
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.receive(bench.systems[G].observation("policy", g))
+    doc = mapping.write(
+        Side.EMIAS, mapping.read(Side.GOSUSLUGI, bench.remote_doc(Side.GOSUSLUGI)).fields, None
+    )
+    bench.receive(Observation(side=Side.EMIAS, kind="policy", ref="e", version=1, doc=doc))
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.receive(bench.systems[Side.GOSUSLUGI].observation("policy", g))
     assert [claimed.op for claimed in claims(bench)] == ["put"]
 
 
@@ -164,12 +168,12 @@ def test_copy_of_previous_patient_is_deleted_without_link(bench: Bench) -> None:
     """rule: patient-stays"""
     bench.poll_both("result")
     fields = bench.users.new_fields("result", NUMBER)
-    for side, ref in ((E, "e"), (G, "a")):
+    for side, ref in ((Side.EMIAS, "e"), (Side.GOSUSLUGI, "a")):
         doc = bench.users.document("result", side, fields)
         bench.receive(Observation(side=side, kind="result", ref=ref, version=1, doc=doc))
-    edit_pair(bench, lambda row: detach_record(row.pair, E, copied=True), plans=True)
+    edit_pair(bench, lambda row: detach_record(row.pair, Side.EMIAS, copied=True), plans=True)
     bench.database.write_sync(lambda tx: tx.execute("DELETE FROM link"))
-    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5)).requests
+    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.GOSUSLUGI, 5)).requests
     assert [(claimed.op, claimed.ref) for claimed in requests] == [("delete", "a")]
 
 
@@ -193,9 +197,9 @@ def test_field_changed_alternately_by_both_systems_causes_conflict(bench: Bench)
     """rule: two-writers"""
     g, e = bench.synced_policy()
     for _ in range(6):
-        bench.edit(G, g, "name", "Иванов")
+        bench.edit(Side.GOSUSLUGI, g, "name", "Иванов")
         bench.synchronize(1)
-        bench.edit(E, e, "name", "Петров")
+        bench.edit(Side.EMIAS, e, "name", "Петров")
         bench.synchronize(1)
     assert bench.open() == ["last_name"]
 
@@ -215,8 +219,8 @@ def let_through(bench: Bench, stop: SafetyStopRow, delivery: str, *, deletes: bo
 @pytest.mark.parametrize(("held", "pairs"), [(0, [2]), (5, [])])
 def test_only_approved_changes_pass_safety_stop(due: Bench, held: int, pairs: list[int]) -> None:
     """They are sent as soon as a slot is free."""
-    due.enter(G, "7756410834100001")
-    due.poll_policies(G)
+    due.enter(Side.GOSUSLUGI, "7756410834100001")
+    due.poll_policies(Side.GOSUSLUGI)
     stop = stopped(due)
     assert claims(due) == []
     let_through(due, stop, "2.emias")
@@ -247,19 +251,19 @@ def test_record_held_by_another_stop_does_not_block_others(due: Bench) -> None:
 def test_update_that_became_a_delete_is_held_again(bench: Bench, deletes: bool) -> None:
     """The delete is sent only if a second operator has approved deletes."""
     g, _ = bench.synced_policy()
-    bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.poll_policies(G)
+    bench.edit(Side.GOSUSLUGI, g, "phone", "+7(910)1111111")
+    bench.poll_policies(Side.GOSUSLUGI)
     let_through(bench, stopped(bench), "1.emias", deletes=deletes)
     bench.delete_unreviewed(g)
-    bench.poll_policies(G)
+    bench.poll_policies(Side.GOSUSLUGI)
     assert [claimed.op for claimed in claims(bench)] == (["delete"] if deletes else [])
     assert (claims(bench), bench.due()) == ([], [("emias", "in_flight" if deletes else "due")])
 
 
 # ---------------------------------------------------------------- scheduling
 def test_only_deliveries_named_by_broker_are_claimed(due: Bench) -> None:
-    due.enter(G, "7756410834100001")
-    due.poll_policies(G)
+    due.enter(Side.GOSUSLUGI, "7756410834100001")
+    due.poll_policies(Side.GOSUSLUGI)
     assert [item.pair for item in claims(due, choose=lambda tx, kinds, room, take: take([2]))] == [2]
 
 
@@ -278,21 +282,23 @@ def test_non_personal_records_have_no_patient_limit(bench: Bench, monkeypatch: p
     bench.database.write_sync(lambda tx: cursors.finish_cycle(tx, "gosuslugi", "organization", 1.0))
     fields = {rule.name: rule.example for rule in mapping.rule.fields}
     for number in range(3):
-        doc = mapping.write(E, fields | {"oid": f"1.2.643.5.1.13.13.12.2.77.{number}"}, None)
-        bench.receive(Observation(side=E, kind="organization", ref=str(number), version=1, doc=doc))
+        doc = mapping.write(Side.EMIAS, fields | {"oid": f"1.2.643.5.1.13.13.12.2.77.{number}"}, None)
+        bench.receive(Observation(side=Side.EMIAS, kind="organization", ref=str(number), version=1, doc=doc))
     bulkheads = Bulkheads(10)
     for _ in range(3):  # fast responses raise the kind's limit above the per-patient limit
         bulkheads.start_request("organization", bench.clock.at)
         bulkheads.finish_request("organization", bench.clock.at, bench.clock.at)
     slots = SlotsSnapshot(bulkheads, {}, {})
-    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5, slots=slots)).requests
+    requests = bench.database.write_sync(
+        lambda tx: claim(tx, bench.context, Side.GOSUSLUGI, 5, slots=slots)
+    ).requests
     assert len(requests) == 3
 
 
 @pytest.mark.parametrize(("kinds", "limit", "more"), [(1, 5, False), (1, 1, True), (2, 5, True)])
 def test_claim_reports_whether_more_work_may_be_due(due: Bench, kinds: int, limit: int, more: bool) -> None:
     visits(due, kinds - 1)
-    assert due.database.write_sync(lambda tx: claim(tx, due.context, E, limit)).more is more
+    assert due.database.write_sync(lambda tx: claim(tx, due.context, Side.EMIAS, limit)).more is more
 
 
 def test_kind_without_free_slots_waits(due: Bench) -> None:
@@ -306,7 +312,9 @@ def test_request_that_outlives_its_lease_is_not_sent_twice(due: Bench) -> None:
     due.clock.at += due.context.lease + 1.0
     assert claims(due, active_tokens={claimed.pair: claimed.token}) == []
     assert due.due() == [("emias", "in_flight")]
-    response = Observation(side=E, kind="policy", ref="e", version=1, doc=claimed.doc, origin=claimed.origin)
+    response = Observation(
+        side=Side.EMIAS, kind="policy", ref="e", version=1, doc=claimed.doc, origin=claimed.origin
+    )
     outcome = Outcome(request=claimed, result=SendResult.OK, observation=response)
     due.database.write_sync(lambda tx: apply_results(tx, due.context, [outcome], lambda: 0.5))
     assert (due.row.state, due.due()) == ("level", [])
@@ -327,16 +335,18 @@ def test_delivery_claimed_by_another_process_waits_for_local_request(due: Bench)
 def test_losing_value_is_recorded_when_winner_is_sent(bench: Bench) -> None:
     """Gosuslugi owns the phone number and EMIAS owns the insurer (rule: owner-decides)."""
     g, e = bench.synced_policy()
-    bench.systems[G].edit("policy", g, **{"Телефон": "+7(910)1111111", "Страховая организация": "Первая"})
-    insurer = {**bench.remote_doc(E, e)["insurer"], "name": "Вторая"}
-    bench.systems[E].edit("policy", e, phone="+79102222222", insurer=insurer)
+    bench.systems[Side.GOSUSLUGI].edit(
+        "policy", g, **{"Телефон": "+7(910)1111111", "Страховая организация": "Первая"}
+    )
+    insurer = {**bench.remote_doc(Side.EMIAS, e)["insurer"], "name": "Вторая"}
+    bench.systems[Side.EMIAS].edit("policy", e, phone="+79102222222", insurer=insurer)
     bench.poll_policies()
     assert [claimed.doc["phone"] for claimed in claims(bench) if claimed.doc] == ["+79101111111"]
     decided = bench.database.read_sync(lambda tx: listed_conflicts(tx, CIPHER, "decided"))
     assert [(item.field, item.gosuslugi, item.emias) for item in decided] == [
         ("phone", "+79101111111", "+79102222222")
     ]
-    bench.deliver(G)
+    bench.deliver(Side.GOSUSLUGI)
     decided = bench.database.read_sync(lambda tx: listed_conflicts(tx, CIPHER, "decided"))
     assert sorted((item.field, item.emias) for item in decided) == [
         ("insurer_name", "Вторая"),
@@ -346,7 +356,7 @@ def test_losing_value_is_recorded_when_winner_is_sent(bench: Bench) -> None:
 
 # ---------------------------------------------------------------- retries
 def lose_request(bench: Bench) -> None:
-    bench.step(bench.start_delivery(E), Transient(*LOST))
+    bench.step(bench.start_delivery(Side.EMIAS), Transient(*LOST))
     bench.commit_results()
 
 
@@ -357,11 +367,11 @@ def test_lost_create_is_retried_only_while_still_needed(bench: Bench, meanwhile:
     """rule: look-before-repeat"""
     visits(bench, 1)
     lose_request(bench)
-    (ref,) = bench.systems[G].refs("visit")
+    (ref,) = bench.systems[Side.GOSUSLUGI].refs("visit")
     if meanwhile == "source deleted":
-        bench.systems[G].remove("visit", ref)
+        bench.systems[Side.GOSUSLUGI].remove("visit", ref)
     elif meanwhile == "visit cancelled":
-        bench.systems[G].edit("visit", ref, **{"Статус записи": "Отклонена"})
+        bench.systems[Side.GOSUSLUGI].edit("visit", ref, **{"Статус записи": "Отклонена"})
     elif meanwhile == "pair held":
         edit_pair(bench, lambda row: row.pair.holds.add(Hold.QUARANTINED))
     elif meanwhile == "disputed":
@@ -391,7 +401,7 @@ def test_time_of_each_attempt_is_recorded_only_for_personal_records(bench: Bench
     if personal:
         visits(bench, 1)
     else:
-        bench.enter(G)
+        bench.enter(Side.GOSUSLUGI)
         bench.poll_policies()
     for _ in range(2):
         assert len(claims(bench)) == 1
@@ -404,9 +414,9 @@ def test_time_of_each_attempt_is_recorded_only_for_personal_records(bench: Bench
 @pytest.mark.parametrize("op", ["create", "put"])
 def test_only_create_skips_incarnations_lost_in_rollback(bench: Bench, op: str) -> None:
     if op == "create":
-        bench.enter(G)
+        bench.enter(Side.GOSUSLUGI)
     else:
-        bench.edit(G, bench.synced_policy()[0], "phone", "+7(910)1111111")
+        bench.edit(Side.GOSUSLUGI, bench.synced_policy()[0], "phone", "+7(910)1111111")
     bench.poll_policies()
     bench.database.write_sync(lambda tx: settings.set_setting(tx, rollback.MIN_INCARNATION, "100"))
     assert [claimed.op for claimed in claims(bench)] == [op]
@@ -416,7 +426,7 @@ def test_only_create_skips_incarnations_lost_in_rollback(bench: Bench, op: str) 
 def test_lost_create_never_overwrites_user_record(due: Bench) -> None:
     """rule: look-before-repeat"""
     (claimed,) = claims(due)
-    due.receive(Observation(side=E, kind="policy", ref="theirs", version=1, doc=claimed.doc))
+    due.receive(Observation(side=Side.EMIAS, kind="policy", ref="theirs", version=1, doc=claimed.doc))
     due.clock.at += due.context.lease + 1.0
     (retry,) = claims(due)
     assert (retry.op, retry.ref, retry.base) == ("create", None, None)
@@ -426,7 +436,7 @@ def test_lost_create_never_overwrites_user_record(due: Bench) -> None:
 def test_lost_create_does_not_restore_deleted_record(due: Bench) -> None:
     """rule: look-before-repeat"""
     (claimed,) = claims(due)
-    other = Observation(side=E, kind="policy", ref="theirs", version=1, doc=claimed.doc)
+    other = Observation(side=Side.EMIAS, kind="policy", ref="theirs", version=1, doc=claimed.doc)
     due.receive(other)
     due.receive(msgspec.structs.replace(other, version=2, doc=None))
     due.clock.at += due.context.lease + 1.0
@@ -455,8 +465,8 @@ def test_lost_update_is_read_back_and_rebuilt(bench: Bench) -> None:
     g, _ = bench.synced_policy()
     keys = []
     for phone in ("+7(910)1111111", "+7(910)2222222"):
-        bench.edit(G, g, "phone", phone)
-        bench.poll_policies(G)
+        bench.edit(Side.GOSUSLUGI, g, "phone", phone)
+        bench.poll_policies(Side.GOSUSLUGI)
         (claimed,) = claims(bench)
         keys.append(claimed.key)
         assert (claimed.op, claimed.origin) == ("put", None)
@@ -476,7 +486,7 @@ def test_lost_update_is_read_back_and_rebuilt(bench: Bench) -> None:
 def test_delete_needs_no_document(bench: Bench) -> None:
     g, _ = bench.synced_policy()
     bench.delete_unreviewed(g)
-    bench.poll_policies(G)
+    bench.poll_policies(Side.GOSUSLUGI)
     assert [(claimed.op, claimed.doc, claimed.base) for claimed in claims(bench)] == [("delete", None, None)]
 
 
@@ -506,13 +516,13 @@ MODIFIED_AT = datetime(2026, 1, 1, tzinfo=UTC)
 
 
 def portal_claims(bench: Bench) -> list[OutboundRequest]:
-    return bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5)).requests
+    return bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.GOSUSLUGI, 5)).requests
 
 
 def new_result(bench: Bench) -> None:
     """Create one EMIAS result that is missing from Gosuslugi."""
-    bench.systems[E].put(
-        "result", bench.users.document("result", E, bench.users.new_fields("result", NUMBER))
+    bench.systems[Side.EMIAS].put(
+        "result", bench.users.document("result", Side.EMIAS, bench.users.new_fields("result", NUMBER))
     )
     bench.poll_both("result")
 
@@ -537,7 +547,11 @@ def portal_update(bench: Bench, kind: str, ref: str, field: str) -> OutboundRequ
     """Change a field of a synchronized record in EMIAS, and return the update for Gosuslugi."""
     mapping = bench.context.mappings[kind]
     fields = {rule.name: rule.example for rule in mapping.rule.fields} | {"policy_number": NUMBER}
-    for side, version, changes in ((G, 1, {}), (E, 1, {}), (E, 2, {field: "Новое"})):
+    for side, version, changes in (
+        (Side.GOSUSLUGI, 1, {}),
+        (Side.EMIAS, 1, {}),
+        (Side.EMIAS, 2, {field: "Новое"}),
+    ):
         doc = mapping.write(side, fields | changes, None)
         bench.receive(Observation(side=side, kind=kind, ref=ref, version=version, doc=doc, stamp=MODIFIED_AT))
     (claimed,) = portal_claims(bench)
@@ -564,7 +578,7 @@ def test_record_is_read_first_if_its_id_may_belong_to_another_patient(
     assert (claimed.read_first, claimed.modified_ms) == (read_first, MODIFIED_AT.timestamp() * 1000)
 
 
-@pytest.mark.parametrize(("held_at", "read_first"), [(G, True), (E, False)])
+@pytest.mark.parametrize(("held_at", "read_first"), [(Side.GOSUSLUGI, True), (Side.EMIAS, False)])
 def test_record_is_read_first_while_a_field_of_its_system_is_held(bench: Bench, held_at, read_first) -> None:
     """The stored document may predate the change of the schema (rule: current-form)."""
     bench.context.schema_watch.hold((held_at, "policy"), "valid_to")
@@ -580,7 +594,7 @@ def test_record_emulated_by_channel_is_not_read_first(bench: Bench, monkeypatch:
 def test_update_can_detect_document_of_another_patient(bench: Bench) -> None:
     """rule: patient-stays"""
     claimed = portal_update(bench, "visit", "a", "room")
-    other = bench.users.document("visit", G, bench.users.new_fields("visit", "7756410834100001"))
+    other = bench.users.document("visit", Side.GOSUSLUGI, bench.users.new_fields("visit", "7756410834100001"))
     assert claimed.names_other_patient is not None
     assert [claimed.names_other_patient(doc) for doc in (claimed.base or {}, other)] == [False, True]
 
@@ -594,11 +608,13 @@ def test_create_has_no_stored_patient_to_compare(bench: Bench) -> None:
 def request(bench: Bench) -> Doc:
     """Synchronize a request, add a history row in EMIAS and return the Gosuslugi document."""
     bench.poll_both("request")
-    doc = bench.users.document("request", G, bench.users.new_fields("request", NUMBER))
-    bench.receive(Observation(side=G, kind="request", ref="g", version=1, doc=doc))
+    doc = bench.users.document("request", Side.GOSUSLUGI, bench.users.new_fields("request", NUMBER))
+    bench.receive(Observation(side=Side.GOSUSLUGI, kind="request", ref="g", version=1, doc=doc))
     (claimed,) = claims(bench)
-    longer = bench.users.with_row(E, claimed.doc or {}, 3)
-    response = Observation(side=E, kind="request", ref="e", version=1, doc=longer, origin=claimed.origin)
+    longer = bench.users.with_row(Side.EMIAS, claimed.doc or {}, 3)
+    response = Observation(
+        side=Side.EMIAS, kind="request", ref="e", version=1, doc=longer, origin=claimed.origin
+    )
     outcome = Outcome(request=claimed, result=SendResult.OK, observation=response)
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
     return doc
@@ -610,14 +626,16 @@ def test_new_history_rows_record_their_channel(bench: Bench, row_exists: bool, e
     request(bench)
     if not row_exists:  # the portal no longer has any of the rows
         edit_pair(bench, lambda row: (row.pair.gosuslugi.current or {}).update(history=None))
-    assert len(bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests) == 1
+    assert (
+        len(bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.GOSUSLUGI, 1)).requests) == 1
+    )
     assert (
         list(bench.row.pair.row_channels.values()) == [bench.context.kind("request").channel] * expected_count
     )
 
 
 def test_rows_sent_to_emias_need_no_channel(bench: Bench) -> None:
-    newer = bench.users.with_row(G, request(bench), 4)
-    bench.receive(Observation(side=G, kind="request", ref="g", version=2, doc=newer))
+    newer = bench.users.with_row(Side.GOSUSLUGI, request(bench), 4)
+    bench.receive(Observation(side=Side.GOSUSLUGI, kind="request", ref="g", version=2, doc=newer))
     assert [claimed.op for claimed in claims(bench)] == ["put"]
     assert bench.row.pair.row_channels == {}

@@ -16,11 +16,10 @@ from medmost.systems.error_mapping import lost_response_error
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.visits import ANNA, pass_minutes, register_anna, visit
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
-STATUS = {G: "Статус записи", E: "status"}
-CANCELLED = {G: "Отменена", E: "CANCELLED"}
-BOOKED = {G: "Записан", E: "BOOKED"}
-both_sides = pytest.mark.parametrize("side", [G, E])
+STATUS = {Side.GOSUSLUGI: "Статус записи", Side.EMIAS: "status"}
+CANCELLED = {Side.GOSUSLUGI: "Отменена", Side.EMIAS: "CANCELLED"}
+BOOKED = {Side.GOSUSLUGI: "Записан", Side.EMIAS: "BOOKED"}
+both_sides = pytest.mark.parametrize("side", [Side.GOSUSLUGI, Side.EMIAS])
 
 
 def first_write(env: MemoryEnv, side: Side, then: Callable[[Write, Any], Awaitable[Any]]) -> None:
@@ -38,7 +37,7 @@ def first_write(env: MemoryEnv, side: Side, then: Callable[[Write, Any], Awaitab
 async def run_until_stable(env: MemoryEnv, clock: ManualClock) -> None:
     for _ in range(4):
         await env.engine.poll_once()
-        for side in (E, G):
+        for side in (Side.EMIAS, Side.GOSUSLUGI):
             await pass_minutes(env, clock, side, 2)
 
 
@@ -56,7 +55,7 @@ async def receive_webhook(env: MemoryEnv, observation: Observation) -> None:
 
 async def both_show_two_visits(env: MemoryEnv) -> None:
     assert await env.states("visit") == {"level": 2}
-    for side in (G, E):
+    for side in (Side.GOSUSLUGI, Side.EMIAS):
         assert statuses(env, side) == sorted([BOOKED[side], CANCELLED[side]])
 
 

@@ -14,7 +14,6 @@ from medmost.sync.engine.waiting_bookings import check_waiting_bookings
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.visits import ANNA, pass_minutes, register_anna, visit
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 TEN, ELEVEN = "23.11.2026 10:00", "23.11.2026 11:00"
 PORTAL_MOVE = {"Начало приёма": ELEVEN, "Окончание приёма": "23.11.2026 11:12", "Кабинет": "1"}
 CLINIC_MOVE = {"startTime": "2026-11-23T11:00:00+03:00", "endTime": "2026-11-23T11:12:00+03:00"}
@@ -30,12 +29,12 @@ async def env(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
 async def retry(env: MemoryEnv) -> None:
     """Poll both systems and deliver for long enough that all retries end."""
     await env.engine.poll_once()
-    for side in (E, G, E):
+    for side in (Side.EMIAS, Side.GOSUSLUGI, Side.EMIAS):
         await pass_minutes(env, env.context.clock, side, 4)
 
 
 async def book(env: MemoryEnv) -> tuple[str, str]:
-    ref = env.gosuslugi.put("visit", visit(G, ANNA))
+    ref = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA))
     await env.synchronize()
     return ref, env.emias.refs("visit")[0]
 
@@ -59,7 +58,7 @@ async def events(env: MemoryEnv) -> list[str]:
 )
 async def test_any_final_rejection_is_shown(env: MemoryEnv, code: str, message: str, reason: str) -> None:
     env.emias.reject_writes("visit", code, message)
-    env.gosuslugi.put("visit", visit(G, ANNA))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA))
     await retry(env)
     assert shown(env, "Причина отмены") == [("Отклонена", reason)]
     assert (await env.states("visit"), await events(env)) == ({"level": 1}, ["refused"])
@@ -67,14 +66,14 @@ async def test_any_final_rejection_is_shown(env: MemoryEnv, code: str, message: 
 
 async def test_temporary_rejection_is_retried_first(env: MemoryEnv) -> None:
     env.emias.reject_writes("visit", "SIM_UNKNOWN_REFERENCE", times=3)
-    env.gosuslugi.put("visit", visit(G, ANNA))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA))
     await retry(env)
     assert (shown(env), len(env.emias.refs("visit"))) == ([("Записан",)], 1)
 
 
 async def test_completed_visit_is_held_instead(env: MemoryEnv) -> None:
     env.emias.reject_writes("visit")
-    env.gosuslugi.put("visit", visit(G, ANNA) | {"Статус записи": "Завершён"})
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA) | {"Статус записи": "Завершён"})
     await retry(env)
     assert (shown(env), await env.states("visit")) == ([("Завершён",)], {"refused": 1})
 
@@ -85,10 +84,10 @@ async def test_booking_does_not_wait_for_a_rejected_policy(env: MemoryEnv) -> No
     person |= {"policy_number": number, "snils": None, "birth_date": "1950-01-01"}
     env.emias.reject_writes("policy")
     env.emias.reject_writes("visit", "SIM_UNKNOWN_REFERENCE", "Нет такого полиса")
-    env.gosuslugi.put("policy", policy.write(G, person, None))
+    env.gosuslugi.put("policy", policy.write(Side.GOSUSLUGI, person, None))
     await env.synchronize()
     await env.link(number)
-    env.gosuslugi.put("visit", visit(G, number))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, number))
     await retry(env)
     assert shown(env, "Причина отмены") == [("Отклонена", UNKNOWN_DATA.ru)]
 
@@ -151,7 +150,7 @@ async def test_waiting_booking_raises_one_alert_until_it_is_delivered(
     if is_move:
         env.gosuslugi.edit("visit", (await book(env))[0], **PORTAL_MOVE)
     else:
-        env.gosuslugi.put("visit", visit(G, ANNA))
+        env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA))
     await env.engine.poll_once()
     for seconds, expected in ((limit_seconds - 1, []), (2, ["booking"]), (60, ["booking"])):
         env.context.clock.at += seconds
@@ -167,7 +166,7 @@ async def test_other_waiting_deliveries_raise_no_alert(env: MemoryEnv, case: str
     if case == "comment":
         env.gosuslugi.edit("visit", (await book(env))[0], Комментарий="Опоздаю")
     else:
-        env.gosuslugi.put("visit", visit(G, ANNA))
+        env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA))
     if case == "observe":
         await env.database.write(lambda tx: stages.set_stage(tx, "visit", "observe"))
     env.context.clock.at += 30 * 86400 * (case == "history")
@@ -179,7 +178,7 @@ async def test_other_waiting_deliveries_raise_no_alert(env: MemoryEnv, case: str
 
 @pytest.mark.parametrize("is_at_clinic", [False, True])
 async def test_invalid_booking_raises_the_alert_if_the_clinic_lacks_it(env, is_at_clinic):
-    ref = (await book(env))[0] if is_at_clinic else env.gosuslugi.put("visit", visit(G, ANNA))
+    ref = (await book(env))[0] if is_at_clinic else env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA))
     env.gosuslugi.edit("visit", ref, **{"Кем записан": "?"})
     await env.engine.poll_once()
     env.context.clock.at += 7200

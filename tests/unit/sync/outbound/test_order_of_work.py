@@ -27,8 +27,6 @@ from support.memory.clinic import FIRST, SECOND, Clinic
 from support.memory.patients import ANNA, BORIS, document, register_patients, result, visit
 from unit.sync.outbound.test_send_slots import put_request
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
-
 
 @pytest.fixture
 async def env(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
@@ -37,7 +35,7 @@ async def env(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
         yield env
 
 
-async def claims(env: MemoryEnv, count: int, side: Side = G) -> list[tuple[str, str, Priority]]:
+async def claims(env: MemoryEnv, count: int, side: Side = Side.GOSUSLUGI) -> list[tuple[str, str, Priority]]:
     """Poll, and return the kind, operation and priority of the next claims of one delivery each."""
     await env.engine.poll_once()
     rotation, found = Rotation(), []
@@ -52,7 +50,7 @@ async def test_retraction_precedes_current_changes_and_history(env: MemoryEnv) -
     wrong = env.emias.put("result", result(ANNA, "misfiled"))
     await env.synchronize()
     env.emias.put("result", result(ANNA, "old"), at=days_ago(400))
-    env.emias.put("visit", visit(E, ANNA, 9), at=days_ago(400))  # it has not taken place yet
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9), at=days_ago(400))  # it has not taken place yet
     env.emias.put("result", result(BORIS, "misfiled"), wrong)
     assert await claims(env, 4) == [
         ("result", "delete", Priority.URGENT),
@@ -63,8 +61,8 @@ async def test_retraction_precedes_current_changes_and_history(env: MemoryEnv) -
 
 
 async def test_booking_is_urgent(env: MemoryEnv) -> None:
-    env.gosuslugi.put("visit", visit(G, ANNA, 9))
-    assert await claims(env, 1, E) == [("visit", "create", Priority.URGENT)]
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 9))
+    assert await claims(env, 1, Side.EMIAS) == [("visit", "create", Priority.URGENT)]
 
 
 async def test_history_is_sent_newest_first(env: MemoryEnv) -> None:
@@ -94,7 +92,9 @@ async def test_history_advances_while_current_changes_of_its_kind_are_due(env: M
 
 async def test_parent_leaves_the_history_if_a_current_change_waits_for_it(env: MemoryEnv) -> None:
     for number in range(3):
-        env.emias.put("organization", document("organization", E, oid=f"1.2.3.{number}"), at=days_ago(9))
+        env.emias.put(
+            "organization", document("organization", Side.EMIAS, oid=f"1.2.3.{number}"), at=days_ago(9)
+        )
     env.emias.put("result", result(ANNA, "today", organization_oid="1.2.3.2"))
     await env.engine.poll_once()
     query = "SELECT pair, rank FROM delivery WHERE kind = ? ORDER BY pair"
@@ -103,7 +103,7 @@ async def test_parent_leaves_the_history_if_a_current_change_waits_for_it(env: M
         work = UnitOfWork(tx, env.context, "answer")
         ((child, _),) = tx.execute(query, ("result",))
         work.load([child])
-        pending_parent(work, work.rows[child], G)
+        pending_parent(work, work.rows[child], Side.GOSUSLUGI)
         finish(work)
         return [rank for _, rank in tx.execute(query, ("organization",))]
 

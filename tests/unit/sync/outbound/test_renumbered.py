@@ -14,10 +14,9 @@ from medmost.sync.rereads.patient_links import close_link
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.visits import ANNA, register_anna, visit
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 SECOND, THIRD = "7752410895000045", "7756410834123459"
-NUMBER = {G: "Номер полиса", E: "policyNumber"}
-CANCELLED = {G: {"Статус записи": "Отменена"}, E: {"status": "CANCELLED"}}
+NUMBER = {Side.GOSUSLUGI: "Номер полиса", Side.EMIAS: "policyNumber"}
+CANCELLED = {Side.GOSUSLUGI: {"Статус записи": "Отменена"}, Side.EMIAS: {"status": "CANCELLED"}}
 
 
 @pytest.fixture
@@ -25,15 +24,15 @@ async def env(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
     """Yield systems that reject unknown numbers, with a visit from before Anna's card was renumbered."""
     async with memory_env(tmp_path) as created:
         await register_anna(created)
-        for side, code in ((G, "unknown_reference"), (E, "SIM_UNKNOWN_REFERENCE")):
+        for side, code in ((Side.GOSUSLUGI, "unknown_reference"), (Side.EMIAS, "SIM_UNKNOWN_REFERENCE")):
             created.systems[side].reject_writes(
                 "visit",
                 code,
                 when=lambda doc, side=side: doc[NUMBER[side]] != number(created, side, "policy"),
             )
-        created.emias.put("visit", visit(E, ANNA))
+        created.emias.put("visit", visit(Side.EMIAS, ANNA))
         await created.synchronize()
-        await edit(created, E, "policy", policyNumber=SECOND)
+        await edit(created, Side.EMIAS, "policy", policyNumber=SECOND)
         yield created
 
 
@@ -57,20 +56,20 @@ async def test_cancellation_arrives_and_its_source_keeps_the_old_number(env: Mem
 
 
 async def test_copy_follows_a_second_renumbering(env: MemoryEnv) -> None:
-    await edit(env, E, "visit", roomNumber="1")
-    await edit(env, E, "policy", policyNumber=THIRD)
-    await edit(env, E, "visit", roomNumber="2")
-    assert (number(env, G), env.emias.written("visit")) == (THIRD, [])
+    await edit(env, Side.EMIAS, "visit", roomNumber="1")
+    await edit(env, Side.EMIAS, "policy", policyNumber=THIRD)
+    await edit(env, Side.EMIAS, "visit", roomNumber="2")
+    assert (number(env, Side.GOSUSLUGI), env.emias.written("visit")) == (THIRD, [])
 
 
 async def test_new_record_under_the_old_number_is_created(env: MemoryEnv) -> None:
-    env.emias.put("visit", visit(E, ANNA) | {"startTime": "2026-11-23T09:00:00+03:00"})
+    env.emias.put("visit", visit(Side.EMIAS, ANNA) | {"startTime": "2026-11-23T09:00:00+03:00"})
     await env.synchronize()
-    assert (number(env, G), await env.states("visit")) == (SECOND, {"level": 2})
+    assert (number(env, Side.GOSUSLUGI), await env.states("visit")) == (SECOND, {"level": 2})
 
 
 async def test_two_numbers_are_no_conflict_after_linking_again(env: MemoryEnv) -> None:
-    await edit(env, E, "visit", roomNumber="1")
+    await edit(env, Side.EMIAS, "visit", roomNumber="1")
     (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
     await env.database.write(lambda tx: close_link(tx, env.context, link.id, "test"))
     await env.link(ANNA)
@@ -79,6 +78,6 @@ async def test_two_numbers_are_no_conflict_after_linking_again(env: MemoryEnv) -
 
 
 async def test_audit_accepts_both_numbers_of_the_patient(env: MemoryEnv) -> None:
-    await edit(env, E, "visit", roomNumber="1")
+    await edit(env, Side.EMIAS, "visit", roomNumber="1")
     report = await audit(env.context, env.database, env.systems, ["policy", "visit"], lambda *_: None)
     assert (report.findings, report.kinds["visit"].level) == ([], 1)

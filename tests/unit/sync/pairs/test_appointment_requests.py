@@ -8,7 +8,7 @@ import pytest
 
 from medmost.domain import appointment_answers as answers
 from medmost.domain.appointments import UnlinkedBookings
-from medmost.domain.record import BOTH, Rejection
+from medmost.domain.record import Rejection, Side
 from medmost.store.controls import stages
 from medmost.store.records import pairs
 from medmost.sync.commit import finish
@@ -19,8 +19,6 @@ from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
 from support.memory.conflicts import open_fields
 from support.memory.patients import document, records, result, visit, visits
-
-G, E = BOTH
 
 
 @pytest.fixture
@@ -51,14 +49,14 @@ async def only_visit(env):
 )
 async def test_booking_without_a_link_follows_the_setting(unlinked, shown, is_sent):
     env = unlinked.env
-    env.emias.put("visit", visit(E, SECOND, 12))
+    env.emias.put("visit", visit(Side.EMIAS, SECOND, 12))
     env.emias.put("result", result(SECOND, "1"))
-    env.gosuslugi.put("visit", visit(G, SECOND, 9))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, SECOND, 9))
     await unlinked.wait_minutes(3)
-    assert (visits(env, G), env.gosuslugi.refs("result")) == ([(SECOND, 9, shown)], [])
-    assert ((SECOND, 9, "booked") in visits(env, E)) is is_sent
+    assert (visits(env, Side.GOSUSLUGI), env.gosuslugi.refs("result")) == ([(SECOND, 9, shown)], [])
+    assert ((SECOND, 9, "booked") in visits(env, Side.EMIAS)) is is_sent
     if shown == "rejected":
-        assert records(env, G, "visit")[0]["cancel_reason"] == answers.NOT_LINKED.ru
+        assert records(env, Side.GOSUSLUGI, "visit")[0]["cancel_reason"] == answers.NOT_LINKED.ru
 
 
 @pytest.mark.parametrize("unlinked", ["forward"], indirect=True)
@@ -66,11 +64,13 @@ async def test_booking_without_a_link_follows_the_setting(unlinked, shown, is_se
 async def test_booking_is_not_forwarded_without_a_certain_identity(unlinked, cause):
     env = unlinked.env
     if cause == "another person":
-        env.gosuslugi.put("policy", document("policy", G, policy_number=FIRST, **ZOYA | {"snils": None}))
+        env.gosuslugi.put(
+            "policy", document("policy", Side.GOSUSLUGI, policy_number=FIRST, **ZOYA | {"snils": None})
+        )
         await unlinked.register(FIRST, ANNA)
-    env.gosuslugi.put("visit", visit(G, FIRST, 9))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
     await unlinked.wait_minutes(3)
-    assert (visits(env, G), visits(env, E)) == ([(FIRST, 9, "rejected")], [])
+    assert (visits(env, Side.GOSUSLUGI), visits(env, Side.EMIAS)) == ([(FIRST, 9, "rejected")], [])
 
 
 @pytest.mark.parametrize("unlinked", ["forward", "decline"], indirect=True)
@@ -78,10 +78,10 @@ async def test_booking_is_not_forwarded_without_a_certain_identity(unlinked, cau
 async def test_booking_that_needs_no_answer_is_left_alone(unlinked, cause):
     env = unlinked.env
     if cause == "the clinic has it":
-        env.emias.put("visit", visit(E, SECOND, 9))
+        env.emias.put("visit", visit(Side.EMIAS, SECOND, 9))
     else:
         await env.database.write(lambda tx: stages.set_stage(tx, "visit", "double-entry"))
-    env.gosuslugi.put("visit", visit(G, SECOND, 9))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, SECOND, 9))
     await unlinked.wait_minutes(3)
     row = await only_visit(env)
     assert (env.gosuslugi.written("visit"), env.emias.written("visit")) == ([], [])
@@ -93,7 +93,7 @@ async def test_visit_that_waits_for_a_slot_appears_when_a_false_booking_is_decli
     env = unlinked.env
     await unlinked.register(FIRST, ANNA)
     await unlinked.link(FIRST)
-    false = env.gosuslugi.put("visit", visit(G, SECOND, 9))
+    false = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, SECOND, 9))
 
     def is_taken(doc):
         return (
@@ -101,15 +101,15 @@ async def test_visit_that_waits_for_a_slot_appears_when_a_false_booking_is_decli
         )
 
     env.gosuslugi.reject_writes("visit", "slot_taken", when=is_taken)
-    env.emias.put("visit", visit(E, FIRST, 9))
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, 9))
     await unlinked.wait_minutes(2)
-    assert visits(env, G) == [(SECOND, 9, "rejected"), (FIRST, 9, "booked")]
+    assert visits(env, Side.GOSUSLUGI) == [(SECOND, 9, "rejected"), (FIRST, 9, "booked")]
 
 
 @pytest.mark.parametrize("is_applied", [False, True])
 async def test_create_that_is_unconfirmed_at_a_withdrawal_is_read_back(clinic, card, is_applied):
     env = clinic.env
-    env.gosuslugi.put("visit", visit(G, FIRST, 9))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
     await env.engine.poll_once(["visit"])
     env.emias.drop_responses() if is_applied else env.emias.drop_requests()
     await env.engine.run_until_idle()
@@ -117,24 +117,24 @@ async def test_create_that_is_unconfirmed_at_a_withdrawal_is_read_back(clinic, c
     row = await only_visit(env)
     assert (row.was_exposed, row.pair.emias.sent.doc) == (True, None)
     await clinic.wait_minutes(3)
-    assert visits(env, G) == [(FIRST, 9, "booked" if is_applied else "rejected")]
-    assert (len(visits(env, E)), (await only_visit(env)).pair.emias.sent) == (is_applied, None)
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 9, "booked" if is_applied else "rejected")]
+    assert (len(visits(env, Side.EMIAS)), (await only_visit(env)).pair.emias.sent) == (is_applied, None)
 
 
 async def test_invalid_booking_is_rejected(clinic, card):
-    clinic.env.gosuslugi.put("visit", visit(G, FIRST, 9) | {"СНИЛС врача": "123-456-789 00"})
+    clinic.env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9) | {"СНИЛС врача": "123-456-789 00"})
     await clinic.wait_minutes(2)
-    assert records(clinic.env, G, "visit")[0]["cancel_reason"] == answers.INVALID.ru
+    assert records(clinic.env, Side.GOSUSLUGI, "visit")[0]["cancel_reason"] == answers.INVALID.ru
 
 
 async def test_removed_booking_returns_as_the_visit_that_took_place(clinic, card):
     env = clinic.env
-    ref = env.emias.put("visit", visit(E, FIRST, 9))
+    ref = env.emias.put("visit", visit(Side.EMIAS, FIRST, 9))
     await clinic.sync()
     env.gosuslugi.remove("visit", *env.gosuslugi.refs("visit"))
     env.emias.edit("visit", ref, status="NOSHOW")
     await clinic.wait_minutes(2)
-    assert visits(env, G) == visits(env, E) == [(FIRST, 9, "noshow")]
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, 9, "noshow")]
     assert (
         answers.ALREADY_ATTENDED.ru in env.gosuslugi.doc("visit", *env.gosuslugi.refs("visit"))["Комментарий"]
     )
@@ -144,26 +144,26 @@ async def test_removed_booking_returns_as_the_visit_that_took_place(clinic, card
 @pytest.mark.parametrize("is_renewal", [True, False])
 async def test_refiled_visit_waits_for_the_policies(clinic, card, is_renewal):
     env = clinic.env
-    env.gosuslugi.put("visit", visit(G, FIRST, 9))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
     await clinic.sync()
     clinic.clock.at = env.emias.observation("visit", *env.emias.refs("visit")).stamp.timestamp() - 1
     await clinic.sync()
     if is_renewal:
-        clinic.renumber(E, ANNA, SECOND)
+        clinic.renumber(Side.EMIAS, ANNA, SECOND)
     env.emias.edit("visit", *env.emias.refs("visit"), policyNumber=SECOND)
     await env.engine.poll_once(["visit"])
     await env.engine.run_until_idle()
-    assert visits(env, G) == [(FIRST, 9, "booked")]
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 9, "booked")]
     await clinic.wait_minutes(3)
-    assert visits(env, G) == [(SECOND, 9, "booked") if is_renewal else (FIRST, 9, "cancelled")]
+    assert visits(env, Side.GOSUSLUGI) == [(SECOND, 9, "booked") if is_renewal else (FIRST, 9, "cancelled")]
     assert await open_fields(env) == ([] if is_renewal else ["*"])
 
 
 async def test_upgrade_undoes_a_move_that_an_earlier_release_held(clinic, card):
     env = clinic.env
-    ref = env.gosuslugi.put("visit", visit(G, FIRST, 9))
+    ref = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
     await clinic.sync()
-    env.gosuslugi.put("visit", visit(G, FIRST, 10), ref)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 10), ref)
     await env.engine.poll_once(["visit"])
     id_ = (await only_visit(env)).pair.id
 
@@ -178,7 +178,7 @@ async def test_upgrade_undoes_a_move_that_an_earlier_release_held(clinic, card):
 
     await env.database.write(hold_and_upgrade)
     await clinic.wait_minutes(2)
-    assert visits(env, G) == visits(env, E) == [(FIRST, 9, "booked")]
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
     assert (await env.states("visit"), (await only_visit(env)).pair.declined.detail) == (
         {"level": 1},
         "taken",

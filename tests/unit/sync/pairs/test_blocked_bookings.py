@@ -7,7 +7,7 @@ from datetime import datetime
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain.record import BOTH
+from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Presence, SendResult
 from medmost.store.records import links, pairs
 from medmost.sync.matching.link_checks import report_death
@@ -19,7 +19,6 @@ from support.memory.clinic import FIRST, SECOND
 from support.memory.conflicts import resolve_conflicts
 from support.memory.patients import records, visit, visits
 
-G, E = BOTH
 BLOCKS = {
     "suspended": lambda tx, context: report_death(tx, context, 1),
     "revoked": lambda tx, context: close_link(tx, context, 1, "citizen"),
@@ -48,11 +47,11 @@ async def book(clinic, side, hour):
 @pytest.mark.parametrize("cause", BLOCKS)
 async def test_move_that_is_undelivered_when_the_block_begins_is_undone(clinic, card, cause):
     env = clinic.env
-    env.gosuslugi.put("visit", visit(G, FIRST, 10), await book(clinic, G, 9))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 10), await book(clinic, Side.GOSUSLUGI, 9))
     await env.engine.poll_once(["visit"])
     await block(env, cause)
     await clinic.wait_minutes(2)
-    assert visits(env, G) == visits(env, E) == [(FIRST, 9, "booked")]
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
     assert "поликлиник" in env.gosuslugi.doc("visit", *env.gosuslugi.refs("visit"))["Комментарий"]
 
 
@@ -61,30 +60,35 @@ async def test_move_that_is_undelivered_when_the_block_begins_is_undone(clinic, 
 async def test_removing_a_booking_frees_its_slot_but_spares_the_history(
     clinic, card, cause, status, expected
 ):
-    env, ref = clinic.env, await book(clinic, G, 9)
+    env, ref = clinic.env, await book(clinic, Side.GOSUSLUGI, 9)
     env.emias.edit("visit", *env.emias.refs("visit"), status=status.upper())
     await clinic.sync()
     await block(env, cause)
     env.gosuslugi.remove("visit", ref)
     await clinic.wait_minutes(2)
-    assert visits(env, E) == [(FIRST, 9, expected)]
+    assert visits(env, Side.EMIAS) == [(FIRST, 9, expected)]
 
 
 async def test_visit_that_is_moved_onto_a_duplicate_leaves_its_old_time(clinic, card):
-    env, ref = clinic.env, await book(clinic, E, 9)
-    await book(clinic, E, 10)
-    env.emias.put("visit", visit(E, FIRST, 10), ref)
+    env, ref = clinic.env, await book(clinic, Side.EMIAS, 9)
+    await book(clinic, Side.EMIAS, 10)
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, 10), ref)
     await clinic.wait_minutes(2)
-    assert (visits(env, G), await env.states("visit")) == ([(FIRST, 10, "booked")], {"ambiguous": 2})
+    assert (visits(env, Side.GOSUSLUGI), await env.states("visit")) == (
+        [(FIRST, 10, "booked")],
+        {"ambiguous": 2},
+    )
 
 
 async def test_booking_that_is_submitted_twice_reaches_the_clinic_once(clinic, card):
     env = clinic.env
-    env.gosuslugi.put("visit", visit(G, FIRST, 9))
-    await book(clinic, G, 9)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
+    await book(clinic, Side.GOSUSLUGI, 9)
     await clinic.wait_minutes(2)
-    assert visits(env, E) == [(FIRST, 9, "booked")]
-    assert [(fields["status"], fields["cancel_reason"]) for fields in records(env, G, "visit")] == [
+    assert visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
+    assert [
+        (fields["status"], fields["cancel_reason"]) for fields in records(env, Side.GOSUSLUGI, "visit")
+    ] == [
         ("booked", None),
         ("rejected", "Вы уже записаны на это время."),
     ]
@@ -94,30 +98,30 @@ async def test_booking_that_is_submitted_twice_reaches_the_clinic_once(clinic, c
 async def test_booking_from_before_a_suspended_link_is_rejected(clinic, card):
     env = clinic.env
     await block(env, "revoked")
-    await book(clinic, G, 9)
+    await book(clinic, Side.GOSUSLUGI, 9)
     await link_and_suspend(env)
     await clinic.wait_minutes(2)
-    assert (visits(env, G), visits(env, E)) == ([(FIRST, 9, "rejected")], [])
+    assert (visits(env, Side.GOSUSLUGI), visits(env, Side.EMIAS)) == ([(FIRST, 9, "rejected")], [])
 
 
 async def test_retraction_never_writes_back_another_patients_record(clinic, card, monkeypatch):
-    env, ref = clinic.env, await book(clinic, E, 9)
+    env, ref = clinic.env, await book(clinic, Side.EMIAS, 9)
     await block(env, "revoked")
-    read, bodies = env.gosuslugi.read, [visit(G, SECOND, 9)]
+    read, bodies = env.gosuslugi.read, [visit(Side.GOSUSLUGI, SECOND, 9)]
 
     async def read_from_faulty_cache(*arguments):
         record = await read(*arguments)
         return replace(record, doc=bodies.pop()) if bodies else record
 
     monkeypatch.setattr(env.gosuslugi, "read", read_from_faulty_cache)
-    env.emias.put("visit", visit(E, FIRST, 9, "cancelled"), ref)
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, 9, "cancelled"), ref)
     await clinic.wait_minutes(2)
     await clinic.wait_minutes(2)
-    assert (bodies, visits(env, G)) == ([], [(FIRST, 9, "cancelled")])
+    assert (bodies, visits(env, Side.GOSUSLUGI)) == ([], [(FIRST, 9, "cancelled")])
 
 
 async def test_move_without_a_link_is_undone_until_the_agreed_slot_has_passed(clinic, card):
-    env, ref = clinic.env, await book(clinic, G, 9)
+    env, ref = clinic.env, await book(clinic, Side.GOSUSLUGI, 9)
 
     async def baselines():
         rows = await env.database.read(
@@ -126,9 +130,9 @@ async def test_move_without_a_link_is_undone_until_the_agreed_slot_has_passed(cl
         return [row.pair.side(side).baseline for row in rows.values() for side in BOTH]
 
     await block(env, "revoked")
-    env.gosuslugi.put("visit", visit(G, FIRST, 10), ref)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 10), ref)
     await clinic.wait_minutes(2)
-    assert visits(env, G) == visits(env, E) == [(FIRST, 9, "booked")]
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
     assert all(baseline.keys().isdisjoint({"policy_number", "comment"}) for baseline in await baselines())
     clinic.clock.at = datetime.fromisoformat("2030-03-16T03:00:00+03:00").timestamp()
     await clinic.wait_minutes(1)
@@ -138,33 +142,33 @@ async def test_move_without_a_link_is_undone_until_the_agreed_slot_has_passed(cl
 @pytest.mark.parametrize("cause", BLOCKS)
 async def test_completed_visit_that_the_clinic_cancels_is_removed(clinic, card, cause):
     env = clinic.env
-    ref = env.emias.put("visit", visit(E, FIRST, 9, "fulfilled"))
+    ref = env.emias.put("visit", visit(Side.EMIAS, FIRST, 9, "fulfilled"))
     await clinic.sync()
     await block(env, cause)
-    env.emias.put("visit", visit(E, FIRST, 9, "cancelled"), ref)
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, 9, "cancelled"), ref)
     await clinic.wait_minutes(2)
-    assert (visits(env, G), visits(env, E)) == ([], [(FIRST, 9, "cancelled")])
+    assert (visits(env, Side.GOSUSLUGI), visits(env, Side.EMIAS)) == ([], [(FIRST, 9, "cancelled")])
 
 
 async def test_copy_is_removed_if_the_portal_rejects_its_previous_time(clinic, card):
-    env, ref = clinic.env, await book(clinic, G, 9)
+    env, ref = clinic.env, await book(clinic, Side.GOSUSLUGI, 9)
     await block(env, "suspended")
     env.gosuslugi.reject_writes("visit", "slot_taken", times=1)
-    env.gosuslugi.put("visit", visit(G, FIRST, 10), ref)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 10), ref)
     await clinic.wait_minutes(2)
-    assert visits(env, G) == []
+    assert visits(env, Side.GOSUSLUGI) == []
     await clinic.confirm()
-    assert visits(env, G) == visits(env, E) == [(FIRST, 9, "booked")]
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
 
 
 async def test_late_read_back_does_not_revive_a_visit_that_was_moved_and_deleted(clinic, card):
     env = clinic.env
-    booking = env.gosuslugi.put("visit", visit(G, FIRST, 9))
+    booking = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
     await env.engine.poll_once(["visit"])
-    (request,) = (await env.database.write(lambda tx: claim(tx, env.context, E, 1))).requests
+    (request,) = (await env.database.write(lambda tx: claim(tx, env.context, Side.EMIAS, 1))).requests
     created = (await send(request, env.emias, lambda *_: "unrelated", env.context.clock.now)).observation.ref
-    env.gosuslugi.put("visit", visit(G, FIRST, 9, comment="edited"), booking)
-    successor = env.emias.put("visit", visit(E, FIRST, 10) | {"movedFrom": created})
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9, comment="edited"), booking)
+    successor = env.emias.put("visit", visit(Side.EMIAS, FIRST, 10) | {"movedFrom": created})
     env.emias.edit("visit", created, status="CANCELLED", movedTo=successor)
     env.emias.remove("visit", successor)
     await env.engine.poll_once(["visit"])
@@ -177,28 +181,34 @@ async def test_late_read_back_does_not_revive_a_visit_that_was_moved_and_deleted
 
 async def test_duplicate_is_released_when_the_canceled_rival_gets_its_own_counterpart(clinic, card):
     env = clinic.env
-    booking = await book(clinic, G, 9)
+    booking = await book(clinic, Side.GOSUSLUGI, 9)
     (rival,) = env.emias.refs("visit")
-    env.emias.put("visit", visit(E, FIRST, 9), await book(clinic, E, 10))
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, 9), await book(clinic, Side.EMIAS, 10))
     await clinic.wait_minutes(1)
-    env.gosuslugi.put("visit", visit(G, FIRST, 9, comment="edited"), booking)
-    env.emias.put("visit", visit(E, SECOND, 9), rival)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9, comment="edited"), booking)
+    env.emias.put("visit", visit(Side.EMIAS, SECOND, 9), rival)
     await clinic.wait_minutes(1)
-    await resolve_conflicts(env, G)
+    await resolve_conflicts(env, Side.GOSUSLUGI)
     await clinic.wait_minutes(2)
-    assert visits(env, G) == [(FIRST, 9, "booked"), (FIRST, 9, "cancelled")]
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 9, "booked"), (FIRST, 9, "cancelled")]
 
 
 async def test_canceled_duplicate_is_released_while_its_rival_has_no_copy(clinic, card):
     """The clinic moves a visit to a time that its patient then books on the portal and cancels again."""
     env = clinic.env
-    env.emias.put("visit", visit(E, FIRST, 9), await book(clinic, E, 10))
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, 9), await book(clinic, Side.EMIAS, 10))
     await env.engine.poll_once(["visit"])
-    booking = env.gosuslugi.put("visit", visit(G, FIRST, 9))
-    env.gosuslugi.reject_writes("visit", "slot_taken", when=lambda _: (FIRST, 9, "booked") in visits(env, G))
+    booking = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
+    env.gosuslugi.reject_writes(
+        "visit", "slot_taken", when=lambda _: (FIRST, 9, "booked") in visits(env, Side.GOSUSLUGI)
+    )
     await clinic.wait_minutes(1)
-    assert visits(env, G) == [(FIRST, 9, "booked")]  # the copy at the old time is withdrawn
-    env.gosuslugi.put("visit", visit(G, FIRST, 9, "cancelled"), booking)
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 9, "booked")]  # the copy at the old time is withdrawn
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9, "cancelled"), booking)
     await clinic.wait_minutes(2)
     assert await env.states("visit") == {"level": 2}
-    assert visits(env, G) == visits(env, E) == [(FIRST, 9, "booked"), (FIRST, 9, "cancelled")]
+    assert (
+        visits(env, Side.GOSUSLUGI)
+        == visits(env, Side.EMIAS)
+        == [(FIRST, 9, "booked"), (FIRST, 9, "cancelled")]
+    )

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain.record import BOTH, UNKNOWN_PARENT, Problem
+from medmost.domain.record import UNKNOWN_PARENT, Problem, Side
 from medmost.features.audit.compare import audit
 from medmost.mapping import formats
 from medmost.store.records import pairs
@@ -17,18 +17,17 @@ from medmost.sync.remapping.end_dates import apply_end_dates
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.patients import ANNA, document, records, register_patients, result
 
-G, E = BOTH
 BRANCH, UNUSED = "1.2.643.5.1.13.13.12.2.77.1", "1.2.643.5.1.13.13.12.2.77.2"
 UNLINKED = "7799000000000017"
 
 
 def organization(oid: str) -> dict:
-    return document("organization", E, oid=oid, parent_oid=None)
+    return document("organization", Side.EMIAS, oid=oid, parent_oid=None)
 
 
 async def clinics(env: MemoryEnv) -> dict[str, bool]:
     await env.synchronize()
-    return {fields["oid"]: fields["active"] for fields in records(env, G, "organization")}
+    return {fields["oid"]: fields["active"] for fields in records(env, Side.GOSUSLUGI, "organization")}
 
 
 async def test_referenced_organization_stays_inactive_until_it_returns(tmp_path: Path) -> None:
@@ -66,7 +65,7 @@ async def test_correction_drops_a_reference_that_gosuslugi_no_longer_knows(tmp_p
 
         await env.database.write(omit_as_after_a_rejection)
         await env.synchronize()
-        (copy,) = records(env, G, "result")
+        (copy,) = records(env, Side.GOSUSLUGI, "result")
         assert (copy["title"], copy["organization_oid"]) == ("Исправлено", None)
         assert await env.states("result") == {"level": 1}
 
@@ -97,6 +96,8 @@ async def test_immunoglobulin_is_not_a_duplicate_of_the_vaccine(tmp_path: Path, 
     async with memory_env(tmp_path) as env:
         await register_patients(env)
         for name in ("КОКАВ", other):
-            env.emias.put("vaccination", document("vaccination", E, policy_number=ANNA, vaccine=name))
+            env.emias.put(
+                "vaccination", document("vaccination", Side.EMIAS, policy_number=ANNA, vaccine=name)
+            )
         await env.synchronize()
         assert await env.states("vaccination") == states

@@ -17,12 +17,11 @@ from support.memory.app import ManualClock, mappings, memory_env
 from support.memory.conflicts import open_fields, resolve_conflicts
 from support.memory.visits import ANNA, register_anna, visit
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 NEW_NUMBER = "7752410895000045"
 WEEK_SECONDS = 7 * 86400
 
 
-@pytest.mark.parametrize(("winner", "count"), [(G, 0), (E, 1)])
+@pytest.mark.parametrize(("winner", "count"), [(Side.GOSUSLUGI, 0), (Side.EMIAS, 1)])
 async def test_operator_decides_about_a_deleted_policy(tmp_path: Path, winner: Side, count: int) -> None:
     async with memory_env(tmp_path) as env:
         await register_anna(env)
@@ -42,7 +41,7 @@ async def test_approval_does_not_cover_a_later_deletion(tmp_path: Path) -> None:
         doc = env.gosuslugi.doc("policy", ref)
         env.gosuslugi.remove("policy", ref)
         await env.synchronize()
-        await resolve_conflicts(env, G)
+        await resolve_conflicts(env, Side.GOSUSLUGI)
         ref = env.gosuslugi.put("policy", doc)
         await env.synchronize()
         env.gosuslugi.remove("policy", ref)
@@ -50,7 +49,7 @@ async def test_approval_does_not_cover_a_later_deletion(tmp_path: Path) -> None:
         assert (await open_fields(env), env.emias.written("policy")) == (["*"], [])
 
 
-@pytest.mark.parametrize(("winner", "number"), [(G, NEW_NUMBER), (E, ANNA)])
+@pytest.mark.parametrize(("winner", "number"), [(Side.GOSUSLUGI, NEW_NUMBER), (Side.EMIAS, ANNA)])
 async def test_operator_decides_about_a_new_number(tmp_path: Path, winner: Side, number: str) -> None:
     async with memory_env(tmp_path) as env:
         await register_anna(env)
@@ -81,7 +80,7 @@ async def test_only_future_booking_is_deleted_without_review(
     clock.at += WEEK_SECONDS * is_past
     async with memory_env(tmp_path, clock=clock) as env:
         await register_anna(env)
-        env.emias.put("visit", visit(E, ANNA) | {"status": status})
+        env.emias.put("visit", visit(Side.EMIAS, ANNA) | {"status": status})
         await env.synchronize()
         env.gosuslugi.remove("visit", *env.gosuslugi.refs("visit"))
         await env.synchronize()

@@ -33,7 +33,6 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import MASTER_KEY, ManualClock, mappings
 from support.memory.database import empty_database
 
-G, E = BOTH
 ANNA, BORIS = "7756410834123459", "7752410895000045"
 
 
@@ -102,7 +101,7 @@ def test_outdated_side_has_delivery_until_in_sync(work: UnitOfWork) -> None:
     assert (row.state, row.behind, behind(work, row)) == (PairState.IN_SYNC, "", [])
     row.pair.emias.current = example("policy", phone="+79990000001")
     replan(work, row)
-    assert (row.state, row.behind, behind(work, row)) == (PairState.BEHIND, "G", [G])
+    assert (row.state, row.behind, behind(work, row)) == (PairState.BEHIND, "G", [Side.GOSUSLUGI])
     row.pair.emias.current = row.pair.gosuslugi.current
     replan(work, row)
     assert (row.state, row.behind, behind(work, row)) == (PairState.IN_SYNC, "", [])
@@ -113,12 +112,12 @@ def test_request_in_flight_retains_its_delivery(work: UnitOfWork) -> None:
     row = synced_pair(work)
     row.pair.gosuslugi.sent = sent("put")
     replan(work, row)
-    assert behind(work, row) == [G]
-    delivery = work.delivery(row.pair.id, G)
+    assert behind(work, row) == [Side.GOSUSLUGI]
+    delivery = work.delivery(row.pair.id, Side.GOSUSLUGI)
     assert delivery is not None
     delivery.state, row.pair.gosuslugi.sent = DeliveryState.IN_FLIGHT, None
     replan(work, row)
-    assert behind(work, row) == [G]
+    assert behind(work, row) == [Side.GOSUSLUGI]
 
 
 @pytest.mark.parametrize(
@@ -135,7 +134,7 @@ def test_change_ends_wait_for_signature(
     row = synced_pair(work)
     row.pair.emias.current = example("policy", phone="+79990000001")
     replan(work, row)
-    delivery = work.delivery(row.pair.id, G)
+    delivery = work.delivery(row.pair.id, Side.GOSUSLUGI)
     assert delivery is not None
     delivery.state, delivery.reason = before, reason
     replan(work, row)
@@ -146,7 +145,7 @@ def test_obsolete_document_stops_waiting_for_signature(work: UnitOfWork) -> None
     row = synced_pair(work)
     row.pair.emias.current = example("policy", phone="+79990000001")
     replan(work, row)
-    delivery = work.delivery(row.pair.id, G)
+    delivery = work.delivery(row.pair.id, Side.GOSUSLUGI)
     assert delivery is not None
     delivery.state, delivery.reason = DeliveryState.WAITING, WaitReason.SIGNATURE
     row.pair.emias.current = row.pair.gosuslugi.current
@@ -209,7 +208,7 @@ def test_copy_deleted_on_receiving_side_is_recreated(work: UnitOfWork) -> None:
         return pair(work, "result", gosuslugi=target_state, emias=source)
 
     gone = result(SideState(presence=Presence.GONE), here("e", fields), "1")
-    assert (gone.pair.gosuslugi.incarnation, behind(work, gone)) == (1, [G])
+    assert (gone.pair.gosuslugi.incarnation, behind(work, gone)) == (1, [Side.GOSUSLUGI])
     unconfirmed = result(SideState(presence=Presence.GONE, sent=sent("put")), here("e2", fields), "2")
     assert unconfirmed.pair.gosuslugi.incarnation == 0
     over = result(SideState(presence=Presence.GONE), SideState(presence=Presence.GONE), "3")
@@ -225,10 +224,10 @@ def test_nothing_is_stored_or_sent_without_link(work: UnitOfWork) -> None:
     row = pair(work, "visit", emias=here("e", example("visit", policy_number=BORIS)))
     assert (row.state, behind(work, row), row.pair.emias.current) == (PairState.NO_CONSENT, [], None)
     linked = pair(work, "visit", emias=here("e2", example("visit", policy_number=ANNA)))
-    assert (linked.state, behind(work, linked)) == (PairState.BEHIND, [G])
+    assert (linked.state, behind(work, linked)) == (PairState.BEHIND, [Side.GOSUSLUGI])
     fields = example("visit", policy_number=BORIS, starts_at="2026-12-03T09:00:00+03:00")
     review_row = pair(work, "visit", emias=here("e3", fields), requested=True)
-    assert (review_row.state, behind(work, review_row)) == (PairState.BEHIND, [G])
+    assert (review_row.state, behind(work, review_row)) == (PairState.BEHIND, [Side.GOSUSLUGI])
     at = "2026-12-04T09:00:00+03:00"
     sides = (example("visit", policy_number=BORIS, starts_at=at, comment=text) for text in ("a", "b"))
     differing = pair(
@@ -247,7 +246,7 @@ def test_suspended_link_drops_planned_delivery_and_adds_none(work: UnitOfWork) -
     row = synced_pair(work, "visit")
     row.pair.emias.current = example("visit", room="404")
     replan(work, row)
-    assert behind(work, row) == [G]
+    assert behind(work, row) == [Side.GOSUSLUGI]
     report_death(work.tx, work.context, 1)
     work.invalidate_patient_cache()
     row.pair.emias.sent = unconfirmed = sent("put")
@@ -264,7 +263,7 @@ def test_copy_for_wrong_patient_is_deleted_without_link(work: UnitOfWork) -> Non
         emias=SideState(presence=Presence.GONE),
         holds={Hold.REASSIGNED},
     )
-    assert (row.state, behind(work, row)) == (PairState.NO_CONSENT, [G])
+    assert (row.state, behind(work, row)) == (PairState.NO_CONSENT, [Side.GOSUSLUGI])
 
 
 def test_record_with_other_patient_is_quarantined(work: UnitOfWork) -> None:
@@ -332,14 +331,14 @@ def half(work: UnitOfWork, side: Side, kind: str = "policy", *, plan: bool = Tru
 
 
 def test_two_halves_become_one_pair(work: UnitOfWork) -> None:
-    first, other = half(work, G), half(work, E)
+    first, other = half(work, Side.GOSUSLUGI), half(work, Side.EMIAS)
     assert [row.pair.closed for row in (first, other)] == [False, True]
     assert (first.pair.gosuslugi.ref, first.pair.emias.ref, first.state) == (
         "gosuslugi-half",
         "emias-half",
         "level",
     )
-    assert work.alias("policy", E, "emias-half") == (first.pair.id, None)
+    assert work.alias("policy", Side.EMIAS, "emias-half") == (first.pair.id, None)
 
 
 def test_two_complete_pairs_require_review(work: UnitOfWork) -> None:
@@ -350,26 +349,26 @@ def test_two_complete_pairs_require_review(work: UnitOfWork) -> None:
     other.pair.emias.sent = sent("put", phone="1")
     replan(work, other)
     other.pair.emias.current = other.pair.gosuslugi.current = example("policy")
-    assert behind(work, first) == [G]
+    assert behind(work, first) == [Side.GOSUSLUGI]
     replan(work, other)
     assert [(row.pair.hold, row.state, row.key_live) for row in (first, other)] == [
         (Hold.DUPLICATE, PairState.AMBIGUOUS, False)
     ] * 2
-    assert (behind(work, first), behind(work, other)) == ([], [E])
+    assert (behind(work, first), behind(work, other)) == ([], [Side.EMIAS])
 
 
 def test_half_with_pending_request_takes_over_the_other(work: UnitOfWork) -> None:
     """A half cannot move to another pair before its response arrives."""
-    first, other = half(work, E), half(work, G, plan=False)
+    first, other = half(work, Side.EMIAS), half(work, Side.GOSUSLUGI, plan=False)
     other.pair.gosuslugi.sent = sent("put")
     replan(work, other)
     assert (first.pair.closed, other.pair.closed, other.pair.emias.ref) == (True, False, "emias-half")
 
 
 def test_held_half_is_not_merged(work: UnitOfWork) -> None:
-    held = half(work, G)
+    held = half(work, Side.GOSUSLUGI)
     held_for_key(work, held)
-    new_row = half(work, E)
+    new_row = half(work, Side.EMIAS)
     assert (held.pair.closed, held.pair.hold, new_row.pair.closed) == (False, Hold.DUPLICATE, False)
 
 
@@ -387,7 +386,15 @@ def test_released_key_can_be_reused(work: UnitOfWork) -> None:
     assert (cancelled.pair.hold, booked.pair.hold) == (None, None)
 
 
-@pytest.mark.parametrize(("marks", "never"), [((E, E), 1), ((E, G), 0), ((E, None), 0), ((None, None), 0)])
+@pytest.mark.parametrize(
+    ("marks", "never"),
+    [
+        ((Side.EMIAS, Side.EMIAS), 1),
+        ((Side.EMIAS, Side.GOSUSLUGI), 0),
+        ((Side.EMIAS, None), 0),
+        ((None, None), 0),
+    ],
+)
 def test_record_created_twice_is_counted_as_never_event(work: UnitOfWork, marks: Any, never: int) -> None:
     work.tx.execute("INSERT INTO trial VALUES ('policy', 1, 0, '', '', '', '', 0, 0, 0, 0, 0, NULL)")
     rows = [synced_pair(work), synced_pair(work, policy_number=BORIS)]
@@ -418,7 +425,7 @@ def test_record_created_twice_is_counted_as_never_event(work: UnitOfWork, marks:
     ],
 )
 def test_only_lone_record_moves_to_pair_that_is_missing_it(work: UnitOfWork, case: str, joins: bool) -> None:
-    first, other = half(work, E, plan=False), half(work, G, plan=False)
+    first, other = half(work, Side.EMIAS, plan=False), half(work, Side.GOSUSLUGI, plan=False)
     mine, across, free, target_state = (
         first.pair.emias,
         first.pair.gosuslugi,
@@ -441,7 +448,7 @@ def test_only_lone_record_moves_to_pair_that_is_missing_it(work: UnitOfWork, cas
     elif case == "other side was there":
         across.presence = Presence.GONE
     elif case == "other side does not count":
-        across.presence, but = Presence.GONE, G
+        across.presence, but = Presence.GONE, Side.GOSUSLUGI
     elif case == "gone":
         mine.presence = Presence.GONE
     elif case == "no id":
@@ -458,8 +465,8 @@ def test_only_lone_record_moves_to_pair_that_is_missing_it(work: UnitOfWork, cas
 
 def test_only_policy_holders_are_compared(work: UnitOfWork) -> None:
     """Two halves of a visit match by key, regardless of their other fields."""
-    first = half(work, E, "visit", plan=False, comment="a")
-    assert merge_halves(work, first, half(work, G, "visit", plan=False, comment="b"))
+    first = half(work, Side.EMIAS, "visit", plan=False, comment="a")
+    assert merge_halves(work, first, half(work, Side.GOSUSLUGI, "visit", plan=False, comment="b"))
 
 
 # ---------------------------------------------------------------- duplicate key holds
@@ -470,13 +477,13 @@ def held_for_key(work: UnitOfWork, *rows: PairRow) -> None:
 
 def test_held_halves_are_merged_after_unapplied_create(work: UnitOfWork) -> None:
     """If a third record also claims the key, review is required."""
-    first, other = half(work, G, plan=False), half(work, E, plan=False)
+    first, other = half(work, Side.GOSUSLUGI, plan=False), half(work, Side.EMIAS, plan=False)
     for row in (first, other):
         work.index_key(
             row, work.context.key_index(work.context.kind("policy"), example("policy")), live=False
         )
     held_for_key(work, first, other)
-    third = half(work, E, plan=False)
+    third = half(work, Side.EMIAS, plan=False)
     work.index_key(third, first.key_index, live=False)
     held_for_key(work, third)
     replan(work, first)
@@ -624,7 +631,7 @@ def test_visit_with_rejected_status_is_in_sync(work: UnitOfWork) -> None:
 
 
 def test_record_only_on_receiving_side_is_foreign(work: UnitOfWork) -> None:
-    assert half(work, G, "result").state == PairState.FOREIGN
+    assert half(work, Side.GOSUSLUGI, "result").state == PairState.FOREIGN
 
 
 def test_conflict_stays_open_while_values_differ(work: UnitOfWork) -> None:
@@ -648,17 +655,17 @@ def test_conflict_stays_open_while_values_differ(work: UnitOfWork) -> None:
 
 # ---------------------------------------------------------------- disputed, past and recreated records
 def test_disputed_half_is_not_merged(work: UnitOfWork) -> None:
-    first = half(work, E, "visit", plan=False)
+    first = half(work, Side.EMIAS, "visit", plan=False)
     first.pair.disputed = True
-    assert not merge_halves(work, first, half(work, G, "visit", plan=False))
+    assert not merge_halves(work, first, half(work, Side.GOSUSLUGI, "visit", plan=False))
 
 
-@pytest.mark.parametrize(("disputed", "targets"), [(False, [G]), (True, [])])
+@pytest.mark.parametrize(("disputed", "targets"), [(False, [Side.GOSUSLUGI]), (True, [])])
 def test_new_pair_is_sent_unless_it_is_disputed(
     work: UnitOfWork, disputed: bool, targets: list[Side]
 ) -> None:
     row = pair(work, "result", plan=False, emias=here("e", example("result")), disputed=disputed)
-    plan_new_pair(work, row, work.context.kind("result"), E, readable=True)
+    plan_new_pair(work, row, work.context.kind("result"), Side.EMIAS, readable=True)
     assert behind(work, row) == targets
 
 
@@ -666,7 +673,7 @@ def test_new_pair_is_sent_unless_it_is_disputed(
 def test_new_slot_expires_at_its_end_time(work: UnitOfWork, readable: bool, expires_at: float | None) -> None:
     fields = example("slot", ends_at="1970-01-02T00:00:00+00:00") if readable else None
     row = pair(work, "slot", plan=False, emias=here("e", fields))
-    plan_new_pair(work, row, work.context.kind("slot"), E, readable=readable)
+    plan_new_pair(work, row, work.context.kind("slot"), Side.EMIAS, readable=readable)
     assert row.expires_at == expires_at
 
 
@@ -684,10 +691,10 @@ def test_past_record_is_created_only_to_replace_a_deleted_copy(
 ) -> None:
     horizons = {"visit": Horizon(days=1, fields=("starts_at",))}
     context = Context(dict(mappings()), Cipher(MASTER_KEY), ManualClock(), horizons=horizons)
-    merged = MergeResult(writes={G: PlannedWrite(op, example(kind))})
+    merged = MergeResult(writes={Side.GOSUSLUGI: PlannedWrite(op, example(kind))})
     past_pair = Pair(id=1, kind=kind, gosuslugi=SideState(incarnation=incarnation))
     drop_past_creates(context, past_pair, merged, now=4e9)
-    assert (G not in merged.writes) is dropped
+    assert (Side.GOSUSLUGI not in merged.writes) is dropped
 
 
 @pytest.mark.parametrize(("unconfirmed", "presence"), [(False, Presence.NEVER), (True, Presence.GONE)])
@@ -698,7 +705,7 @@ def test_late_delete_of_a_copy_that_makes_way_recreates_it(
         "g", None, presence=Presence.GONE, must_recreate=True, sent=sent("put") if unconfirmed else None
     )
     row = pair(work, "visit", gosuslugi=copy, emias=here("e", example("visit")))
-    assert (row.pair.gosuslugi.presence, behind(work, row)) == (presence, [G])
+    assert (row.pair.gosuslugi.presence, behind(work, row)) == (presence, [Side.GOSUSLUGI])
 
 
 def test_disputed_pair_needs_review(work: UnitOfWork) -> None:

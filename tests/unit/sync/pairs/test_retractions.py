@@ -18,7 +18,6 @@ from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA
 from support.memory.faults import rejection
 from support.memory.patients import document, records, result, visit, visits
 
-G, E = BOTH
 BLOCKS = ["invalid", "suspended", "revoked"]
 
 
@@ -38,7 +37,7 @@ async def change_result(clinic, **members):
 
 
 def shown(clinic):
-    return records(clinic.env, G, "result")
+    return records(clinic.env, Side.GOSUSLUGI, "result")
 
 
 async def event_codes(clinic):
@@ -172,30 +171,32 @@ async def test_cancellation_of_an_appointment_reaches_its_copy(clinic, card, sid
 
 
 async def test_appointment_that_can_be_neither_moved_nor_deleted_is_listed(clinic, card):
-    await book(clinic, E)
+    await book(clinic, Side.EMIAS)
     reject_deletes(clinic)
     clinic.env.gosuslugi.reject_writes("visit")
-    await change_visit(clinic, E, 10)
+    await change_visit(clinic, Side.EMIAS, 10)
     assert [line.hold for line in await list_pairs(clinic.app, ListPairs())] == ["not_withdrawn"]
 
 
 @pytest.mark.parametrize("cause", BLOCKS[1:])
 async def test_cancellation_that_the_clinic_takes_back_is_not_repeated(clinic, card, cause):
-    await book(clinic, G)
+    await book(clinic, Side.GOSUSLUGI)
     await block(clinic, cause)
-    await change_visit(clinic, E, 9, "cancelled")
-    await change_visit(clinic, E, 9)
-    assert visits(clinic.env, E) == [(FIRST, 9, "booked")]
+    await change_visit(clinic, Side.EMIAS, 9, "cancelled")
+    await change_visit(clinic, Side.EMIAS, 9)
+    assert visits(clinic.env, Side.EMIAS) == [(FIRST, 9, "booked")]
 
 
-@pytest.mark.parametrize(("side", "meanwhile", "hour"), [(G, [(FIRST, 9, "booked")], 9), (E, [], 10)])
+@pytest.mark.parametrize(
+    ("side", "meanwhile", "hour"), [(Side.GOSUSLUGI, [(FIRST, 9, "booked")], 9), (Side.EMIAS, [], 10)]
+)
 async def test_portal_never_shows_a_time_that_the_clinic_does_not_have(clinic, card, side, meanwhile, hour):
-    await book(clinic, G)
+    await book(clinic, Side.GOSUSLUGI)
     await block(clinic, "suspended")
     await change_visit(clinic, side, 10)
-    assert visits(clinic.env, G) == meanwhile
+    assert visits(clinic.env, Side.GOSUSLUGI) == meanwhile
     await clinic.confirm()
-    assert visits(clinic.env, G) == visits(clinic.env, E) == [(FIRST, hour, "booked")]
+    assert visits(clinic.env, Side.GOSUSLUGI) == visits(clinic.env, Side.EMIAS) == [(FIRST, hour, "booked")]
 
 
 @pytest.mark.parametrize(
@@ -209,26 +210,29 @@ async def test_booking_that_awaits_an_identity_review_is_rejected_with_a_reason(
     await clinic.sync()
     if cause == "suspended":
         await clinic.confirm()
-    (booking,) = records(clinic.env, G, "visit")
-    assert (booking["status"], visits(clinic.env, E)) == (status, [])
+    (booking,) = records(clinic.env, Side.GOSUSLUGI, "visit")
+    assert (booking["status"], visits(clinic.env, Side.EMIAS)) == (status, [])
     assert ("поликлиник" in (booking["cancel_reason"] or "")) is (status == "rejected")
 
 
 async def test_retraction_under_a_previous_number_is_retried_with_the_current_one(clinic, card):
-    await book(clinic, E)
+    await book(clinic, Side.EMIAS)
     await clinic.edit(card, policy_number=SECOND)
     clinic.env.gosuslugi.reject_writes("visit", "unknown_reference", when=lambda doc: FIRST in doc.values())
     await block(clinic, "suspended")
-    await change_visit(clinic, E, 9, "cancelled")
-    assert visits(clinic.env, G) == [(SECOND, 9, "cancelled")]
+    await change_visit(clinic, Side.EMIAS, 9, "cancelled")
+    assert visits(clinic.env, Side.GOSUSLUGI) == [(SECOND, 9, "cancelled")]
 
 
 async def test_booking_that_is_undelivered_when_the_consent_ends_is_rejected(clinic, card):
-    clinic.env.gosuslugi.put("visit", visit(G, FIRST, 9))
+    clinic.env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
     await clinic.env.engine.poll_once(["visit"])
     await block(clinic, "revoked")
     await clinic.sync()
-    assert (visits(clinic.env, G), visits(clinic.env, E)) == ([(FIRST, 9, "rejected")], [])
+    assert (visits(clinic.env, Side.GOSUSLUGI), visits(clinic.env, Side.EMIAS)) == (
+        [(FIRST, 9, "rejected")],
+        [],
+    )
 
 
 @pytest.mark.parametrize(("change", "stays"), [({"interpretation": "X9"}, False), ({"rack": "12"}, True)])
@@ -246,10 +250,12 @@ async def test_copy_under_a_number_that_changed_hands_is_removed_after_a_withdra
     assert await clinic.sends(FIRST, "late")
     await clinic.edit(card, policy_number=THIRD)
     await env.database.write(lambda tx: stages.set_paused(tx, "result", True))
-    env.gosuslugi.put("policy", document("policy", G, **ZOYA, policy_number=SECOND))
+    env.gosuslugi.put("policy", document("policy", Side.GOSUSLUGI, **ZOYA, policy_number=SECOND))
     await clinic.register(SECOND, ZOYA)
     await block(clinic, "revoked")
-    await env.engine.pollers[G].read_records([("result", ref) for ref in env.gosuslugi.refs("result")])
+    await env.engine.pollers[Side.GOSUSLUGI].read_records(
+        [("result", ref) for ref in env.gosuslugi.refs("result")]
+    )
     await env.database.write(lambda tx: stages.set_paused(tx, "result", False))
     await clinic.wait_minutes(3)
     assert (clinic.has_sent("old"), clinic.has_sent("late")) == (True, False)

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from medmost.domain.record import BOTH
+from medmost.domain.record import BOTH, Side
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.matching.patient import quarantine_ref
 from support.memory.app import ManualClock, memory_env
@@ -14,7 +14,6 @@ from support.memory.conflicts import open_fields
 from support.memory.patients import records, result
 from support.memory.visits import ANNA, register_anna, visit
 
-G, E = BOTH
 BORIS = "7756410834100002"
 
 
@@ -26,13 +25,13 @@ async def env(tmp_path):
 
 
 async def deliver(env, kind):
-    ref = env.emias.put(kind, visit(E, ANNA) if kind == "visit" else result(ANNA, "d-1"))
+    ref = env.emias.put(kind, visit(Side.EMIAS, ANNA) if kind == "visit" else result(ANNA, "d-1"))
     await env.synchronize()
     return env.gosuslugi.refs(kind)[0], ref
 
 
 def statuses(env, kind):
-    return [fields["status"] for fields in records(env, G, kind)]
+    return [fields["status"] for fields in records(env, Side.GOSUSLUGI, kind)]
 
 
 @pytest.mark.parametrize("side", BOTH)
@@ -42,7 +41,7 @@ def statuses(env, kind):
 )
 async def test_quarantined_result_is_retracted_after_new_reads(env, side, change, expected):
     g, e = await deliver(env, "result")
-    ref = g if side is G else e
+    ref = g if side is Side.GOSUSLUGI else e
     await env.database.write(partial(quarantine_ref, context=env.context, kind="result", side=side, ref=ref))
     env.emias.edit("result", e, **change)
     await env.synchronize()
@@ -52,9 +51,9 @@ async def test_quarantined_result_is_retracted_after_new_reads(env, side, change
 async def test_another_patient_must_be_confirmed_by_a_direct_read(env):
     _, e = await deliver(env, "result")
     env.emias.edit("result", e, policyNumber=BORIS, documentId="d-2")
-    await env.engine.pollers[E].poll_once("result")
-    await env.engine.pollers[G].read_records([("result", *env.gosuslugi.refs("result"))])
-    await env.engine.deliverers[G].run_until_idle(0.0)
+    await env.engine.pollers[Side.EMIAS].poll_once("result")
+    await env.engine.pollers[Side.GOSUSLUGI].read_records([("result", *env.gosuslugi.refs("result"))])
+    await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
     assert statuses(env, "result") == ["final"]
     await env.synchronize()
     assert (statuses(env, "result"), await env.states("result")) == ([], {"quarantined": 1})
@@ -81,13 +80,16 @@ async def test_clinic_wins_if_both_change_the_doctor_of_a_booking(env):
     env.gosuslugi.edit("visit", g, **{"СНИЛС врача": "000-666-666 25"})
     env.emias.edit("visit", e, doctor={"snils": "11223344595"})
     await env.synchronize()
-    assert (records(env, G, "visit")[0]["doctor_snils"], await open_fields(env)) == ("11223344595", [])
+    assert (records(env, Side.GOSUSLUGI, "visit")[0]["doctor_snils"], await open_fields(env)) == (
+        "11223344595",
+        [],
+    )
 
 
 async def test_booking_is_not_matched_with_an_earlier_unstored_cancellation(env):
     await env.database.write(lambda tx: report_death(tx, env.context, 1))
-    env.emias.put("visit", visit(E, ANNA) | {"status": "CANCELLED"})
+    env.emias.put("visit", visit(Side.EMIAS, ANNA) | {"status": "CANCELLED"})
     await env.synchronize()
-    env.gosuslugi.put("visit", visit(G, ANNA))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA))
     await env.synchronize()
     assert statuses(env, "visit") == ["rejected"]

@@ -22,7 +22,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.waits.slot_waits import refresh_affected_slots
 from support.stepped.systems import Behavior
 from support.stepped.users import UNLINKED_PATIENT
-from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
+from unit.sync.test_exchange_rules import NUMBER, Bench
 
 OTHER = "7756410834100001"
 TAKEN = Refused("MM-SYS-REFUSED", "нет", "no", said="TAKEN", reason="", means="slot_taken")
@@ -74,9 +74,9 @@ def deliveries(bench: Bench, pair: int = 2) -> list[tuple[str, str, int]]:
 def contested(bench: Bench, patient: str = OTHER) -> OutboundRequest:
     """Give pair 1 the slot in Gosuslugi and return the create request of pair 2 for the same slot."""
     bench.poll_both("visit")
-    bench.receive(visit(bench, G, "h", policy_number=patient))
-    bench.receive(visit(bench, E, "b"))
-    (request,) = claimed(bench, G)
+    bench.receive(visit(bench, Side.GOSUSLUGI, "h", policy_number=patient))
+    bench.receive(visit(bench, Side.EMIAS, "b"))
+    (request,) = claimed(bench, Side.GOSUSLUGI)
     return request
 
 
@@ -96,7 +96,7 @@ def test_slot_is_free_once_its_holder_leaves(
     """For an unlinked patient's visit, only a cancellation reveals which slot it had."""
     reject(bench, contested(bench, patient))
     assert deliveries(bench) == [("waiting", "slot", 1)]
-    later = visit(bench, G, "h", 2, policy_number=patient, **(change or {}))
+    later = visit(bench, Side.GOSUSLUGI, "h", 2, policy_number=patient, **(change or {}))
     bench.receive(later if change else msgspec.structs.replace(later, doc=None))
     known = patient == OTHER or change == {"status": "cancelled"}
     assert deliveries(bench) == [("due", "slot", 0) if free and known else ("waiting", "slot", 1)]
@@ -105,11 +105,11 @@ def test_slot_is_free_once_its_holder_leaves(
 def test_deleting_ended_visit_frees_nothing(bench: Bench) -> None:
     """Another visit has taken the slot since."""
     bench.poll_both("visit")
-    bench.receive(visit(bench, G, "old", policy_number=UNLINKED_PATIENT))
-    ended = visit(bench, G, "h", policy_number=OTHER, status="cancelled")
+    bench.receive(visit(bench, Side.GOSUSLUGI, "old", policy_number=UNLINKED_PATIENT))
+    ended = visit(bench, Side.GOSUSLUGI, "h", policy_number=OTHER, status="cancelled")
     bench.receive(ended)
-    bench.receive(visit(bench, E, "b"))
-    reject(bench, next(request for request in claimed(bench, G) if request.pair == 3))
+    bench.receive(visit(bench, Side.EMIAS, "b"))
+    reject(bench, next(request for request in claimed(bench, Side.GOSUSLUGI) if request.pair == 3))
     bench.receive(msgspec.structs.replace(ended, version=2, doc=None))
     assert deliveries(bench, 3) == [("waiting", "slot", 1)]
 
@@ -117,12 +117,12 @@ def test_deleting_ended_visit_frees_nothing(bench: Bench) -> None:
 def test_slot_is_free_once_cancellation_is_confirmed(bench: Bench) -> None:
     """The response is sufficient, without polling."""
     bench.poll_both("visit")
-    bench.receive(visit(bench, G, "h", policy_number=OTHER))
-    bench.receive(visit(bench, E, "c", policy_number=OTHER))
-    bench.receive(visit(bench, E, "b"))
-    reject(bench, *claimed(bench, G))
-    bench.receive(visit(bench, E, "c", 2, policy_number=OTHER, status="cancelled"))
-    (request,) = claimed(bench, G)
+    bench.receive(visit(bench, Side.GOSUSLUGI, "h", policy_number=OTHER))
+    bench.receive(visit(bench, Side.EMIAS, "c", policy_number=OTHER))
+    bench.receive(visit(bench, Side.EMIAS, "b"))
+    reject(bench, *claimed(bench, Side.GOSUSLUGI))
+    bench.receive(visit(bench, Side.EMIAS, "c", 2, policy_number=OTHER, status="cancelled"))
+    (request,) = claimed(bench, Side.GOSUSLUGI)
     confirm(bench, request, "h")
     assert deliveries(bench) == [("due", "slot", 0)]
 
@@ -133,15 +133,15 @@ def test_attempts_are_reset_once_slot_is_free(bench: Bench, request_pending: boo
     reject(bench, contested(bench))
     if request_pending:
         bench.clock.at += 60.0
-        claimed(bench, G)
-    bench.receive(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
+        claimed(bench, Side.GOSUSLUGI)
+    bench.receive(visit(bench, Side.GOSUSLUGI, "h", 2, policy_number=OTHER, status="cancelled"))
     assert deliveries(bench) == [("in_flight" if request_pending else "due", "slot", 0)]
 
 
 def test_free_slot_does_not_end_unrelated_wait(bench: Bench) -> None:
     reject(bench, contested(bench))
     bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET reason = 'MM-SYS-LOST'"))
-    bench.receive(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "h", 2, policy_number=OTHER, status="cancelled"))
     assert deliveries(bench) == [("waiting", "MM-SYS-LOST", 1)]
 
 
@@ -153,30 +153,30 @@ def mark_rejected(tx: Transaction, bench: Bench, side: Side) -> None:
     work.save()
 
 
-@pytest.mark.parametrize(("by", "state"), [(G, "behind"), (E, "refused")])
+@pytest.mark.parametrize(("by", "state"), [(Side.GOSUSLUGI, "behind"), (Side.EMIAS, "refused")])
 def test_only_rejection_by_same_system_is_retried(bench: Bench, by: Side, state: str) -> None:
     request = contested(bench)
     bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET attempts = 8, reason = 'slot'"))
     reject(bench, request)
     assert (bench.rows()[1].state, deliveries(bench)) == ("refused", [])
     bench.database.write_sync(lambda tx: mark_rejected(tx, bench, by))
-    bench.receive(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "h", 2, policy_number=OTHER, status="cancelled"))
     assert bench.rows()[1].state == state
 
 
 def test_ended_visit_stops_waiting_for_slot(bench: Bench) -> None:
     reject(bench, contested(bench))
-    bench.receive(msgspec.structs.replace(visit(bench, E, "b", 2), doc=None))
-    bench.receive(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
+    bench.receive(msgspec.structs.replace(visit(bench, Side.EMIAS, "b", 2), doc=None))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "h", 2, policy_number=OTHER, status="cancelled"))
     assert deliveries(bench) == []
 
 
 def test_rebooked_visit_resumes_once_first_is_canceled(bench: Bench) -> None:
     """Both visits belong to one patient, and the new one is received first."""
-    bench.receive(visit(bench, E, "1"))
-    bench.receive(visit(bench, E, "2"))
+    bench.receive(visit(bench, Side.EMIAS, "1"))
+    bench.receive(visit(bench, Side.EMIAS, "2"))
     assert [row.pair.hold for row in bench.rows()] == [None, "duplicate"]
-    bench.receive(visit(bench, E, "1", 2, status="cancelled"))
+    bench.receive(visit(bench, Side.EMIAS, "1", 2, status="cancelled"))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
 
 
@@ -185,22 +185,22 @@ def test_rebooked_visit_resumes_once_first_is_canceled(bench: Bench) -> None:
 def test_rebooked_visit_resumes_once_either_has_moved(bench: Bench, moved: str, unreadable: bool) -> None:
     """An intermediate version of the moved visit may be invalid."""
     for ref in ("1", "2"):
-        bench.receive(visit(bench, E, ref))
+        bench.receive(visit(bench, Side.EMIAS, ref))
     if unreadable:
-        invalid = visit(bench, E, moved, 2)
+        invalid = visit(bench, Side.EMIAS, moved, 2)
         bench.receive(msgspec.structs.replace(invalid, doc={**(invalid.doc or {}), "status": "?"}))
-    bench.receive(visit(bench, E, moved, 3, **bench.users.time_slot()))
+    bench.receive(visit(bench, Side.EMIAS, moved, 3, **bench.users.time_slot()))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
 
 
 def test_visit_resumes_once_competing_create_is_found_unapplied(bench: Bench) -> None:
     """A visit is booked and deleted in Gosuslugi with no response from EMIAS. Another moves to its slot."""
     bench.poll_both("visit")
-    bench.receive(visit(bench, G, "a"))
-    (request,) = claimed(bench, E)
-    bench.receive(visit(bench, E, "1", **bench.users.time_slot()))
-    bench.receive(visit(bench, E, "1", 2))
-    bench.receive(msgspec.structs.replace(visit(bench, G, "a", 2), doc=None))
+    bench.receive(visit(bench, Side.GOSUSLUGI, "a"))
+    (request,) = claimed(bench, Side.EMIAS)
+    bench.receive(visit(bench, Side.EMIAS, "1", **bench.users.time_slot()))
+    bench.receive(visit(bench, Side.EMIAS, "1", 2))
+    bench.receive(msgspec.structs.replace(visit(bench, Side.GOSUSLUGI, "a", 2), doc=None))
     assert [row.pair.hold for row in bench.rows()] == ["duplicate", "duplicate"]
     nothing = Outcome(
         request=msgspec.structs.replace(request, deadline_passed=True), result=SendResult.NOTHING
@@ -212,27 +212,27 @@ def test_visit_resumes_once_competing_create_is_found_unapplied(bench: Bench) ->
 def test_create_returning_canceled_visit_requires_review(bench: Bench) -> None:
     """A system that never books a slot twice would return the same record on every retry."""
     bench.poll_both("visit")
-    for side, ref in ((G, "h"), (E, "1")):
+    for side, ref in ((Side.GOSUSLUGI, "h"), (Side.EMIAS, "1")):
         bench.receive(visit(bench, side, ref, status="cancelled"))
-    bench.receive(visit(bench, E, "2"))
-    (request,) = claimed(bench, G)
+    bench.receive(visit(bench, Side.EMIAS, "2"))
+    (request,) = claimed(bench, Side.GOSUSLUGI)
     confirm(bench, request, "h")
     assert (bench.rows()[1].pair.hold, deliveries(bench)) == ("duplicate", [])
 
 
 def test_canceled_visit_without_time_frees_no_slot(bench: Bench) -> None:
     reject(bench, contested(bench))
-    invalid = visit(bench, G, "new", status="cancelled")
+    invalid = visit(bench, Side.GOSUSLUGI, "new", status="cancelled")
     bench.receive(msgspec.structs.replace(invalid, doc={**(invalid.doc or {}), "Начало приёма": None}))
     assert deliveries(bench) == [("waiting", "slot", 1)]
 
 
 def test_delete_rejected_as_slot_taken_is_retried(bench: Bench) -> None:
     """No visit needs the slot any longer, but the delete is still retried."""
-    bench.receive(visit(bench, G, "h"))
-    bench.receive(visit(bench, E, "b"))
-    bench.receive(msgspec.structs.replace(visit(bench, E, "b", 2), doc=None))
-    (request,) = claimed(bench, G)
+    bench.receive(visit(bench, Side.GOSUSLUGI, "h"))
+    bench.receive(visit(bench, Side.EMIAS, "b"))
+    bench.receive(msgspec.structs.replace(visit(bench, Side.EMIAS, "b", 2), doc=None))
+    (request,) = claimed(bench, Side.GOSUSLUGI)
     reject(bench, request)
     assert (request.op, deliveries(bench, 1)) == ("delete", [("waiting", "slot", 1)])
 
@@ -248,30 +248,30 @@ def slots(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> Bench:
 
 def slot(bench: Bench, status: str) -> None:
     mapping = bench.context.mappings["slot"]
-    known = mapping.read(E, visit(bench, E, "").doc or {}).fields
+    known = mapping.read(Side.EMIAS, visit(bench, Side.EMIAS, "").doc or {}).fields
     fields = {rule.name: rule.example for rule in mapping.rule.fields} | {
         name: known[name] for name in ("schedule_id", "starts_at")
     }
-    doc = mapping.write(E, fields | {"status": status}, None)
-    bench.receive(Observation(side=E, kind="slot", ref="s", version=1, doc=doc))
+    doc = mapping.write(Side.EMIAS, fields | {"status": status}, None)
+    bench.receive(Observation(side=Side.EMIAS, kind="slot", ref="s", version=1, doc=doc))
     assert bench.rows()[-1].pair.emias.presence == Presence.HERE
 
 
 def is_read_again(bench: Bench) -> bool:
     (row,) = [row for row in bench.rows() if row.pair.kind == "slot"]
-    assert (E in bench.context.schema_watch.to_read) is (row.pair.emias.doc is None)
+    assert (Side.EMIAS in bench.context.schema_watch.to_read) is (row.pair.emias.doc is None)
     return row.pair.emias.doc is None
 
 
 @pytest.mark.parametrize(
     ("side", "status", "known", "again"),
     [
-        (E, "booked", "free", True),
-        (E, "booked", "busy", False),
-        (E, "cancelled", "busy", True),
-        (E, "cancelled", "free", False),
-        (E, "booked", "closed", False),
-        (G, "booked", "free", False),  # not booked in EMIAS yet
+        (Side.EMIAS, "booked", "free", True),
+        (Side.EMIAS, "booked", "busy", False),
+        (Side.EMIAS, "cancelled", "busy", True),
+        (Side.EMIAS, "cancelled", "free", False),
+        (Side.EMIAS, "booked", "closed", False),
+        (Side.GOSUSLUGI, "booked", "free", False),  # not booked in EMIAS yet
     ],
 )
 def test_slot_inconsistent_with_visit_is_read_again(
@@ -288,9 +288,9 @@ def test_visit_outside_schedule_has_no_slot(slots: Bench) -> None:
     page = [
         slots.context.map_observation(item)
         for item in (
-            visit(slots, E, "v"),
-            visit(slots, E, "w", schedule_id=None, **slots.users.time_slot()),
-            visit(slots, E, "x", schedule_id=None, status="cancelled", **slots.users.time_slot()),
+            visit(slots, Side.EMIAS, "v"),
+            visit(slots, Side.EMIAS, "w", schedule_id=None, **slots.users.time_slot()),
+            visit(slots, Side.EMIAS, "x", schedule_id=None, status="cancelled", **slots.users.time_slot()),
         )
     ]
     slots.database.write_sync(lambda tx: ingest_mapped(tx, slots.context, page, action="test"))
@@ -299,16 +299,16 @@ def test_visit_outside_schedule_has_no_slot(slots: Bench) -> None:
 
 def test_slot_stays_marked_for_reading(slots: Bench) -> None:
     slot(slots, "free")
-    slots.receive(visit(slots, E, "v"))
-    slots.receive(visit(slots, E, "v", 2, status="cancelled"))
+    slots.receive(visit(slots, Side.EMIAS, "v"))
+    slots.receive(visit(slots, Side.EMIAS, "v", 2, status="cancelled"))
     assert is_read_again(slots)
 
 
 @pytest.mark.parametrize("end", ["moved", "deleted"])
 def test_vacated_slot_is_read_again(slots: Bench, end: str) -> None:
-    slots.receive(visit(slots, E, "v"))
+    slots.receive(visit(slots, Side.EMIAS, "v"))
     slot(slots, "busy")
-    later = visit(slots, E, "v", 2, **slots.users.time_slot())
+    later = visit(slots, Side.EMIAS, "v", 2, **slots.users.time_slot())
     slots.receive(later if end == "moved" else msgspec.structs.replace(later, doc=None))
     assert is_read_again(slots)
 
@@ -318,17 +318,17 @@ def test_slot_booked_by_medmost_is_read_again(slots: Bench, side: Side) -> None:
     """Only EMIAS maintains its own slots."""
     slots.poll_both("visit")
     slots.receive(visit(slots, side.other, "v"))
-    slot(slots, "busy" if side is G else "free")
+    slot(slots, "busy" if side is Side.GOSUSLUGI else "free")
     (request,) = [request for request in claimed(slots, side) if request.kind == "visit"]
     confirm(slots, request)
-    assert is_read_again(slots) is (side is E)
+    assert is_read_again(slots) is (side is Side.EMIAS)
 
 
 def test_deleted_slot_is_not_read(slots: Bench) -> None:
     slot(slots, "free")
-    slots.receive(Observation(side=E, kind="slot", ref="s", version=2, doc=None))
-    slots.receive(visit(slots, E, "v"))
-    assert E not in slots.context.schema_watch.to_read
+    slots.receive(Observation(side=Side.EMIAS, kind="slot", ref="s", version=2, doc=None))
+    slots.receive(visit(slots, Side.EMIAS, "v"))
+    assert Side.EMIAS not in slots.context.schema_watch.to_read
 
 
 def test_write_of_another_kind_affects_no_slot(slots: Bench) -> None:
@@ -338,7 +338,7 @@ def test_write_of_another_kind_affects_no_slot(slots: Bench) -> None:
     def refresh(tx: Transaction) -> None:
         work = UnitOfWork(tx, slots.context, "test")
         work.load([row.pair.id])
-        refresh_affected_slots(work, slots.context.kind("slot"), E, None, row.pair.emias.current)
+        refresh_affected_slots(work, slots.context.kind("slot"), Side.EMIAS, None, row.pair.emias.current)
         work.save()
 
     slots.database.write_sync(refresh)

@@ -22,7 +22,6 @@ from support.console.conflicts import listed_conflicts
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.visits import visit
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
 ANNA, BORIS, CLARA = "7756410834123459", "7752410895000045", "7748410896000058"
 PATIENT_FIELDS: dict[str, Fields] = {
@@ -54,7 +53,9 @@ def policy(side: Side, number: str, **changes: Any) -> dict[str, Any]:
 
 
 def result(number: str, document: str) -> dict[str, Any]:
-    return MAPPINGS["result"].write(E, example("result", policy_number=number, document_id=document), None)
+    return MAPPINGS["result"].write(
+        Side.EMIAS, example("result", policy_number=number, document_id=document), None
+    )
 
 
 async def create_patients(env: MemoryEnv, *numbers: str) -> dict[str, dict[Side, str]]:
@@ -113,7 +114,7 @@ async def test_other_patient_in_page_is_quarantined(tmp_path: Path) -> None:
         assert [write.op for write in env.gosuslugi.written()[before:]] == ["delete"]
         assert (await release_pair(env, "result", "d-1"))[0] == 0
         assert await env.states("result") == {"level": 2}
-        assert "ещё новее" in bodies(env, G, "result")
+        assert "ещё новее" in bodies(env, Side.GOSUSLUGI, "result")
 
 
 async def test_persistent_mix_up_is_quarantined_again(tmp_path: Path) -> None:
@@ -135,18 +136,20 @@ async def test_persistent_mix_up_is_quarantined_again(tmp_path: Path) -> None:
 async def test_other_patient_in_response_is_quarantined(tmp_path: Path, same_id: bool) -> None:
     async with memory_env(tmp_path) as env:
         refs = await create_patients(env, ANNA, BORIS)
-        env.emias.edit("policy", refs[ANNA][E], insurer={"code": "77008", "name": "Страхование"})
+        env.emias.edit("policy", refs[ANNA][Side.EMIAS], insurer={"code": "77008", "name": "Страхование"})
         await env.engine.poll_once()
-        env.gosuslugi.return_wrong_record("policy", refs[ANNA][G], refs[BORIS][G], keep_id=same_id)
-        await env.engine.deliverers[G].run_until_idle(0.1)
+        env.gosuslugi.return_wrong_record(
+            "policy", refs[ANNA][Side.GOSUSLUGI], refs[BORIS][Side.GOSUSLUGI], keep_id=same_id
+        )
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.1)
         assert await env.states("policy") == {"quarantined": 1, "level": 1}
         env.gosuslugi.return_correct_records()
         env.skip_waits()
         assert (await release_pair(env, "policy", ANNA))[0] == 0
         await env.engine.run_until_idle(100)
         assert await env.states("policy") == {"level": 2}
-        assert "Страхование" not in str(env.gosuslugi.doc("policy", refs[BORIS][G]))
-        assert "Страхование" in str(env.gosuslugi.doc("policy", refs[ANNA][G]))
+        assert "Страхование" not in str(env.gosuslugi.doc("policy", refs[BORIS][Side.GOSUSLUGI]))
+        assert "Страхование" in str(env.gosuslugi.doc("policy", refs[ANNA][Side.GOSUSLUGI]))
 
 
 @pytest.mark.parametrize(("status", "his"), [("BOOKED", "level"), ("?", "invalid")])
@@ -154,7 +157,7 @@ async def test_other_patient_in_create_response_is_quarantined(tmp_path: Path, s
     """This also applies if another field of that record is invalid."""
     async with memory_env(tmp_path) as env:
         await create_patients(env, ANNA, BORIS)
-        boriss = env.emias.put("visit", visit(E, BORIS) | {"status": status})
+        boriss = env.emias.put("visit", visit(Side.EMIAS, BORIS) | {"status": status})
         await env.synchronize()
         send = env.emias.write
 
@@ -163,7 +166,7 @@ async def test_other_patient_in_create_response_is_quarantined(tmp_path: Path, s
             return env.emias.observation("visit", boriss)
 
         env.emias.write = write  # type: ignore[method-assign]
-        env.gosuslugi.put("visit", visit(G, ANNA) | {"Начало приёма": "24.11.2026 10:00"})
+        env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA) | {"Начало приёма": "24.11.2026 10:00"})
         await env.synchronize()
         assert await env.states("visit") == {"quarantined": 1, his: 1}
 
@@ -174,7 +177,9 @@ async def test_new_policy_is_not_confused_with_similar_person(tmp_path: Path) ->
         empty_contacts = {"snils": None, "phone": None, "email": None}
         hers = env.emias.put(
             "policy",
-            MAPPINGS["policy"].write(E, example("policy", policy_number=BORIS, **empty_contacts), None),
+            MAPPINGS["policy"].write(
+                Side.EMIAS, example("policy", policy_number=BORIS, **empty_contacts), None
+            ),
         )
         await env.synchronize()
         before, send = env.emias.doc("policy", hers), env.emias.write
@@ -187,7 +192,7 @@ async def test_new_policy_is_not_confused_with_similar_person(tmp_path: Path) ->
         other = example(
             "policy", policy_number=ANNA, last_name="Воробьева", insurer_name="АО «Другая»", **empty_contacts
         )
-        env.gosuslugi.put("policy", MAPPINGS["policy"].write(G, other, None))
+        env.gosuslugi.put("policy", MAPPINGS["policy"].write(Side.GOSUSLUGI, other, None))
         await env.synchronize()
         assert (await env.states("policy"))["quarantined"] == 1
         env.emias.write = send  # type: ignore[method-assign]
@@ -198,9 +203,11 @@ async def test_new_policy_is_not_confused_with_similar_person(tmp_path: Path) ->
 async def test_other_record_for_webhook_is_quarantined(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         refs = await create_patients(env, ANNA, BORIS)
-        env.emias.return_wrong_record("policy", refs[ANNA][E], refs[BORIS][E], keep_id=False)
+        env.emias.return_wrong_record(
+            "policy", refs[ANNA][Side.EMIAS], refs[BORIS][Side.EMIAS], keep_id=False
+        )
         receiver = Receiver(env.context, env.database, env.emias, env.engine.wakeup, "whsec_" + "AAAA" * 8)
-        verdict = await receiver._ingest("m-1", "policy", {"id": refs[ANNA][E]})
+        verdict = await receiver._ingest("m-1", "policy", {"id": refs[ANNA][Side.EMIAS]})
         assert verdict == "later"
         assert await env.states("policy") == {"quarantined": 1, "level": 1}
 
@@ -221,7 +228,7 @@ async def test_pair_never_sends_data_of_other_patient(tmp_path: Path) -> None:
 
         await env.database.write(corrupt)
         before = len(env.gosuslugi.written())
-        await env.engine.deliverers[G].run_until_idle(0.1)
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.1)
         assert await env.states("result") == {"quarantined": 1}
         assert len(env.gosuslugi.written()) == before
 
@@ -242,14 +249,15 @@ async def test_two_patients_with_same_number_are_held(tmp_path: Path, other: Fie
             example("policy", policy_number=ANNA, **PATIENT_FIELDS[ANNA]),
             PATIENT_FIELDS[ANNA] | other,
         )
-        env.emias.put("policy", MAPPINGS["policy"].write(E, fields, None))
+        env.emias.put("policy", MAPPINGS["policy"].write(Side.EMIAS, fields, None))
         ref = env.gosuslugi.put(
-            "policy", MAPPINGS["policy"].write(G, fields | overrides | {"phone": "+79160000001"}, None)
+            "policy",
+            MAPPINGS["policy"].write(Side.GOSUSLUGI, fields | overrides | {"phone": "+79160000001"}, None),
         )
         await env.synchronize()
         assert await env.states("policy") == {"ambiguous": 1}
         assert (env.gosuslugi.written(), env.emias.written()) == ([], [])
-        env.gosuslugi.put("policy", policy(G, ANNA), ref)
+        env.gosuslugi.put("policy", policy(Side.GOSUSLUGI, ANNA), ref)
         await env.synchronize()
         assert await env.states("policy") == {"level": 1}
 
@@ -257,10 +265,10 @@ async def test_two_patients_with_same_number_are_held(tmp_path: Path, other: Fie
 async def test_other_person_blocking_create_requires_review(tmp_path: Path) -> None:
     """The search before a create finds another person with that number and does not adopt the record."""
     async with memory_env(tmp_path) as env:
-        env.emias.put("policy", policy(E, ANNA))
+        env.emias.put("policy", policy(Side.EMIAS, ANNA))
         await env.engine.poll_once()
         other = example("policy", policy_number=ANNA, **PATIENT_FIELDS[BORIS], phone="+79160000001")
-        env.gosuslugi.put("policy", MAPPINGS["policy"].write(G, other, None))
+        env.gosuslugi.put("policy", MAPPINGS["policy"].write(Side.GOSUSLUGI, other, None))
         await env.synchronize()
         assert await env.states("policy") == {"ambiguous": 1}
         assert (env.gosuslugi.written(), env.emias.written()) == ([], [])
@@ -268,9 +276,9 @@ async def test_other_person_blocking_create_requires_review(tmp_path: Path) -> N
 
 async def test_invalid_record_is_compared_once_valid(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
-        ref = env.emias.put("policy", policy(E, ANNA) | {"sex": "?"})
+        ref = env.emias.put("policy", policy(Side.EMIAS, ANNA) | {"sex": "?"})
         other = example("policy", policy_number=ANNA, **PATIENT_FIELDS[BORIS], phone="+79160000001")
-        env.gosuslugi.put("policy", MAPPINGS["policy"].write(G, other, None))
+        env.gosuslugi.put("policy", MAPPINGS["policy"].write(Side.GOSUSLUGI, other, None))
         await env.synchronize()
         assert await env.states("policy") == {"invalid": 1}
         env.emias.edit("policy", ref, sex="F")
@@ -282,8 +290,8 @@ async def test_invalid_record_is_compared_once_valid(tmp_path: Path) -> None:
 async def test_corrected_number_does_not_merge_two_patients(tmp_path: Path) -> None:
     """Two records that end up with the same number are paired only if they describe the same person."""
     async with memory_env(tmp_path, stage="observe") as env:
-        ref = env.emias.put("policy", policy(E, ANNA))
-        env.gosuslugi.put("policy", policy(G, BORIS))
+        ref = env.emias.put("policy", policy(Side.EMIAS, ANNA))
+        env.gosuslugi.put("policy", policy(Side.GOSUSLUGI, BORIS))
         await env.synchronize()
         env.emias.edit("policy", ref, policyNumber=BORIS)
         await env.synchronize()
@@ -300,10 +308,12 @@ async def test_single_mismatched_field_is_a_conflict(tmp_path: Path, name: str) 
         "last_name": "Орлова",
     }[name]
     async with memory_env(tmp_path) as env:
-        env.emias.put("policy", policy(E, ANNA))
+        env.emias.put("policy", policy(Side.EMIAS, ANNA))
         env.gosuslugi.put(
             "policy",
-            MAPPINGS["policy"].write(G, example("policy", **PATIENT_FIELDS[ANNA]) | {name: other}, None),
+            MAPPINGS["policy"].write(
+                Side.GOSUSLUGI, example("policy", **PATIENT_FIELDS[ANNA]) | {name: other}, None
+            ),
         )
         await env.synchronize()
         assert await env.states("policy") == {"conflict": 1}
@@ -313,9 +323,11 @@ async def test_single_mismatched_field_is_a_conflict(tmp_path: Path, name: str) 
 
 async def test_operator_can_approve_ambiguous_policies(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
-        env.emias.put("policy", policy(E, ANNA))
+        env.emias.put("policy", policy(Side.EMIAS, ANNA))
         married = PATIENT_FIELDS[ANNA] | {"last_name": "Орлова", "snils": None}
-        env.gosuslugi.put("policy", MAPPINGS["policy"].write(G, example("policy") | married, None))
+        env.gosuslugi.put(
+            "policy", MAPPINGS["policy"].write(Side.GOSUSLUGI, example("policy") | married, None)
+        )
         await env.synchronize()
         assert await env.states("policy") == {"ambiguous": 1}
         assert (await release_pair(env, "policy", ANNA))[0] == 0
@@ -330,14 +342,14 @@ async def test_new_number_stays_with_same_person(tmp_path: Path) -> None:
         refs = await create_patients(env, ANNA)
         first = env.emias.put("result", result(ANNA, "d-1"))
         await env.synchronize()
-        env.emias.edit("policy", refs[ANNA][E], policyNumber=CLARA)
+        env.emias.edit("policy", refs[ANNA][Side.EMIAS], policyNumber=CLARA)
         await env.synchronize()
         assert await env.states("policy") == {"level": 1}
         env.emias.put("result", result(CLARA, "d-2"))
         env.emias.edit("result", first, policyNumber=CLARA)
         await env.synchronize()
         assert await env.states("result") == {"level": 2}
-        assert bodies(env, G, "result").count(CLARA) == 2
+        assert bodies(env, Side.GOSUSLUGI, "result").count(CLARA) == 2
         (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
         assert await env.database.write(lambda tx: close_link(tx, env.context, link.id, "anna"))
         assert await env.states("result") == {"no_consent": 2}
@@ -346,10 +358,10 @@ async def test_new_number_stays_with_same_person(tmp_path: Path) -> None:
 async def test_previous_number_still_finds_policy(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         refs = await create_patients(env, ANNA)
-        env.emias.edit("policy", refs[ANNA][E], policyNumber=CLARA)
+        env.emias.edit("policy", refs[ANNA][Side.EMIAS], policyNumber=CLARA)
         await env.engine.poll_once()
-        env.gosuslugi.remove("policy", refs[ANNA][G])
-        env.gosuslugi.put("policy", policy(G, ANNA))
+        env.gosuslugi.remove("policy", refs[ANNA][Side.GOSUSLUGI])
+        env.gosuslugi.put("policy", policy(Side.GOSUSLUGI, ANNA))
         await env.synchronize()
         assert sum((await env.states("policy")).values()) == 1
 
@@ -358,13 +370,13 @@ async def test_reused_number_is_no_longer_an_alias(tmp_path: Path) -> None:
     """After a merge is undone, the previous number is a separate policy again and no longer an alias."""
     async with memory_env(tmp_path) as env:
         refs = await create_patients(env, ANNA)
-        env.emias.edit("policy", refs[ANNA][E], policyNumber=CLARA)
+        env.emias.edit("policy", refs[ANNA][Side.EMIAS], policyNumber=CLARA)
         await env.synchronize()
         index = {number: links.patient_index(env.context.cipher, number) for number in (ANNA, CLARA)}
         assert await env.database.read(lambda tx: patients.group(tx, index[ANNA])) == frozenset(
             index.values()
         )
-        env.emias.put("policy", policy(E, ANNA))
+        env.emias.put("policy", policy(Side.EMIAS, ANNA))
         await env.synchronize()
         assert await env.states("policy") == {"level": 1, "ambiguous": 1}
         assert await env.database.read(lambda tx: patients.group(tx, index[ANNA])) == {index[ANNA]}
@@ -374,10 +386,10 @@ async def test_reused_number_is_no_longer_an_alias(tmp_path: Path) -> None:
 async def test_correction_of_one_field_is_not_an_incident(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         refs = await create_patients(env, ANNA)
-        env.emias.edit("policy", refs[ANNA][E], birthDate="1985-03-16")
+        env.emias.edit("policy", refs[ANNA][Side.EMIAS], birthDate="1985-03-16")
         await env.synchronize()
         assert await env.states("policy") == {"level": 1}
-        assert "16.03.1985" in bodies(env, G, "policy")
+        assert "16.03.1985" in bodies(env, Side.GOSUSLUGI, "policy")
 
 
 def test_identity_check_requires_two_person_records() -> None:
@@ -427,18 +439,18 @@ async def test_other_visit_in_create_response_is_not_undone(
 ) -> None:
     async with memory_env(tmp_path) as env:
         await create_patients(env, ANNA, BORIS)
-        others = [env.emias.put("visit", visit(E, owner))] if is_known else []
+        others = [env.emias.put("visit", visit(Side.EMIAS, owner))] if is_known else []
         await env.synchronize()
         send = env.emias.write
 
         async def write(request: Write) -> Any:
             env.emias.write = send  # type: ignore[method-assign]
             await send(request)
-            others.append(others[0] if is_known else env.emias.put("visit", visit(E, owner)))
+            others.append(others[0] if is_known else env.emias.put("visit", visit(Side.EMIAS, owner)))
             return env.emias.observation("visit", others[0])
 
         env.emias.write = write  # type: ignore[method-assign]
-        env.gosuslugi.put("visit", visit(G, ANNA) | {"Начало приёма": "24.11.2026 10:00"})
+        env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA) | {"Начало приёма": "24.11.2026 10:00"})
         await env.synchronize()
         assert others[0] in env.emias.refs("visit")
         assert env.emias.doc("visit", others[0])["status"] == "BOOKED"

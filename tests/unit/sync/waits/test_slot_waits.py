@@ -15,7 +15,6 @@ from medmost.systems.error_mapping import lost_response_error
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 from support.memory.visits import ANNA, pass_minutes, register_anna, visit
 
-G, E = Side.GOSUSLUGI, Side.EMIAS
 BORIS = "7756410834100002"
 
 
@@ -24,11 +23,11 @@ async def contested(env: MemoryEnv, *linked: str) -> str:
     for number in (ANNA, BORIS):
         example = {rule.name: rule.example for rule in mappings()["policy"].rule.fields}
         person = {"policy_number": number, "snils": None, "last_name": "Анна" if number == ANNA else "Борис"}
-        env.emias.put("policy", mappings()["policy"].write(E, example | person, None))
+        env.emias.put("policy", mappings()["policy"].write(Side.EMIAS, example | person, None))
     await env.synchronize()
     await env.link(*linked)
-    env.emias.put("visit", visit(E, ANNA))
-    boris_ref = env.gosuslugi.put("visit", visit(G, BORIS))
+    env.emias.put("visit", visit(Side.EMIAS, ANNA))
+    boris_ref = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, BORIS))
 
     def taken(doc: dict[str, Any]) -> bool:
         return (
@@ -53,11 +52,11 @@ async def test_slot_is_acquired_once_its_holder_is_rejected(tmp_path: Path, minu
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
         boris_ref = await contested(env, ANNA, BORIS)
-        await pass_minutes(env, clock, G, minutes)
+        await pass_minutes(env, clock, Side.GOSUSLUGI, minutes)
         assert anna_statuses(env) == []
         assert (await env.states("visit")).get("refused", 0) == (minutes > 10)
-        await pass_minutes(env, clock, E, 1)
-        while await env.engine.deliverers[G]._run_once():
+        await pass_minutes(env, clock, Side.EMIAS, 1)
+        while await env.engine.deliverers[Side.GOSUSLUGI]._run_once():
             pass
         assert env.gosuslugi.doc("visit", boris_ref)["Статус записи"] == "Отклонена"
         assert anna_statuses(env) == ["Записан"]
@@ -69,11 +68,11 @@ async def test_slot_is_acquired_once_unlinked_patient_cancels(tmp_path: Path) ->
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
         boris_ref = await contested(env, ANNA)
-        await pass_minutes(env, clock, G, 20)
+        await pass_minutes(env, clock, Side.GOSUSLUGI, 20)
         assert await env.states("visit") == {"refused": 1, "no_consent": 1}
         env.gosuslugi.edit("visit", boris_ref, **{"Статус записи": "Отменена"})
         await env.engine.poll_once()
-        while await env.engine.deliverers[G]._run_once():
+        while await env.engine.deliverers[Side.GOSUSLUGI]._run_once():
             pass
         assert anna_statuses(env) == ["Записан"]
         assert await env.states("visit") == {"level": 1, "no_consent": 1}
@@ -84,7 +83,7 @@ async def test_slot_freed_during_last_attempt_is_acquired(tmp_path: Path) -> Non
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
         boris_ref = await contested(env, ANNA)
-        deliverer, send = env.engine.deliverers[G], env.gosuslugi.write
+        deliverer, send = env.engine.deliverers[Side.GOSUSLUGI], env.gosuslugi.write
         while await deliverer._run_once():
             pass
         await env.database.write(
@@ -97,10 +96,10 @@ async def test_slot_freed_during_last_attempt_is_acquired(tmp_path: Path) -> Non
             finally:
                 env.gosuslugi.edit("visit", boris_ref, **{"Статус записи": "Отменена"})
                 env.gosuslugi.write = send  # type: ignore[method-assign]
-                await env.engine.pollers[G].poll_once("visit")
+                await env.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
 
         env.gosuslugi.write = write  # type: ignore[method-assign]
-        await pass_minutes(env, clock, G, 2)
+        await pass_minutes(env, clock, Side.GOSUSLUGI, 2)
         assert anna_statuses(env) == ["Записан"]
 
 
@@ -108,10 +107,10 @@ async def test_rebooked_slot_is_a_separate_visit(tmp_path: Path) -> None:
     """A patient cancels and books the same slot again. The new booking arrives before the cancellation."""
     async with memory_env(tmp_path) as env:
         await register_anna(env)
-        first = env.emias.put("visit", visit(E, ANNA))
+        first = env.emias.put("visit", visit(Side.EMIAS, ANNA))
         await env.synchronize()
         env.emias.edit("visit", first, status="CANCELLED")
-        rebooked = await env.emias.read("visit", env.emias.put("visit", visit(E, ANNA)))
+        rebooked = await env.emias.read("visit", env.emias.put("visit", visit(Side.EMIAS, ANNA)))
         assert rebooked is not None
         mapped = [env.context.map_observation(rebooked)]
         await env.database.write(lambda tx: ingest_mapped(tx, env.context, mapped, action=WEBHOOK))
@@ -129,26 +128,26 @@ async def test_slot_of_unapplied_create_is_free(tmp_path: Path) -> None:
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
         await register_anna(env)
-        wanted = visit(E, ANNA)
+        wanted = visit(Side.EMIAS, ANNA)
         stays = env.emias.put("visit", wanted | {"startTime": "2031-05-05T08:00:00+03:00"})
         await env.synchronize()
         write = env.emias.write
 
         async def no_response(_: Write) -> Any:
-            raise lost_response_error(E, "no answer")
+            raise lost_response_error(Side.EMIAS, "no answer")
 
         env.emias.write = no_response  # type: ignore[method-assign]
-        removed = env.gosuslugi.put("visit", visit(G, ANNA))
+        removed = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA))
         await env.engine.poll_once()
-        await env.engine.deliverers[E]._commit_and_dispatch()
-        await env.engine.deliverers[E].drain()
+        await env.engine.deliverers[Side.EMIAS]._commit_and_dispatch()
+        await env.engine.deliverers[Side.EMIAS].drain()
         env.gosuslugi.remove("visit", removed)
         env.emias.edit("visit", stays, startTime=wanted["startTime"])
         await env.engine.poll_once()
         assert await env.states("visit") == {"ambiguous": 2}
         env.emias.write = write  # type: ignore[method-assign]
-        await pass_minutes(env, clock, E, 5)
-        await pass_minutes(env, clock, G, 1)
+        await pass_minutes(env, clock, Side.EMIAS, 5)
+        await pass_minutes(env, clock, Side.GOSUSLUGI, 1)
         assert await env.states("visit") == {"level": 1}
 
 
@@ -160,15 +159,15 @@ async def test_slot_of_deleted_visit_is_free(tmp_path: Path) -> None:
         sends = {side: system.write for side, system in env.systems.items()}
 
         async def no_response(_: Write) -> Any:
-            raise lost_response_error(E, "no answer")
+            raise lost_response_error(Side.EMIAS, "no answer")
 
         for system in env.systems.values():
             system.write = no_response  # type: ignore[method-assign]
-        wanted = visit(E, ANNA)
+        wanted = visit(Side.EMIAS, ANNA)
         stays = env.emias.put("visit", wanted | {"startTime": "2031-05-05T08:00:00+03:00"})
-        removed = env.gosuslugi.put("visit", visit(G, ANNA))
+        removed = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA))
         await env.engine.poll_once()
-        for side in (G, E):
+        for side in (Side.GOSUSLUGI, Side.EMIAS):
             await env.engine.deliverers[side]._commit_and_dispatch()
             await env.engine.deliverers[side].drain()
         env.emias.edit("visit", stays, startTime=wanted["startTime"])
@@ -179,8 +178,8 @@ async def test_slot_of_deleted_visit_is_free(tmp_path: Path) -> None:
         for side, system in env.systems.items():
             system.write = sends[side]  # type: ignore[method-assign]
         for _ in range(2):
-            await pass_minutes(env, clock, E, 5)
-            await pass_minutes(env, clock, G, 5)
+            await pass_minutes(env, clock, Side.EMIAS, 5)
+            await pass_minutes(env, clock, Side.GOSUSLUGI, 5)
         assert await env.states("visit") == {"level": 1}
         assert anna_statuses(env) == ["Записан"]
 
@@ -191,7 +190,7 @@ async def test_lost_attempts_do_not_count_as_rejections(tmp_path: Path) -> None:
     async with memory_env(tmp_path, clock=clock) as env:
         boris_ref = await contested(env, ANNA, BORIS)
         await env.database.write(lambda tx: tx.execute("UPDATE delivery SET attempts = 9").rowcount)
-        while await env.engine.deliverers[G]._run_once():
+        while await env.engine.deliverers[Side.GOSUSLUGI]._run_once():
             pass
         assert (await env.states("visit")).get("refused") is None
         assert boris_ref

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from medmost.domain.record import BOTH, Doc
+from medmost.domain.record import BOTH, Doc, Side
 from medmost.features.conflicts.schemas import ResolveConflict
 from medmost.features.conflicts.service import resolve_conflict
 from medmost.sync.drift import held_releases
@@ -30,8 +30,6 @@ from support.memory.patients import (
     visits,
 )
 from support.memory.systems import both_systems
-
-G, E = BOTH
 
 
 @pytest.fixture
@@ -99,15 +97,15 @@ def deletes(env: MemoryEnv, kind: str) -> list[int]:
 async def test_visits_that_swap_times_reach_gosuslugi(
     env: MemoryEnv, patients: tuple[str, ...], response_lost: bool
 ) -> None:
-    refs = [env.emias.put("visit", visit(E, patient, 9 + n)) for n, patient in enumerate(patients)]
+    refs = [env.emias.put("visit", visit(Side.EMIAS, patient, 9 + n)) for n, patient in enumerate(patients)]
     await run(env, 2)
     for n, (ref, patient) in enumerate(zip(refs, patients, strict=True)):
-        env.emias.put("visit", visit(E, patient, 9 + (n + 1) % len(patients)), ref)
-    wanted = visits(env, E)
+        env.emias.put("visit", visit(Side.EMIAS, patient, 9 + (n + 1) % len(patients)), ref)
+    wanted = visits(env, Side.EMIAS)
     if response_lost:
         env.gosuslugi.before_call("delete", env.gosuslugi.drop_responses)
     await run(env)
-    assert visits(env, G) == visits(env, E) == wanted
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == wanted
     assert (deletes(env, "visit"), await env.states("visit")) == (
         [len(patients), 0],
         {"level": len(patients)},
@@ -115,14 +113,14 @@ async def test_visits_that_swap_times_reach_gosuslugi(
 
 
 async def test_old_time_is_withdrawn_while_the_new_one_is_taken(env: MemoryEnv) -> None:
-    first, second = (env.emias.put("visit", visit(E, *entry)) for entry in ((ANNA, 9), (BORIS, 10)))
+    first, second = (env.emias.put("visit", visit(Side.EMIAS, *entry)) for entry in ((ANNA, 9), (BORIS, 10)))
     await run(env, 2)
-    env.emias.put("visit", visit(E, ANNA, 10), first)
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 10), first)
     await run(env, 2)
-    assert visits(env, G) == [(BORIS, 10, "booked")]
-    env.emias.put("visit", visit(E, BORIS, 11), second)
+    assert visits(env, Side.GOSUSLUGI) == [(BORIS, 10, "booked")]
+    env.emias.put("visit", visit(Side.EMIAS, BORIS, 11), second)
     await run(env)
-    assert (visits(env, G), deletes(env, "visit")) == (visits(env, E), [1, 0])
+    assert (visits(env, Side.GOSUSLUGI), deletes(env, "visit")) == (visits(env, Side.EMIAS), [1, 0])
 
 
 @pytest.mark.parametrize("second_patient", [ANNA, BORIS])
@@ -133,7 +131,10 @@ async def test_results_that_swap_numbers_reach_gosuslugi(env: MemoryEnv, second_
     env.emias.put("result", result(ANNA, "2", conclusion="первый"), first)
     env.emias.put("result", result(second_patient, "1", conclusion="второй"), second)
     await run(env)
-    found = {(r["document_id"], r["policy_number"], r["conclusion"]) for r in records(env, G, "result")}
+    found = {
+        (r["document_id"], r["policy_number"], r["conclusion"])
+        for r in records(env, Side.GOSUSLUGI, "result")
+    }
     assert found == {("2", ANNA, "первый"), ("1", second_patient, "второй")}
     assert await env.states("result") == {"level": 2}
 
@@ -148,23 +149,23 @@ async def test_reentered_result_moves_to_correct_patient(env: MemoryEnv, tombsto
         early = [env.context.map_observation(env.emias.observation("result", correct))]
         await env.database.write(lambda tx: ingest_mapped(tx, env.context, early, action=WEBHOOK))
     await run(env)
-    assert (results(env, G), await env.states("result")) == ([("lab", BORIS)], {"level": 1})
+    assert (results(env, Side.GOSUSLUGI), await env.states("result")) == ([("lab", BORIS)], {"level": 1})
 
 
 async def test_cancellation_reversed_by_clinic_gets_a_new_copy(env: MemoryEnv) -> None:
-    ref = env.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
+    ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, "cancelled"))
     await run(env, 2)
-    env.emias.put("visit", visit(E, ANNA, 9), ref)
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9), ref)
     await run(env, 3)
-    assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked")]
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(ANNA, 9, "booked")]
     assert await env.states("visit") == {"level": 1}
 
 
 @pytest.mark.parametrize("update_rejected", ["after the conflict", "before the conflict"])
 async def test_value_that_a_recreated_copy_loses_is_recorded_once(env: MemoryEnv, update_rejected) -> None:
-    ref = env.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
+    ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, "cancelled"))
     await run(env, 2)
-    env.emias.put("visit", visit(E, ANNA, 9), ref)
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9), ref)
     (copy,) = env.gosuslugi.refs("visit")
     env.gosuslugi.edit("visit", copy, Кабинет="1")
     env.emias.edit("visit", ref, roomNumber="2")
@@ -172,7 +173,7 @@ async def test_value_that_a_recreated_copy_loses_is_recorded_once(env: MemoryEnv
 
     def mark_rejected(tx) -> None:
         work = UnitOfWork(tx, env.context, "test")
-        row = work.rows[work.alias("visit", E, ref)[0]]
+        row = work.rows[work.alias("visit", Side.EMIAS, ref)[0]]
         row.pair.gosuslugi.must_recreate = True
         work.dirty.add(row.pair.id)
         work.save()
@@ -188,11 +189,11 @@ async def test_value_that_a_recreated_copy_loses_is_recorded_once(env: MemoryEnv
 @pytest.mark.parametrize("status", ["cancelled", "fulfilled", "booked"])
 async def test_visit_after_rejected_visit_is_separate(env: MemoryEnv, status: str) -> None:
     env.emias.reject_writes("visit", "SIM_SLOT_TAKEN", times=1)
-    env.gosuslugi.put("visit", visit(G, ANNA, 9))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 9))
     await run(env, 2)
-    env.emias.put("visit", visit(E, ANNA, 9, status))
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, status))
     await run(env, 3)
-    assert (visits(env, G), visits(env, E)) == (
+    assert (visits(env, Side.GOSUSLUGI), visits(env, Side.EMIAS)) == (
         [(ANNA, 9, status), (ANNA, 9, "rejected")],
         [(ANNA, 9, status)],
     )
@@ -202,8 +203,8 @@ async def test_visit_after_rejected_visit_is_separate(env: MemoryEnv, status: st
 @pytest.mark.parametrize("evidence", ["pair", "conflict"])
 async def test_end_of_field_hold_preserves_operator_decision(env: MemoryEnv, evidence: str) -> None:
     person = {"policy_number": "7756410834100001", "snils": "20000000220", "last_name": "Горина"}
-    env.gosuslugi.put("policy", document("policy", G, **person, patronymic="Чужовна"))
-    env.emias.put("policy", document("policy", E, **person, patronymic=None))
+    env.gosuslugi.put("policy", document("policy", Side.GOSUSLUGI, **person, patronymic="Чужовна"))
+    env.emias.put("policy", document("policy", Side.EMIAS, **person, patronymic=None))
     await run(env, 2)
     await resolve(env, leave=True)
 
@@ -215,7 +216,7 @@ async def test_end_of_field_hold_preserves_operator_decision(env: MemoryEnv, evi
             work.load([id_ for (id_,) in tx.execute("SELECT pair FROM conflict")])
             for row in work.rows.values():
                 row.pair.emias.left_empty = ()
-        held_releases.start_release(work, E, "policy", "patronymic", 0.0)
+        held_releases.start_release(work, Side.EMIAS, "policy", "patronymic", 0.0)
         work.save()
 
     await env.database.write(end_hold)
@@ -224,17 +225,17 @@ async def test_end_of_field_hold_preserves_operator_decision(env: MemoryEnv, evi
 
 
 async def test_copy_is_replaced_only_after_emias_has_its_changes(env: MemoryEnv) -> None:
-    ref = env.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
+    ref = env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, "cancelled"))
     await run(env, 2)
-    env.emias.put("visit", visit(E, ANNA, 9), ref)
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9), ref)
     (copy,) = env.gosuslugi.refs("visit")
-    env.gosuslugi.put("visit", visit(G, ANNA, 9, "cancelled", comment="нужна коляска"), copy)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 9, "cancelled", comment="нужна коляска"), copy)
     await env.engine.poll_once()
     env.emias.drop_requests()
-    for side in (E, G):
+    for side in (Side.EMIAS, Side.GOSUSLUGI):
         await env.engine.deliverers[side].run_until_idle(0.0)
     await run(env, 30)
-    assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked")]
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(ANNA, 9, "booked")]
     assert [records(env, side, "visit")[0]["comment"] for side in BOTH] == ["нужна коляска"] * 2
 
 
@@ -243,5 +244,5 @@ async def test_held_result_leaves_the_wrong_patient(env: MemoryEnv) -> None:
     await run(env, 2)
     env.emias.put("result", result(BORIS, "lab") | {"newClinicalMember": "1"}, ref)
     await run(env, 3)
-    assert results(env, G) == []
+    assert results(env, Side.GOSUSLUGI) == []
     assert (await env.states("result"))["invalid"] == 1

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import deliveries
@@ -14,46 +15,51 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.waits import postpone
 from medmost.sync.waits.postpone import pending_parent, release_children, wait, wait_with_backoff
-from unit.sync.pairs.test_replanning import E, G, half, here, pair, state, synced_pair, work
+from unit.sync.pairs.test_replanning import half, here, pair, state, synced_pair, work
 
 __all__ = ["state", "work"]  # fixtures
 
 
 # ---------------------------------------------------------------- referenced records
 def test_visit_waits_for_its_policy(work: UnitOfWork) -> None:
-    visit = half(work, E, "visit", organization_oid=None, schedule_id=None)
-    assert pending_parent(work, visit, G) is None, "the policy is unknown"
-    policy = half(work, E)
-    assert pending_parent(work, visit, G) == policy.pair.id
+    visit = half(work, Side.EMIAS, "visit", organization_oid=None, schedule_id=None)
+    assert pending_parent(work, visit, Side.GOSUSLUGI) is None, "the policy is unknown"
+    policy = half(work, Side.EMIAS)
+    assert pending_parent(work, visit, Side.GOSUSLUGI) == policy.pair.id
     policy.pair.gosuslugi.presence = Presence.HERE
-    assert pending_parent(work, visit, G) is None
+    assert pending_parent(work, visit, Side.GOSUSLUGI) is None
     policy.pair.gosuslugi.current = dict(policy.pair.emias.current)
-    assert pending_parent(work, visit, G) is None
+    assert pending_parent(work, visit, Side.GOSUSLUGI) is None
     policy.pair.gosuslugi.current["policy_number"] = "7754240826000015"
-    assert pending_parent(work, visit, G) == policy.pair.id, "a corrected number has not been delivered"
+    assert pending_parent(work, visit, Side.GOSUSLUGI) == policy.pair.id, (
+        "a corrected number has not been delivered"
+    )
 
 
 def test_organization_does_not_wait_for_itself(work: UnitOfWork) -> None:
-    own = half(work, E, "organization", oid="1.2", parent_oid="1.2")
-    assert pending_parent(work, own, G) is None
+    own = half(work, Side.EMIAS, "organization", oid="1.2", parent_oid="1.2")
+    assert pending_parent(work, own, Side.GOSUSLUGI) is None
 
 
 def test_unsynchronized_kind_is_not_waited_for(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
-    visit, policy = half(work, E, "visit", organization_oid=None, schedule_id=None), half(work, E)
-    assert pending_parent(work, visit, G) == policy.pair.id
+    visit, policy = (
+        half(work, Side.EMIAS, "visit", organization_oid=None, schedule_id=None),
+        half(work, Side.EMIAS),
+    )
+    assert pending_parent(work, visit, Side.GOSUSLUGI) == policy.pair.id
     monkeypatch.delitem(work.context.mappings, "policy")  # type: ignore[attr-defined]  # a dict here
-    assert pending_parent(work, visit, G) is None
+    assert pending_parent(work, visit, Side.GOSUSLUGI) is None
 
 
 def test_unread_record_has_no_parent(work: UnitOfWork) -> None:
     visit = pair(work, "visit", emias=here("e", None))
-    assert pending_parent(work, visit, G) is None
+    assert pending_parent(work, visit, Side.GOSUSLUGI) is None
 
 
 def waiting_for(work: UnitOfWork, parent: PairRow) -> Delivery:
     """Store and return a result's delivery to Gosuslugi that waits for `parent`."""
-    child = half(work, E, "result")
-    delivery = work.delivery(child.pair.id, G)
+    child = half(work, Side.EMIAS, "result")
+    delivery = work.delivery(child.pair.id, Side.GOSUSLUGI)
     assert delivery is not None
     delivery.state, delivery.reason = (
         DeliveryState.WAITING,
@@ -96,7 +102,7 @@ def test_children_resume_once_parent_exists(
     work.due_sides.clear()
     work.dirty = {parent.pair.id}
     release_children(work)
-    assert (states(work), work.due_sides) == ((["due"], {G}) if wakes else (["waiting"], set()))
+    assert (states(work), work.due_sides) == ((["due"], {Side.GOSUSLUGI}) if wakes else (["waiting"], set()))
 
 
 def test_large_batch_skips_release_if_nothing_is_waiting(
@@ -106,16 +112,16 @@ def test_large_batch_skips_release_if_nothing_is_waiting(
     monkeypatch.setattr(deliveries, "release_waiting", lambda _, side, __: released_sides.append(side) or [])
     synced_pair(work)
     release_children(work)
-    assert released_sides == [G, E]
+    assert released_sides == [Side.GOSUSLUGI, Side.EMIAS]
     monkeypatch.setattr(postpone, "PRECHECK_THRESHOLD", 0)
     release_children(work)
-    assert released_sides == [G, E]
+    assert released_sides == [Side.GOSUSLUGI, Side.EMIAS]
 
 
 # ---------------------------------------------------------------- wait duration
 def behind(work: UnitOfWork) -> tuple[PairRow, Delivery]:
-    row = half(work, E)
-    delivery = work.delivery(row.pair.id, G)
+    row = half(work, Side.EMIAS)
+    delivery = work.delivery(row.pair.id, Side.GOSUSLUGI)
     assert delivery is not None
     return row, delivery
 

@@ -29,7 +29,7 @@ from medmost.config.system_files import (
     with_channels,
 )
 from medmost.crypto.cipher import Cipher
-from medmost.domain.appointments import UnlinkedBookings
+from medmost.domain.appointments.table import UnlinkedBookings
 from medmost.domain.consent import AgeLimits
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Doc, Fields, Side

@@ -33,7 +33,7 @@ from medmost.app import TokenStore
 from medmost.bootstrap import LEASE_IN_DEADLINES
 from medmost.crypto.cipher import Cipher
 from medmost.crypto.patient_key_file import PatientKeyFile
-from medmost.domain.appointments import UnlinkedBookings
+from medmost.domain.appointments.table import UnlinkedBookings
 from medmost.domain.consent import moscow_date
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import BOTH, Side, SideState

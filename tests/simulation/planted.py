@@ -15,8 +15,10 @@ from typing import Any
 import structlog
 from msgspec.structs import replace
 
-from medmost.domain import appointment_plans, appointment_values, merge, safety_stops
-from medmost.domain.appointments import Action, Flow, Phase
+from medmost.domain import merge, safety_stops
+from medmost.domain.appointments import plans as appointment_plans
+from medmost.domain.appointments import values as appointment_values
+from medmost.domain.appointments.table import Action, Flow, Phase
 from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState

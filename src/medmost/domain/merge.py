@@ -2,7 +2,7 @@
 
 `merge` is the entry point. It calls `merge_fields` if both sides have the record, and `_merge_presence`
 otherwise. docs/en/matching.md lists the rules as a table. Only `update_baselines` modifies the pair. The slot
-and status of an appointment have their own rules (`domain.appointments`).
+and status of an appointment have their own rules (`domain.appointments.table`).
 
 The baseline of a field (`SideState.baseline`) is the value that a side had when the field was last in sync.
 The prefixes `g_` and `e_` stand for Gosuslugi and EMIAS.
@@ -35,7 +35,7 @@ class PlannedWrite(msgspec.Struct):
 
     op: Literal["create", "put", "delete"]
     fields: Fields
-    note: str | None = None  # the explanation for the citizen (`domain.appointment_answers`)
+    note: str | None = None  # the explanation for the citizen (`domain.appointments.answers`)
 
 
 class AutoResolution(msgspec.Struct, frozen=True):

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from medmost import failures
-from medmost.domain.appointment_answers import without_notes
+from medmost.domain.appointments.answers import without_notes
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.placeholders import HELD, RECORD_FAILED, problem_of

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain import appointment_answers as answers
 from medmost.domain import decisions, pairing
-from medmost.domain.appointment_plans import answer_blocked, merge_appointment
-from medmost.domain.appointment_values import retained_baseline, unknown_sides
+from medmost.domain.appointments import answers
+from medmost.domain.appointments.plans import answer_blocked, merge_appointment
+from medmost.domain.appointments.values import retained_baseline, unknown_sides
 from medmost.domain.kinds import Owner, Review
 from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Decline, Pair, Problem, Reading, Rejection, Side, SideState

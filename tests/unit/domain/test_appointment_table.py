@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from medmost.domain.appointments import ENDED, NONE, Action, Appointment, Flow, Phase, decide
+from medmost.domain.appointments.table import ENDED, NONE, Action, Appointment, Flow, Phase, decide
 
 SLOTS = (9, 10, 11)
 MAX_STEPS_TO_REST = 5

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain.appointment_plans import merge_appointment
+from medmost.domain.appointments.plans import merge_appointment
 from medmost.domain.kinds import Owner
 from medmost.domain.merge import merge
 from medmost.domain.record import Pair, Side, SideState

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain import decisions, pairing
-from medmost.domain.appointment_answers import CANCELLED_BY_CLINIC
+from medmost.domain.appointments.answers import CANCELLED_BY_CLINIC
 from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, Side, SideState
 from medmost.domain.retractions import plan_retractions
 from medmost.domain.states import Hold, Presence

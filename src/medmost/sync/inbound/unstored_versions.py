@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from medmost.domain.appointments import UnlinkedBookings
+from medmost.domain.appointments.table import UnlinkedBookings
 from medmost.domain.attribution import OPEN
 from medmost.domain.horizon import starts_at
 from medmost.domain.record import Side

@@ -11,7 +11,7 @@ from collections.abc import Mapping as Mapped
 from functools import partial
 
 from medmost.domain import history
-from medmost.domain.appointment_answers import with_note
+from medmost.domain.appointments.answers import with_note
 from medmost.domain.decisions import MAX_UNDO_SECONDS
 from medmost.domain.kinds import Kind, Style
 from medmost.domain.merge import MergeResult, is_rejected_record

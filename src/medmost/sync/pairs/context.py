@@ -13,7 +13,7 @@ import msgspec
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain import safety_stops
-from medmost.domain.appointments import UnlinkedBookings
+from medmost.domain.appointments.table import UnlinkedBookings
 from medmost.domain.consent import AgeLimits
 from medmost.domain.horizon import Horizon, end_of_life
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS, Kind

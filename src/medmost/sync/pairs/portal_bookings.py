@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from medmost.domain.appointment_values import value_of
-from medmost.domain.appointments import UnlinkedBookings
+from medmost.domain.appointments.table import UnlinkedBookings
+from medmost.domain.appointments.values import value_of
 from medmost.domain.consent import Suspension
 from medmost.domain.identity import person_of, same_person
 from medmost.domain.reasons import BLOCKING, Reason

@@ -6,8 +6,8 @@ earlier release left for an operator.
 
 from __future__ import annotations
 
-from medmost.domain.appointment_values import value_of
-from medmost.domain.appointments import Phase
+from medmost.domain.appointments.table import Phase
+from medmost.domain.appointments.values import value_of
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Decline, Pair, Side
 from medmost.store.records import rechecks

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain.appointment_answers import CHANGE_NOT_ACCEPTED, SLOT_TAKEN, UNKNOWN_DATA
+from medmost.domain.appointments.answers import CHANGE_NOT_ACCEPTED, SLOT_TAKEN, UNKNOWN_DATA
 from medmost.domain.record import Side
 from medmost.store.controls import stages
 from medmost.sync.engine.waiting_bookings import check_waiting_bookings

@@ -6,8 +6,8 @@ from importlib import import_module
 
 import pytest
 
-from medmost.domain import appointment_answers as answers
-from medmost.domain.appointments import UnlinkedBookings
+from medmost.domain.appointments import answers
+from medmost.domain.appointments.table import UnlinkedBookings
 from medmost.domain.record import Rejection, Side
 from medmost.store.controls import stages
 from medmost.store.records import pairs

@@ -1,6 +1,6 @@
 """The decision table for appointments: the portal asks, and the clinic decides (rule: clinic-decides).
 
-`decide` compares three values and knows nothing about fields or storage. `domain.appointment_plans` derives
+`decide` compares three values and knows nothing about fields or storage. `domain.appointments.plans` derives
 its arguments from a pair and turns its result into writes. docs/dev/rules.md shows the table.
 """
 

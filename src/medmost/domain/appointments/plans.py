@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from medmost.domain import appointment_answers as answers
-from medmost.domain.appointment_values import Situation, assess, last_agreed
-from medmost.domain.appointments import ENDED, NONE, Action, Flow, Phase
+from medmost.domain.appointments import answers
+from medmost.domain.appointments.table import ENDED, NONE, Action, Flow, Phase
+from medmost.domain.appointments.values import Situation, assess, last_agreed
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import ANY_REJECTION, Kind
 from medmost.domain.merge import (

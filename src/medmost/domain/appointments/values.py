@@ -1,4 +1,4 @@
-"""Derives the arguments of the decision table (`domain.appointments`) from a pair.
+"""Derives the arguments of the decision table (`domain.appointments.table`) from a pair.
 
 The agreed value is the pair's baseline. If a record's values are not stored, its summary stands in for them.
 """
@@ -7,8 +7,17 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from medmost.domain.appointment_answers import is_own_ending
-from medmost.domain.appointments import ENDED, NONE, UNCONFIRMED, Action, Appointment, Flow, Phase, decide
+from medmost.domain.appointments.answers import is_own_ending
+from medmost.domain.appointments.table import (
+    ENDED,
+    NONE,
+    UNCONFIRMED,
+    Action,
+    Appointment,
+    Flow,
+    Phase,
+    decide,
+)
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import changed

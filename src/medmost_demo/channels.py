@@ -15,11 +15,11 @@ import msgspec
 from medmost.app import App
 from medmost.dispatch import run
 from medmost.domain.errors import Fatal
+from medmost.features.audit.schemas import AuditNow
 from medmost.features.booking.schemas import ShowBookings
 from medmost.features.documents.schemas import ListDocuments
 from medmost.features.links.schemas import ImportLinks
 from medmost.features.migration.cli import print_audit
-from medmost.features.runs.schemas import AuditNow
 from medmost.features.status.schemas import ShowStatus
 from medmost.features.users.schemas import AddUser
 from medmost.server.run import serve_app

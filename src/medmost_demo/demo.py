@@ -27,9 +27,10 @@ from medmost.bootstrap import open_app
 from medmost.config import load_config
 from medmost.dispatch import run
 from medmost.domain.errors import Fatal, MedmostError
+from medmost.features.audit.schemas import AuditNow
 from medmost.features.links.schemas import ImportLinks
 from medmost.features.migration.cli import print_audit
-from medmost.features.runs.schemas import AuditNow, Migrate, MigrationResult
+from medmost.features.migration.schemas import Migrate, MigrationResult
 from medmost.features.status.schemas import Status
 from medmost.features.users.schemas import AddUser
 from medmost.files.access import to_file_error

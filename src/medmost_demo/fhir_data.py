@@ -18,8 +18,8 @@ from medmost.domain.reasons import rejection_of, review_reason
 from medmost.domain.record import Doc
 from medmost.domain.states import PairState
 from medmost.features.links.schemas import ImportLinks
+from medmost.features.migration.schemas import Migrate, MigrationResult
 from medmost.features.pairs import suspended
-from medmost.features.runs.schemas import Migrate, MigrationResult
 from medmost.i18n.choices import HOLD_LABELS
 from medmost.i18n.field_errors import invalid_reason
 from medmost.store.records import pairs

@@ -12,11 +12,12 @@ import structlog
 from medmost import failures
 from medmost.app import App
 from medmost.features.audit.schedule import schedule_audit
+from medmost.features.audit.schemas import AuditNow
 from medmost.features.audit.sliced import execute_slice as audit_slice
+from medmost.features.migration.schemas import Migrate
 from medmost.features.migration.slices import execute_slice as read_slice
 from medmost.features.runs import store as runs
 from medmost.features.runs.progress import report_stall
-from medmost.features.runs.schemas import AuditNow, Migrate
 from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.execution import execute_next
 from medmost.features.runs.slices.store import Slice

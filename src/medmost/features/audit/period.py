@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, get_args
 
-from medmost.features.audit.schemas import What
-from medmost.features.runs.schemas import Period
+from medmost.features.audit.schemas import Period, What
 from medmost.features.runs.store import RunRow
 
 

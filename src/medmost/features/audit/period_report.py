@@ -9,7 +9,7 @@ from typing import Any
 from medmost.domain.kinds import Kind
 from medmost.features.audit.report import check_target, render_report, write_report_file
 from medmost.features.audit.report_text import Lang, label
-from medmost.features.runs.schemas import Period
+from medmost.features.audit.schemas import Period
 from medmost.files.reports import ReportTable
 
 NUMBERS = ("audits", "healthy_audits", "objects_last", "level_share", "found", "repaired")

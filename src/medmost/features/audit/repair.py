@@ -23,8 +23,7 @@ from medmost.features.audit.known_state import (
     find_known_pairs,
 )
 from medmost.features.audit.reservations import free_leaked_slot
-from medmost.features.audit.schemas import MISSING_AT, WRONG_COPIES, AuditFinding
-from medmost.features.runs.schemas import RepairSummary
+from medmost.features.audit.schemas import MISSING_AT, WRONG_COPIES, AuditFinding, RepairSummary
 from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction

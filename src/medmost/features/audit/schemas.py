@@ -1,4 +1,4 @@
-"""The results of an audit: counts for each kind, and the differences that were not already known."""
+"""The requests for audits, and their results: counts for each kind, and the differences that were not already known."""
 
 from __future__ import annotations
 
@@ -6,8 +6,12 @@ from collections.abc import Iterable
 from typing import Any, Final, Literal, get_args
 
 import msgspec
+from msgspec import UNSET, Struct, UnsetType
 
 from medmost.domain.record import Side
+from medmost.files.output import OutputFile
+from medmost.operations.base import Request, WriteOperation, operation
+from medmost.operations.rights import Right
 
 What = Literal[
     "missing_at_gosuslugi",
@@ -233,3 +237,117 @@ class AuditReport(msgspec.Struct, kw_only=True):
         """Return the report as built-in types, for `medmost audit --json` and JSON report files."""
         fields: dict[str, Any] = msgspec.to_builtins(self)
         return {"healthy": self.healthy, **fields}
+
+
+Lang = Literal["ru", "en"]
+REPORT_FILE = OutputFile("report", "MM-AUDIT-REPORT", existing="overwrite")
+
+
+class RepairSummary(Struct, kw_only=True):
+    """The result of a repair.
+
+    `queued` objects will be delivered by the engine, and `listed` objects are now waiting for an operator.
+    The findings in `left` are unchanged and must be fixed in the system that stores the record.
+    """
+
+    read: int = 0
+    learned: int = 0  # records that contained new information
+    queued: int = 0
+    listed: int = 0
+    released: int = 0  # pairs released from quarantine
+    left: list[AuditFinding] = []
+
+
+class UnsentKind(Struct):
+    """A kind that has findings but is in a stage in which medmost does not write it."""
+
+    kind: str
+    title: str
+    stage: str
+
+
+class AuditResult(Struct, kw_only=True, forbid_unknown_fields=True):
+    """The result of an audit. Its findings exclude differences that are already waiting for an operator.
+
+    `totals` (counts by kind) and `lines` (the first findings) contain the same data, formatted for display.
+    `unsent` lists the kinds with findings that medmost does not write yet, so a repair cannot fix them.
+    `partial` lists the kinds of which only some slices were audited, and `slices` reports when each slice was
+    last verified.
+    """
+
+    healthy: bool
+    started: str
+    finished: str
+    mapping: str
+    kinds: dict[str, KindCounts]
+    findings: list[AuditFinding]
+    foreign: list[AuditFinding]
+    scope: Scope = "full"
+    partial: list[str] = []
+    slices: list[VerifiedSlice] = []
+    repaired: RepairSummary | UnsetType = UNSET
+    run: int
+    totals: list[dict[str, str | int]]
+    lines: list[list[str]]
+    unsent: list[UnsentKind]
+    report: str | UnsetType = UNSET
+
+
+@operation("audit", Right.WORK)
+class AuditNow(WriteOperation[AuditResult]):
+    """Read both systems in full and compare them
+
+    `repair` also repairs the findings. `report` is the path of a report file to write. `run` is the ID of the
+    queued run that this request executes. `scope` selects an audit in slices instead.
+    """
+
+    output_file = REPORT_FILE
+
+    kind: str | None = None
+    repair: bool = False
+    report: str | None = None
+    lang: Lang = "ru"
+    run: int | None = None
+    scope: Scope = "full"
+
+    def exit_code(self, response: AuditResult) -> int:
+        repaired = response.repaired if response.findings else None
+        return int(bool(repaired.left) if repaired else not response.healthy)
+
+
+class Period(Struct, kw_only=True):
+    """Statistics for the audits in a period.
+
+    `level_share` is the percentage of compared objects that were in sync, averaged over the audits, or None
+    if no objects were compared. `found` is the sum of the findings of all audits, so a difference that
+    persists is counted once per audit.
+    """
+
+    audits: int = 0
+    healthy: int = 0  # audits without a finding
+    objects: int = 0  # objects compared by the latest audit
+    level_share: float | None = None
+    found: int = 0
+    repaired: int = 0
+    by_what: dict[str, int] = {}
+    by_kind: dict[str, int] = {}
+
+
+class ComparedPeriods(Struct):
+    """Audit statistics for the last `days` days and for the preceding period of the same length."""
+
+    days: int
+    present: Period
+    former: Period
+    report: str | UnsetType = UNSET
+
+
+@operation("audit.period", Right.REPORTS)
+class ShowPeriod(Request[ComparedPeriods]):
+    """Compare the audits of recent days with those of the preceding period"""
+
+    output_file = REPORT_FILE
+
+    days: int = 30
+    report: str | None = None
+    lang: Lang = "ru"

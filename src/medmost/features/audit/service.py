@@ -19,12 +19,20 @@ from medmost.features.audit.repair import plan, release_quarantined, repair
 from medmost.features.audit.report import check_target, finding_rows, write_report
 from medmost.features.audit.restores import changed_around_restore
 from medmost.features.audit.schedule import SCHEDULE
-from medmost.features.audit.schemas import FOR_INFORMATION, AuditFinding, AuditReport
+from medmost.features.audit.schemas import (
+    FOR_INFORMATION,
+    AuditFinding,
+    AuditNow,
+    AuditReport,
+    AuditResult,
+    ComparedPeriods,
+    Period,
+    ShowPeriod,
+)
 from medmost.features.audit.sliced import audit_in_full, audit_in_slices
 from medmost.features.common.service import resolve_kinds
 from medmost.features.runs import store as runs
 from medmost.features.runs.progress import RunTracker, hold_run_lease, track_run
-from medmost.features.runs.schemas import AuditNow, AuditResult, ComparedPeriods, Period, ShowPeriod
 from medmost.features.stages.gate import Refs, record_audit_result
 from medmost.features.status.service import until_delivered
 from medmost.operations.progress import Progress

@@ -8,16 +8,8 @@ from typing import Annotated
 
 import typer
 
-from medmost.features.audit.schemas import Scope
-from medmost.features.runs.schemas import (
-    AuditNow,
-    AuditResult,
-    ComparedPeriods,
-    Migrate,
-    MigrationResult,
-    PlannedMigration,
-    ShowPeriod,
-)
+from medmost.features.audit.schemas import AuditNow, AuditResult, ComparedPeriods, Scope, ShowPeriod
+from medmost.features.migration.schemas import Migrate, MigrationResult, PlannedMigration
 from medmost.features.status.cli import print_synced
 from medmost.terminal.execute import finish, perform, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate

@@ -20,7 +20,7 @@ from medmost.domain.merge import MergeResult
 from medmost.domain.record import BOTH, SYSTEM_NAMES, Side
 from medmost.domain.states import Presence
 from medmost.features.mappings.coverage import Sample, absence_warning, coverage_of
-from medmost.features.runs.schemas import Fate, OutcomeGroup, SampleObject
+from medmost.features.migration.schemas import Fate, OutcomeGroup, SampleObject
 from medmost.files.tempdir import PrivateDirectory
 from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase

@@ -10,7 +10,7 @@ from medmost.domain.kinds import Kind
 from medmost.features.audit.report import check_target, render_report, write_report_file
 from medmost.features.audit.report_text import Lang
 from medmost.features.migration.dry_run import Plan
-from medmost.features.runs.schemas import OutcomeGroup
+from medmost.features.migration.schemas import OutcomeGroup
 from medmost.files.reports import ReportTable
 from medmost.i18n.system_titles import TitledTexts
 from medmost.translation import Message, pgettext

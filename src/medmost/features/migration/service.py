@@ -27,10 +27,10 @@ from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.migration.dry_run import plan_migration
 from medmost.features.migration.recent import RecentRecords
 from medmost.features.migration.report import write_plan
+from medmost.features.migration.schemas import ComparedKinds, Migrate, MigrationResult, PlannedMigration
 from medmost.features.migration.slices import read_list
 from medmost.features.runs import store as runs
 from medmost.features.runs.progress import RunTracker, hold_run_lease, send_notifications, track_run
-from medmost.features.runs.schemas import ComparedKinds, Migrate, MigrationResult, PlannedMigration
 from medmost.features.status.service import deliver_all
 from medmost.files.access import make_directory
 from medmost.operations.progress import Progress

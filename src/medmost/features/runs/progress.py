@@ -12,9 +12,10 @@ from typing import Any
 
 from medmost.app import App
 from medmost.domain.errors import MedmostError
+from medmost.features.audit.schemas import AuditNow
+from medmost.features.migration.schemas import Migrate
 from medmost.features.notifications.forwarding import forward_events
 from medmost.features.runs import store as runs
-from medmost.features.runs.schemas import AuditNow, Migrate
 from medmost.features.runs.schemas import Progress as RunProgress
 from medmost.operations.progress import Progress
 from medmost.sleep import sleep_unless_stopped

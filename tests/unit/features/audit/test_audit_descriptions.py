@@ -5,9 +5,8 @@ from __future__ import annotations
 import pytest
 
 from medmost.features.audit.report import finding_rows
-from medmost.features.audit.schemas import AuditFinding
+from medmost.features.audit.schemas import AuditFinding, AuditResult
 from medmost.features.migration.cli import print_audit as audited
-from medmost.features.runs.schemas import AuditResult
 from medmost.mapping import load_mappings
 from medmost.terminal.output import out
 from support.responses import response

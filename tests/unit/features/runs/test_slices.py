@@ -27,17 +27,18 @@ from medmost.dispatch import run
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.features.audit import compare, sliced
-from medmost.features.audit.schemas import Scope
+from medmost.features.audit.schemas import AuditNow, AuditResult, Scope
 from medmost.features.audit.service import audit_now
 from medmost.features.migration import slices as migration_slices
 from medmost.features.migration.cli import print_audit
 from medmost.features.migration.recent import RecentRecords
+from medmost.features.migration.schemas import Migrate, MigrationResult
 from medmost.features.migration.service import migrate
 from medmost.features.runs import store as runs
 from medmost.features.runs.cli import app as runs_command
 from medmost.features.runs.cli import print_runs
 from medmost.features.runs.progress import RunTracker
-from medmost.features.runs.schemas import AuditNow, AuditResult, ListRuns, Migrate, MigrationResult
+from medmost.features.runs.schemas import ListRuns
 from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import no_progress

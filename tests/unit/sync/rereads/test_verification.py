@@ -17,8 +17,8 @@ from medmost.config.system_files import kind_folders
 from medmost.domain.record import Side
 from medmost.domain.traffic.rate_limits import SharedWindow
 from medmost.features.audit import compare
+from medmost.features.audit.schemas import AuditNow
 from medmost.features.audit.service import audit_now
-from medmost.features.runs.schemas import AuditNow
 from medmost.operations.progress import no_progress
 from medmost.sync.rereads.promises import promises_for
 from medmost.sync.rereads.verification import Verification

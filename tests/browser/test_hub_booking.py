@@ -9,7 +9,7 @@ import pytest_asyncio
 from playwright.async_api import Page, expect
 
 from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow
-from browser.test_stand_screens import PHONE, WITHIN, ScreensEnv, enter_esia, enter_staff
+from support.browser_screens import PHONE, WITHIN, ScreensEnv, enter_esia, enter_staff
 from support.e2e.processes import command, medmost, simulator_process, until
 from support.e2e.user_actions import wait_for_webhooks
 

@@ -7,45 +7,19 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import aclosing
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
 from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow, save_screenshot
+from support.browser_screens import PHONE, ScreensEnv, enter_esia, enter_staff
 from support.e2e.empty_simulator import ORGANIZATION, empty_simulator, representative
-from support.e2e.processes import Body, Systems, command, link_all_citizens, medmost, simulator_process, until
-from support.e2e.user_actions import find_record, wait_for_initial_sync, wait_for_webhooks
+from support.e2e.processes import Body, Systems, command, link_all_citizens, medmost, simulator_process
+from support.e2e.user_actions import wait_for_initial_sync, wait_for_webhooks
 
 pytestmark = MARKS
-PHONE = {"viewport": {"width": 360, "height": 740}}
-WITHIN = 20.0  # seconds, allowing for a busy machine; the target is 2
-
-
-@dataclass
-class ScreensEnv:
-    systems: Systems
-    browser: MonitoredBrowser
-    linked: list[Body]
-
-    @property
-    def portal(self) -> str:
-        return self.systems.urls["gosuslugi"]
-
-    @property
-    def emias(self) -> str:
-        return self.systems.urls["emias"]
-
-    async def wait_for_record(self, system: str, collection: str, **fields: Any) -> Body:
-        """Wait until `system` has a record with these field values, and return it."""
-        return await until(
-            lambda: find_record(self.systems, system, collection, **fields),
-            f"{collection} at {system}",
-            WITHIN,
-        )
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="session")
@@ -58,23 +32,6 @@ async def env(
             await wait_for_initial_sync(service)
             await wait_for_webhooks(systems)
             yield ScreensEnv(systems, browser, linked)
-
-
-async def enter_esia(page: Page, url: str, citizen: Body) -> None:
-    """Open a URL, sign in to ЕСИА with a login and password, and grant consent."""
-    await page.goto(url)
-    await expect(page.get_by_role("heading", name="Вход на Госуслуги")).to_be_visible()
-    await page.get_by_label("логин", exact=False).first.fill(str(citizen["login"]))
-    await page.get_by_label("Пароль").fill(str(citizen["password"]))
-    await page.get_by_role("button", name="Войти", exact=True).click()
-    await page.get_by_role("button", name="Предоставить").click()
-
-
-async def enter_staff(page: Page, url: str, login: str) -> None:
-    await page.goto(url)
-    await page.get_by_label("Логин").fill(login)
-    await page.get_by_label("Пароль").fill("Demo-1")
-    await page.get_by_role("button", name="Войти").click()
 
 
 async def test_citizen_booking_and_cancellation_reach_emias(env: ScreensEnv) -> None:

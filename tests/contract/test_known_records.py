@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from contract.test_pagination_styles import RECORDS, ListServer, connected
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation
 from medmost.systems.adapter.record_headers import headers_only_for
 from medmost.systems.contract import Page
+from support.fakes.list_server import RECORDS, ListServer, connected
 
 FULL_RECORDS = [{**record, "email": f"{record['id']}@post.example"} for record in RECORDS]
 PAGES = {"pages": {"by": "token", "at": "next"}, "next": {"at": "{token}"}}

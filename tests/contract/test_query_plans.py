@@ -31,7 +31,7 @@ from medmost.sync.engine.roles import ALL
 from support import query_plans
 from support.console.server import app_of
 from support.memory.app import MemoryEnv, memory_env
-from unit.features.erasure.test_erasure import ANNA, populate_patients
+from support.memory.erasure import ANNA, populate_patients
 
 
 class LargeInstallation(NamedTuple):

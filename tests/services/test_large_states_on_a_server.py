@@ -16,7 +16,7 @@ from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.records import counts
 from support.databases import FreshDatabase
 from support.memory.app import memory_env
-from unit.store.test_large_states import cost_of_passes, known_policies
+from support.memory.large_states import cost_of_passes, known_policies
 
 pytestmark = pytest.mark.slow
 ROWS_READ_QUERY = """

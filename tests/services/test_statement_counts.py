@@ -16,9 +16,9 @@ from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.records import deliveries
 from medmost.store.transaction import Transaction
 from support.memory.app import ManualClock, memory_env
+from support.memory.bulk_links import link_all, register_many
 from support.memory.clinic import Clinic
 from support.memory.patients import result, results
-from unit.features.links.test_bulk_links import link_all, register_many
 
 
 async def cost(work: Awaitable[object]) -> Counter[str]:

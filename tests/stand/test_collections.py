@@ -14,9 +14,9 @@ import pytest
 from medmost_stand.added import CollectionErrors, load_collections
 from medmost_stand.world import World, build_world
 from stand.harness import Body, Client, running_simulator
-from stand.test_webhooks import WebhookReceiver, receiver, subscribe  # noqa: F401  # pytest finds the fixture by this name
 from stand.tiny import ANNA
 from support.paths import ROOT
+from support.simulator.webhooks import WebhookReceiver, receiver, subscribe  # noqa: F401  # pytest finds the fixture by this name
 
 EXAMPLES = ROOT / "docs" / "examples"
 NUMBER = {"emias": "prescriptionNumber", "gosuslugi": "Номер рецепта"}

@@ -14,7 +14,7 @@ from medmost_stand.gosuslugi.esia.errors import ERRORS
 from medmost_stand.gosuslugi.esia.permissions import encode_permissions
 from stand.esia_client import REDIRECT_URI, System, back, now, raw, unread, url_safe
 from stand.harness import Reply, running_simulator
-from stand.test_order_api import CONSENT
+from support.simulator.orders import CONSENT
 
 ANNA_OID = 1000300000
 # The error codes in the ESIA documentation.

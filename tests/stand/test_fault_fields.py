@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from stand.harness import Body, Client, running_simulator
-from stand.test_webhooks import WebhookReceiver, receiver, subscribe  # noqa: F401  # pytest finds the fixture by this name
 from stand.tiny import ANNA, BORIS, emias_policy, gosuslugi_policy
+from support.simulator.webhooks import WebhookReceiver, receiver, subscribe  # noqa: F401  # pytest finds the fixture by this name
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
 NUMBER = {"emias": "policyNumber", "gosuslugi": "Номер полиса"}

@@ -9,7 +9,7 @@ from medmost_stand.auth.credentials import ecdsa_pair
 from medmost_stand.gosuslugi.orders.settings import CODES
 from stand.esia_client import System
 from stand.harness import Reply, running_simulator
-from stand.test_order_api import DEPARTMENTAL, FILES, OTHER, Applicant, applicant, meta
+from support.simulator.orders import DEPARTMENTAL, FILES, OTHER, Applicant, applicant, meta
 
 DOCUMENTED_CODES = set(
     """access_denied_person_permissions access_denied_personal_data access_denied_service access_denied_system

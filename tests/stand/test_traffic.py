@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from datetime import date
 from pathlib import Path
 from typing import Any
@@ -12,7 +11,6 @@ from typing import Any
 import aiohttp
 import orjson
 import pytest
-from aiohttp import web
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -21,6 +19,7 @@ from medmost_stand.traffic.masking import HIDDEN, Mask, luhn_check, snils_check
 from medmost_stand.traffic.recorder import Recorder
 from medmost_stand.traffic.replay import Replay
 from stand.harness import Client, running_simulator
+from support.simulator.served import served
 
 MASK = Mask(b"a key of this test")
 KEY = b"k" * 32
@@ -133,15 +132,6 @@ def test_secrets_are_never_recorded() -> None:
 
 
 # ---------------------------------------------------------------- recording and replay
-@asynccontextmanager
-async def served(app: web.Application) -> AsyncIterator[str]:
-    runner = web.AppRunner(app, access_log=None)
-    await runner.setup()
-    await web.TCPSite(runner, "127.0.0.1", 0).start()
-    try:
-        yield f"http://127.0.0.1:{runner.addresses[0][1]}"
-    finally:
-        await runner.cleanup()
 
 
 @pytest.fixture(params=["emias", "gosuslugi"])

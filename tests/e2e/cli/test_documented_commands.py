@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from support.documented_commands import PAGES, calls, shell_lines
 from support.e2e.processes import command, simulator_process
-from unit.project.test_documented_commands import PAGES, calls, shell_lines
 
 pytestmark = pytest.mark.slow
 COMMAND_PREFIXES = (

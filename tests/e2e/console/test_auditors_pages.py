@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from e2e.console.test_page_wording import visible_text
-from e2e.rollout.test_audit import edit_without_version
+from support.console.page_text import visible_text
 from support.console.server import console_env, policy
+from support.memory.silent_edits import edit_without_version
 
 
 async def test_journal_is_filtered_by_actor_type_and_date(tmp_path: Path) -> None:

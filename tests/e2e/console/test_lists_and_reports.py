@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from e2e.documents.test_document_pages import waiting_document
 from medmost.auth.roles import RIGHTS, Right, Role
 from medmost.i18n.journal_entries import action_name, actor_name, format_entry
 from support.console.server import ConsoleEnv, console_env, policy
+from support.documents.waiting import waiting_document
 from support.paths import ROOT
 
 

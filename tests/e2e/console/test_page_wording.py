@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator
-from html import unescape
 from pathlib import Path
 
 import pytest
 import pytest_asyncio
 
+from support.console.page_text import visible_text
 from support.console.populated import populate_all_pages
 from support.console.server import ConsoleEnv, console_env
 
@@ -67,19 +67,6 @@ async def busy(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[
         paths = await populate_all_pages(env)
         excluded = ("/help", "/codes", "/entries/")  # documentation, and items without their own page
         yield env, [*PAGES, *(path for path in paths.values() if not path.startswith(excluded))]
-
-
-def visible_text(page: str) -> str:
-    """Return the text that a user reads on a page.
-
-    `code` and `pre` elements are omitted, because they contain codes, commands and raw text from the systems.
-    """
-    # This table contains names from the systems' own records.
-    page = re.sub(r'<table class="list stack field-mapping">.*?</table>', " ", page, flags=re.DOTALL)
-    body = re.sub(r"<(script|style|code|pre|template|textarea|kbd)\b.*?</\1>", " ", page, flags=re.DOTALL)
-    labels = " ".join(re.findall(r'(?:aria-label|title|placeholder|alt|data-label)="([^"]*)"', body))
-    text = unescape(re.sub(r"<[^>]+>", " ", body[body.index("<main") :]) + " " + labels)
-    return re.sub(r"\w*\*+\w*", " ", text)  # masked IDs can end in arbitrary letters
 
 
 async def page_text(env: ConsoleEnv, path: str, lang: str) -> str:

@@ -12,8 +12,8 @@ from medmost_stand.traffic import tape
 from medmost_stand.traffic.masking import Mask
 from medmost_stand.traffic.recorder import Recorder
 from medmost_stand.traffic.replay import Replay
-from stand.test_traffic import served
 from support.e2e.processes import SYSTEMS, CommandResult, command, simulator_process
+from support.simulator.served import served
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ import pytest_asyncio
 from medmost.features.assignments.service import ASSIGNMENT_SECONDS
 from medmost.sync.engine.housekeeping import run_housekeeping
 from support.console.server import ConsoleEnv, console_env, policy
-from unit.store.test_retention import PermanentLeadership
+from support.leadership import PermanentLeadership
 
 CLINICS = ("1.2.643.5.1.13.13.12.2.77.8001", "1.2.643.5.1.13.13.12.2.77.8002")
 NAMES = {CLINICS[0]: "ГП 8", CLINICS[1]: "ГП 9"}

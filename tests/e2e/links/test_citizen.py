@@ -10,7 +10,7 @@ from dataclasses import dataclass
 import pytest
 import pytest_asyncio
 
-from e2e.security.test_route_authorization import lines
+from support.console.permissions import lines
 from support.e2e.citizen_page import Browser, browser
 from support.e2e.processes import (
     Body,

@@ -22,7 +22,13 @@ import duckdb
 import pytest
 from aiokafka import AIOKafkaProducer
 
-from e2e.sync.test_canary import (
+from medmost.crypto.cipher import Cipher
+from medmost.domain.errors import Fatal
+from medmost.store import key_ring
+from services.brokers import broker, entry_of
+from support.decrypted_state import decrypted_bodies
+from support.e2e.canary import Canary, traces
+from support.e2e.canary_patient import (
     CANARY,
     CanaryEnv,
     cage,
@@ -30,12 +36,6 @@ from e2e.sync.test_canary import (
     create_personal_records,
     register_canary,
 )
-from medmost.crypto.cipher import Cipher
-from medmost.domain.errors import Fatal
-from medmost.store import key_ring
-from services.brokers import broker, entry_of
-from support.decrypted_state import decrypted_bodies
-from support.e2e.canary import Canary, traces
 from support.e2e.processes import command, until, wait_until_ready
 from support.e2e.user_actions import wait_for_initial_sync
 

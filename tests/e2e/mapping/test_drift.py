@@ -2,89 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
-from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from medmost.domain.record import Doc, Side
+from medmost.domain.record import Side
 from medmost.features.mappings.propose_overlay import propose
-from medmost.mapping import load_mappings
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.controls import drift
-from medmost.store.history import events as event_log
 from medmost.store.records import deliveries
 from medmost.sync.drift.held_fields import record_finding, release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.remapping.mapping_versions import approve, check_mapping_versions
-from support.memory.app import MemoryEnv, memory_env
-
-POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
-COUNT = 60
-
-
-@asynccontextmanager
-async def policy_env(folder: Path, **options: Any) -> AsyncIterator[MemoryEnv]:
-    """Create a `memory_env` that polls only policies, for tests in which the other lists stay empty."""
-    async with memory_env(folder, **options) as env:
-        env.engine.poll_once = partial(env.engine.poll_once, ["policy"])  # type: ignore[method-assign]  # only this engine
-        yield env
-
-
-def policies(env: MemoryEnv, count: int = COUNT) -> list[str]:
-    """Create policies in EMIAS and return their refs."""
-    mapping = load_mappings()["policy"]
-    numbers = [f"77564108341{number:05}" for number in range(count)]
-    docs = [
-        mapping.write(Side.EMIAS, {**POLICY, "policy_number": policy_number, "snils": None}, None)
-        for policy_number in numbers
-    ]
-    return [env.emias.put("policy", doc) for doc in docs]
-
-
-async def create_policies(env: MemoryEnv, count: int = COUNT) -> list[str]:
-    await check_mapping_versions(env.context, env.database)
-    refs = policies(env, count)
-    await env.synchronize()
-    assert await env.states("policy") == {"level": count}
-    return refs
-
-
-def reshape(env: MemoryEnv, change: Callable[[Doc], Any], only_refs: list[str] | None = None) -> None:
-    """Simulate an EMIAS release by applying `change` to the policies and saving new versions."""
-    for ref in env.emias.refs("policy") if only_refs is None else only_refs:
-        doc = env.emias.doc("policy", ref)
-        change(doc)
-        env.emias.put("policy", doc, ref)
-
-
-def rename_field(old: str, new: str) -> Callable[[Doc], None]:
-    def change(doc: Doc) -> None:
-        doc[new] = doc.pop(old)
-
-    return change
-
-
-async def held_fields(env: MemoryEnv) -> list[tuple[str, str, str]]:
-    findings = await env.database.read(drift.active)
-    return [
-        (finding.what, finding.field, finding.moved_to) for finding in findings if finding.risk == "breaking"
-    ]
-
-
-async def events(env: MemoryEnv) -> list[tuple[str, str]]:
-    entries = await env.database.read(lambda tx: event_log.events_after(tx, 0))
-    return [(event, code) for _, _, event, _, _, code in entries]
-
-
-def partner(env: MemoryEnv, ref: str) -> Doc:
-    """Return the Gosuslugi document of the policy that EMIAS stores under `ref`."""
-    doc = env.emias.doc("policy", ref)
-    number = next(doc[name] for name in ("policyNumber", "polisNumber", "omsNumber") if name in doc)
-    return env.gosuslugi.doc_where("policy", "Номер полиса", number)
+from support.memory.app import MemoryEnv
+from support.memory.drift import (
+    COUNT,
+    POLICY,
+    create_policies,
+    events,
+    held_fields,
+    partner,
+    policy_env,
+    rename_field,
+    reshape,
+)
 
 
 async def test_renamed_key_holds_only_that_field(tmp_path: Path) -> None:

@@ -2,55 +2,40 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from e2e.mapping.test_drift import POLICY, create_policies, held_fields, partner, policy_env, reshape
-from medmost.domain.record import Doc, Observation, Side
+from medmost.domain.record import Doc, Side
 from medmost.features.audit.compare import audit
 from medmost.features.audit.repair import repair
 from medmost.mapping import load_mappings
 from medmost.mapping.drift.classify import SchemaChange
-from medmost.store.controls import drift
-from medmost.sync.drift.held_fields import record_finding, release_fields
+from medmost.sync.drift.held_fields import record_finding
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.contract import Write
 from medmost.systems.error_mapping import local_limit_error
 from support.console.conflicts import listed_conflicts
 from support.memory.app import MemoryEnv
-from support.memory.systems import MemorySystem
-
-
-@contextmanager
-def altered_responses(system: MemorySystem, change: Callable[[Doc], Any]) -> Iterator[None]:
-    """Temporarily apply `change` to the records that the system returns, but not to stored ones."""
-    original = system._to_observation
-
-    def transform(kind: str, stored: Any) -> Observation:
-        observation = original(kind, stored)
-        if observation.doc is not None:
-            change(observation.doc)
-        return observation
-
-    system._to_observation = transform  # type: ignore[method-assign]  # simulate a faulty release
-    yield
-    system._to_observation = original  # type: ignore[method-assign]  # roll the release back
+from support.memory.drift import (
+    POLICY,
+    altered_responses,
+    create_policies,
+    create_policy,
+    end_holds,
+    ended,
+    gosuslugi_ref_for,
+    held_fields,
+    partner,
+    policy_env,
+    reshape,
+)
 
 
 def hide_field(field: str) -> Callable[[Doc], Any]:
     return lambda doc: doc.pop(field, None)
-
-
-def create_policy(env: MemoryEnv, number: str) -> str:
-    """Create another policy in EMIAS and return its ref."""
-    doc = load_mappings()["policy"].write(
-        Side.EMIAS, {**POLICY, "policy_number": number, "snils": None}, None
-    )
-    return env.emias.put("policy", doc)
 
 
 def one_without_email(env: MemoryEnv) -> None:
@@ -59,34 +44,6 @@ def one_without_email(env: MemoryEnv) -> None:
     doc = env.emias.doc("policy", ref)
     del doc["email"]
     env.emias._of("policy")[ref].doc = doc
-
-
-async def end_holds(env: MemoryEnv) -> None:
-    """End all holds as an operator."""
-
-    def close(tx: Any) -> None:
-        work = UnitOfWork(tx, env.context, "drift.end")
-        release_fields(
-            work, [finding for finding in drift.active(tx) if finding.risk == "breaking"], "ivanov"
-        )
-        work.save()
-
-    await env.database.write(close)
-
-
-async def ended(env: MemoryEnv) -> None:
-    """End all holds and process the resulting reads."""
-    await end_holds(env)
-    await env.synchronize()
-
-
-def gosuslugi_ref_for(env: MemoryEnv, ref: str) -> str:
-    """Return the Gosuslugi ref of the policy that EMIAS stores under `ref`."""
-    return next(
-        policy_ref
-        for policy_ref in env.gosuslugi.refs("policy")
-        if env.gosuslugi.doc("policy", policy_ref) == partner(env, ref)
-    )
 
 
 async def test_field_omitted_after_write_clears_nothing(tmp_path: Path) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from e2e.sync.test_outage import add_contact, personal_values
+from support.e2e.outages import add_contact, personal_values
 from support.e2e.processes import (
     Body,
     MedmostService,

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from e2e.mapping.test_drift import COUNT, events, held_fields, partner, policy_env, reshape
-from e2e.mapping.test_vanished_fields import create_policies_with_field
 from medmost.domain.record import Doc, Side
 from medmost.mapping.drift.cleared_fields import MIN_CLEARED
 from support.memory.app import MemoryEnv
+from support.memory.drift import COUNT, events, held_fields, partner, policy_env, reshape
+from support.memory.optional_fields import create_policies_with_field
 
 DROP_METHODS: dict[str, Callable[[Doc], Any]] = {
     "null": lambda doc: doc.update(validTo=None),

@@ -8,35 +8,22 @@ from typing import Any
 
 import pytest
 
-from e2e.mapping.test_drift import POLICY, events, held_fields, partner, policy_env, rename_field, reshape
-from e2e.mapping.test_drift_after_writes import altered_responses, create_policy, ended
 from medmost.domain.record import Doc, Side
 from medmost.store.controls import drift
-from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.memory.app import MemoryEnv
-
-COUNT, WITH_FIELD = 60, 12
-
-
-async def create_policies_with_field(
-    env: MemoryEnv, field: str, with_field: int = WITH_FIELD, count: int = COUNT
-) -> list[str]:
-    """Create `count` policies, of which `with_field` have the field, and return the EMIAS refs of those."""
-    await check_mapping_versions(env.context, env.database)
-    mapping, refs = env.context.mappings["policy"], []
-    for number in range(count):
-        fields = {**POLICY, "policy_number": f"77564108341{number:05}", "snils": None}
-        if number % (count // with_field):
-            fields[field] = None
-        doc = {
-            name: value
-            for name, value in mapping.write(Side.EMIAS, fields, None).items()
-            if value is not None
-        }
-        refs.append(env.emias.put("policy", doc))
-    await env.synchronize()
-    assert await env.states("policy") == {"level": count}
-    return [ref for number, ref in enumerate(refs) if not number % (count // with_field)]
+from support.memory.drift import (
+    POLICY,
+    altered_responses,
+    create_policy,
+    ended,
+    events,
+    held_fields,
+    partner,
+    policy_env,
+    rename_field,
+    reshape,
+)
+from support.memory.optional_fields import COUNT, WITH_FIELD, create_policies_with_field, value
 
 
 def rename_key(old: str, new: str) -> Callable[[Doc], Any]:
@@ -97,13 +84,6 @@ async def test_renamed_rare_field_is_held(
         assert [event for event in await events(env) if event[0] == "drift"] == [
             ("drift", "MM-DRIFT-RENAMED")
         ]
-
-
-def value(doc: Doc, at: str) -> Any:
-    node: Any = doc
-    for key in at.split("."):
-        node = (node or {}).get(key)
-    return node
 
 
 @pytest.mark.parametrize("with_field", [2, WITH_FIELD])

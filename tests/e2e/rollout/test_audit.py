@@ -20,6 +20,7 @@ from medmost.features.audit.repair import RepairSummary, plan, repair
 from medmost.features.audit.schemas import AuditReport
 from medmost.sync.engine.engine import PollInterval
 from support.memory.app import MemoryEnv, memory_env
+from support.memory.silent_edits import edit_without_version
 
 MOSCOW = ZoneInfo("Europe/Moscow")
 TODAY = datetime.now(MOSCOW).date()
@@ -67,12 +68,6 @@ async def add_synced_policy(env: MemoryEnv) -> tuple[str, str]:
     emias_ref = env.emias.put("policy", E_POLICY)
     await env.synchronize()
     return env.gosuslugi.refs("policy")[0], emias_ref
-
-
-def edit_without_version(env: MemoryEnv, kind: str, ref: str, side: str, **changes: Any) -> None:
-    """Change a record without creating a new version, so that polling does not detect the change."""
-    doc = getattr(env, side)._records[kind][ref].doc
-    doc.update(changes)
 
 
 # ---------------------------------------------------------------- generated data set

@@ -2,69 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
-import sqlite3
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from pathlib import Path
 
 import aiohttp
-import orjson
 import pytest
-from litestar import Litestar
 
-from e2e.console.test_console import FakeBackend
 from medmost.auth.sessions import IDLE_TIMEOUT_SECONDS, MAX_SESSION_SECONDS, REAUTH_AFTER_SECONDS
 from medmost.auth.throttle import MAX_FAILURES_PER_ADDRESS, WINDOW_SECONDS
-from medmost.console.app import make_console
-from medmost.domain.errors import Transient
-from medmost.server.http import serve
-from support.console.users import PASSWORD, auth_with_accounts, csrf, sign_in
-
-
-class Clock:
-    def __init__(self) -> None:
-        self.at = 1_800_000_000.0
-
-    def now(self) -> float:
-        return self.at
-
-
-class SignInEnv:
-    """A running console with a real database and a controllable clock."""
-
-    def __init__(self, url: str, clock: Clock, state: Path, app: Litestar, operations: list[str]) -> None:
-        self.url, self.clock, self.state, self.app, self.operations = url, clock, state, app, operations
-
-    @asynccontextmanager
-    async def browser(self) -> AsyncIterator[aiohttp.ClientSession]:
-        async with aiohttp.ClientSession(self.url, cookie_jar=aiohttp.CookieJar(unsafe=True)) as client:
-            yield client
-
-    def journal(self) -> list[tuple[str, str]]:
-        with sqlite3.connect(self.state) as connection:
-            entries = [
-                orjson.loads(row[0]) for row in connection.execute("SELECT entry FROM journal ORDER BY seq")
-            ]
-        return [(entry["act"], entry["actor"]) for entry in entries]
-
-
-@asynccontextmanager
-async def opened(
-    directory: Path, *, secure: bool = False, context: FakeBackend | None = None
-) -> AsyncIterator[SignInEnv]:
-    clock, context = Clock(), context or FakeBackend()
-    async with auth_with_accounts(directory, clock.now, secure=secure) as auth:
-        context.auth = auth
-        stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
-        app = make_console(context.ports())
-        server_task = asyncio.create_task(serve(app, "127.0.0.1", 0, stop, bound=port.set_result))
-        url = f"http://127.0.0.1:{await port}"
-        try:
-            yield SignInEnv(url, clock, directory / "console.db", app, getattr(context, "operations", []))
-        finally:
-            stop.set()
-            await server_task
+from support.console.sign_in import BusyBackend, SignInEnv, opened
+from support.console.users import PASSWORD, csrf, sign_in
 
 
 @pytest.fixture
@@ -230,18 +177,6 @@ async def test_sensitive_action_requires_reauthentication(env: SignInEnv) -> Non
             assert (response.status, response.headers["location"]) == (303, "/users")
         async with client.post("/api/v1/users", json={}, headers={"X-CSRF-Token": csrf_token}) as response:
             assert response.status == 400  # authorized, but the body describes no user
-
-
-class BusyBackend(FakeBackend):
-    """A backend whose operations all fail with a transient error, for testing access to routes."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.operations: list[str] = []
-
-    async def run(self, request):
-        self.operations.append(request.operation)
-        raise Transient("MM-STO-BUSY", "состояние занято", "the state is busy")
 
 
 async def test_invalid_api_requests_return_problem_details(tmp_path: Path) -> None:

@@ -7,8 +7,6 @@ the application's routes, so a new route fails these tests until its access is d
 
 from __future__ import annotations
 
-import csv
-import re
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -17,7 +15,6 @@ from typing import Any
 import pytest
 from litestar import Litestar
 
-from e2e.security.test_console_sign_in import BusyBackend, opened
 from medmost.auth.roles import Role
 from medmost.domain.record import Side
 from medmost.features.documents.remd import callbacks
@@ -29,32 +26,18 @@ from medmost.store.transaction import Transaction
 from medmost.systems.settings import FerSettings
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse
 from medmost.web.ports import ConsolePorts
+from support.console.permissions import TABLE, address, lines
 from support.console.populated import PROPOSER
 from support.console.server import Client, ConsoleEnv, console_env
+from support.console.sign_in import BusyBackend, opened
 from support.console.users import PASSWORD, csrf, sign_in
 
-TABLE = [*csv.DictReader((Path(__file__).parent / "who_may.csv").read_text(encoding="utf-8").splitlines())]
 ROUTE_VARIANTS = {
     "/exports/{what:str}": [*exports.RIGHTS],
     "/api/v1/exports/{what:str}": [*exports.RIGHTS],
     "POST /api/v1/runs/{what:str}": ["audits", "plans", "migrations"],
 }
 """Routes that require a different right for each value of `what`."""
-SAMPLE_PARAMETERS = {
-    "recipient": "emias",
-    "kind": "policy",
-    "side": "emias",
-    "place": "poll",
-    "act": "retry",
-    "task": "unknown",
-    "what": "audit",
-    "sheet": "conflicts",
-    "name": "troubleshooting",
-    "of": "conflicts",
-    "code": "MM-CONFLICT",
-    "path": "elsewhere",
-    "file_path": "console.css",
-}
 SIGN_OUT_ROUTES = ("/sign-out", "/api/v1/session")
 MISSING_PAIR_ID = 1_000_000
 OWN_ORG, OTHER_ORG = "1.2.643.5.1.13.13.12.2.77.1", "1.2.643.5.1.13.13.12.2.77.2"
@@ -78,18 +61,6 @@ def console_routes(app: Litestar) -> Iterator[tuple[str, str]]:
                 variants = ROUTE_VARIANTS.get(route.path) or ROUTE_VARIANTS.get(f"{method} {route.path}")
                 for name in variants or [""]:
                     yield method, route.path.replace("{what:str}", name) if name else route.path
-
-
-def address(route: str, number: int = 1) -> str:
-    """Return a concrete URL path for `route`, using `number` for integer parameters."""
-    text = re.sub(r"\{[a-z_]+:int\}", str(number), route)
-    return re.sub(r"\{([a-z_]+):(str|path)\}", lambda match: SAMPLE_PARAMETERS[match[1]], text)
-
-
-def lines(records: str) -> list[dict[str, str]]:
-    matching = [line for line in TABLE if line["records"] == records]
-    assert matching, f"no route reaches {records}"
-    return matching
 
 
 async def test_access_matrix_covers_every_route_and_role(tmp_path: Path) -> None:

@@ -15,12 +15,12 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
-from e2e.security.test_console_sign_in import BusyBackend, SignInEnv, opened
-from e2e.security.test_route_authorization import TABLE, address
 from medmost.auth.roles import Role
 from medmost.store.schema import upgrade
 from medmost.web.rendering import STATIC
+from support.console.permissions import TABLE, address
 from support.console.server import Client, ConsoleEnv, console_env
+from support.console.sign_in import BusyBackend, SignInEnv, opened
 from support.console.users import PASSWORD, csrf, sign_in
 from support.paths import ROOT
 

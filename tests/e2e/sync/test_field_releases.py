@@ -10,8 +10,6 @@ from typing import Any
 
 import pytest
 
-from e2e.mapping.test_drift import COUNT, create_policies, held_fields, partner, policies, policy_env
-from e2e.mapping.test_drift_after_writes import altered_responses, end_holds, gosuslugi_ref_for
 from medmost.domain.record import Side
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.history import journal
@@ -23,6 +21,17 @@ from medmost.sync.engine.housekeeping import ClockMonitor
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.memory.app import ManualClock, MemoryEnv
+from support.memory.drift import (
+    COUNT,
+    altered_responses,
+    create_policies,
+    end_holds,
+    gosuslugi_ref_for,
+    held_fields,
+    partner,
+    policies,
+    policy_env,
+)
 
 PART = 10
 PHONE = SchemaChange(what="lost", risk="breaking", field="phone", at="phone")

@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 
 from support.e2e.assert_in_sync import duplicate_writes, wait_until_in_sync
-from support.e2e.processes import Systems, link_all_citizens, medmost, simulator_process, until
+from support.e2e.outages import add_contact, personal_values
+from support.e2e.processes import link_all_citizens, medmost, simulator_process, until
 from support.e2e.smtp_server import MailHandler, mail_server, mailbox
 
 pytestmark = [
@@ -26,21 +27,6 @@ SETTINGS = {} if FULL else {"MEDMOST_NOTICES__QUIET": "5", "MEDMOST_DELIVER__DEA
 OTHER = {"emias": "gosuslugi", "gosuslugi": "emias"}
 TITLES = {"gosuslugi": "Госуслуги", "emias": "ЕМИАС"}
 WAITING_BOOKINGS = "medmost: ЕМИАС: не получены записи с портала"
-
-
-def add_contact(systems: Systems, url: str) -> None:
-    settings = systems.folder / "medmost.toml"
-    text = (
-        settings.read_text(encoding="utf-8") + f'\n[[contacts.people]]\nname = "Дежурный"\nurls = ["{url}"]\n'
-    )
-    settings.write_text(text, encoding="utf-8")
-
-
-async def personal_values(systems: Systems) -> set[str]:
-    """Return the identifying values of all patients."""
-    field_names = ("Номер полиса", "СНИЛС", "Фамилия", "Телефон", "Электронная почта")
-    policies = (await systems.export("gosuslugi", "policies")).values()
-    return {str(record[name]) for record in policies for name in field_names if record.get(name)}
 
 
 @dataclass

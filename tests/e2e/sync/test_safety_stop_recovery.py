@@ -13,8 +13,8 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from e2e.sync.test_recovery import get_status, has_phone, run_command, synced_policy
 from support.e2e.processes import Systems, link_all_citizens, simulator_process
+from support.e2e.recovery import get_status, has_phone, run_command, synced_policy
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 BASE_URL = "MEDMOST_SYSTEMS__EMIAS__BASE_URL"

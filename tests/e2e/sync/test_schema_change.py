@@ -11,13 +11,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from e2e.mapping.test_drift import held_fields, partner, policy_env
-from e2e.mapping.test_drift_after_writes import ended, gosuslugi_ref_for
-from e2e.mapping.test_vanished_fields import COUNT, create_policies_with_field, value
 from medmost.domain.record import Doc, Observation, Side
 from medmost.sync.remapping.mapping_versions import approve, check_mapping_versions
 from medmost.systems.contract import Accepted, Write
 from support.memory.app import MemoryEnv, memory_env
+from support.memory.drift import ended, gosuslugi_ref_for, held_fields, partner, policy_env
+from support.memory.optional_fields import COUNT, create_policies_with_field, value
 from support.memory.systems import MemorySystem
 
 

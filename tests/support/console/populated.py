@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from e2e.documents.test_document_pages import waiting_document
-from e2e.rollout.test_audit import edit_without_version
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
 from medmost.features.notifications.state import Event
@@ -19,6 +17,8 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.causes import index_causes
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.console.server import ConsoleEnv, policy
+from support.documents.waiting import waiting_document
+from support.memory.silent_edits import edit_without_version
 
 PROPOSER = "anna"
 """The author of the proposals, which a different user has to approve."""

@@ -11,7 +11,7 @@ import pytest
 from medmost.domain.consent import AgeLimits, Suspension, age, age_suspension, has_expired
 from medmost.domain.consent_papers import dates_in, paper_key, signing_day, stated_dates
 from medmost.domain.identity import compare_with_consenter, completed, shares_snils_with_consenter
-from unit.domain.test_identity import ALENA, OTHER_SNILS, variant
+from support.people import ALENA, OTHER_SNILS, variant
 
 OWN, PARENT, PAPER = {"by": "esia"}, {"by": "esia", "representative": "1000"}, {"by": "operator"}
 

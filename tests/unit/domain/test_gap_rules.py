@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from medmost.domain.horizon import Horizon
 from medmost.domain.record import UNKNOWN_PARENT, Problem, Reading, Side, SideState
-from unit.domain.test_restore_rules import KIND, STORED, in_sync, outcome
+from support.restored_pairs import KIND, STORED, in_sync, outcome
 
 
 @pytest.mark.parametrize(

@@ -18,22 +18,7 @@ from medmost.domain.identity import (
     same_holder,
     same_person,
 )
-
-ENP, OTHER_ENP, THIRD_ENP = "7756410834123459", "7752700898000013", "5067150868999998"
-SNILS, OTHER_SNILS = "11223344595", "12345678964"
-ALENA = Person(
-    policy_number=ENP,
-    birth_date="1985-03-15",
-    snils=SNILS,
-    last_name="Воробьёва",
-    first_name="Алёна",
-    patronymic="Игоревна",
-    sex="female",
-)
-
-
-def variant(**overrides: Any) -> Person:
-    return msgspec.structs.replace(ALENA, **overrides)
+from support.people import ALENA, ENP, OTHER_ENP, OTHER_SNILS, SNILS, THIRD_ENP, variant
 
 
 def describe_verdict(a: Person, b: Person) -> str:

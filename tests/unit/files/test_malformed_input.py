@@ -50,8 +50,8 @@ from medmost.systems.signing.certificates import read_certificate, read_key
 from medmost.systems.soap.envelope import IncomingCall, Templates, build_envelope, read_message
 from medmost_stand.official import sample_responses
 from support.fakes.fer_hub import ANNA, CLINIC, V2, booking_env
+from support.journal_files import check, export_journal, sign
 from support.memory.app import memory_env
-from unit.features.journal.test_journal_file import check, export_journal, sign
 
 CASES_PER_PARSER = int(
     os.environ.get("MEDMOST_MALFORMED") or (125_000 if os.environ.get("MEDMOST_FULL") else 1_500)

@@ -14,7 +14,7 @@ from medmost.store.records import compression, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.dictionaries import dictionaries_of
 from support.memory.app import MemoryEnv, memory_env
-from unit.features.erasure.test_erasure import ANNA, NAMES, populate_patients, result
+from support.memory.erasure import ANNA, NAMES, populate_patients, result
 
 
 async def read_all(env: MemoryEnv) -> list[Pair]:

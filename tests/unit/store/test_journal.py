@@ -19,7 +19,7 @@ from medmost.store import retention
 from medmost.store.history import journal
 from medmost.store.history.journal_chain import START, chain
 from medmost.store.schema import upgrade
-from unit.store.test_schema import older_state
+from support.older_states import older_state
 
 CIPHER = Cipher(bytes(range(32)))
 WRITERS = ("main", "worker")

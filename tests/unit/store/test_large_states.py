@@ -13,19 +13,15 @@ from typing import Any
 import pytest
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.record import Doc, Side
-from medmost.domain.states import DeliveryState
+from medmost.domain.record import Side
 from medmost.features.audit.known_state import paired_refs
-from medmost.mapping import load_mappings
 from medmost.store.controls import safety_stops
 from medmost.store.records import broker_marks, deliveries, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.claim import claim
 from support.memory.app import MemoryEnv, memory_env
+from support.memory.large_states import KNOWN, cost_of_passes, known_policies
 
-POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields} | {"snils": None}
-KNOWN = 250
-"""Enough changes in one polling cycle that the safety stops have to count the known records."""
 CLAIMED = 16
 NUMBERS = (
     "WITH RECURSIVE numbers(number) AS (SELECT 1 UNION ALL SELECT number + 1 FROM numbers WHERE number < ?)"
@@ -48,17 +44,6 @@ class StepCounter:
         return self.taken - before
 
 
-def document(number: str) -> Doc:
-    return load_mappings()["policy"].write(Side.EMIAS, {**POLICY, "policy_number": number}, None)
-
-
-async def known_policies(env: MemoryEnv) -> list[str]:
-    refs = [env.emias.put("policy", document(f"7756410834{number:06d}")) for number in range(KNOWN)]
-    await env.synchronize()
-    assert await env.states("policy") == {"level": KNOWN}
-    return refs
-
-
 def copy_pairs(connection: sqlite3.Connection, number: int) -> None:
     """Add unrelated pairs by copying the existing ones with new IDs and keys."""
     names = [row[1] for row in connection.execute("PRAGMA table_info(pair)")]
@@ -77,23 +62,6 @@ def copy_pairs(connection: sqlite3.Connection, number: int) -> None:
     for column, side in (("g_ref", "gosuslugi"), ("e_ref", "emias")):
         select = f"SELECT kind, '{side}', {column}, id FROM pair"  # noqa: S608  # constants
         connection.execute(f"INSERT OR IGNORE INTO alias (kind, side, ref, pair) {select}")
-
-
-Count = Callable[[Callable[[], Awaitable[Any]]], Awaitable[int]]
-"""A function that runs some work and returns its cost."""
-
-
-async def cost_of_passes(env: MemoryEnv, refs: list[str], count: Count) -> dict[str, int]:
-    """Measure polling with no changes, changed records and a new record, and measure the deliveries."""
-    costs = {"unchanged": await count(lambda: env.engine.poll_once(["policy"]))}
-    for number, ref in enumerate(refs):
-        env.emias.edit("policy", ref, phone=f"+79160000{number:03d}")
-    costs["changed"] = await count(lambda: env.engine.poll_once(["policy"]))
-    await env.database.write(lambda tx: safety_stops.release(tx, safety_stops.active(tx), "ivanov", 0.0))
-    costs["sent"] = await count(env.engine.run_until_idle)
-    assert await env.database.read(deliveries.pending) == dict.fromkeys(map(str, DeliveryState), 0)
-    env.emias.put("policy", document("7756410834999999"))
-    return costs | {"new": await count(lambda: env.engine.poll_once(["policy"]))}
 
 
 async def test_record_cost_is_independent_of_database_size(tmp_path: Path) -> None:

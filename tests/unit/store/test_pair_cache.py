@@ -6,7 +6,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import PendingPairCache
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from unit.sync.pairs.test_replanning import example, state, synced_pair, work
+from support.engine.pairs import example, state, synced_pair, work
 
 __all__ = ["state", "work"]  # fixtures
 

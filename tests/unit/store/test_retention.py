@@ -8,15 +8,10 @@ from typing import Any
 from medmost.store import retention
 from medmost.store.controls import bulk_proposals
 from medmost.store.controls.bulk_proposals import BulkProposal
-from medmost.store.leader import Leadership
 from medmost.store.retention import DAY
 from medmost.sync.engine.housekeeping import run_housekeeping
+from support.leadership import PermanentLeadership
 from support.memory.app import memory_env
-
-
-class PermanentLeadership(Leadership):
-    def holds(self, tx: Any) -> bool:
-        return True
 
 
 async def test_only_reported_rows_are_deleted(tmp_path: Path) -> None:

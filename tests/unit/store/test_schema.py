@@ -9,13 +9,12 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from alembic import command
 from alembic.config import Config
 from alembic.script import ScriptDirectory
-from sqlalchemy import create_engine
 
 from medmost.domain.errors import Fatal
 from medmost.store.schema import upgrade
+from support.older_states import older_state
 
 
 def test_newest_revision_is_migration_head() -> None:
@@ -52,17 +51,6 @@ def test_newer_database_is_rejected_unchanged(tmp_path: Path) -> None:
         upgrade.upgrade(path)
     assert raised.value.code == "MM-STATE-NEWER"
     assert upgrade.revision(path) == "9999"
-
-
-def older_state(path: Path, revision: str = "0016") -> None:
-    """Create a database at an earlier revision, containing one setting."""
-    config = Config()
-    config.set_main_option("script_location", str(upgrade.MIGRATIONS))
-    with create_engine(f"sqlite:///{path}").connect() as connection:
-        config.attributes["connection"] = connection
-        command.upgrade(config, revision)
-        connection.exec_driver_sql("INSERT INTO setting (name, value) VALUES ('mode', 'before')")
-        connection.commit()
 
 
 def test_upgrade_backs_up_database(tmp_path: Path) -> None:

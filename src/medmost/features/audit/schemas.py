@@ -1,4 +1,4 @@
-"""The requests for audits, and their results: counts for each kind, and the differences that were not already known."""
+"""The requests for audits, and their results."""
 
 from __future__ import annotations
 

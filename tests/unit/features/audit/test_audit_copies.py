@@ -22,9 +22,9 @@ from medmost.sync.matching import previous_pairs
 from medmost.sync.pairs import planning, replan
 from medmost.sync.rereads.patient_links import close_link
 from support.memory.app import ManualClock, MemoryEnv, memory_env
+from support.memory.horizon import DAY, dated, prune, started
 from support.memory.patients import ANNA, BORIS, records, register_patients, result, visit
 from support.memory.systems import both_systems
-from unit.sync.engine.test_horizon import DAY, dated, prune, started
 
 CORRECTED, MOVED, RESTRICTED = (
     {"conclusion": "Уточнено"},

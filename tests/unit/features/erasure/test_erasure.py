@@ -21,8 +21,6 @@ from medmost.features.keys.rotation import RotationAuthor
 from medmost.mapping.formats import LENSES
 from medmost.store import erasure
 from medmost.store.backends.postgresql import PostgresqlDatabase
-from medmost.store.controls import bulk_proposals
-from medmost.store.controls.bulk_proposals import BulkProposal
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import links
@@ -31,28 +29,9 @@ from medmost.store.schema.tables import metadata
 from support.console.conflicts import listed_conflicts
 from support.decrypted_state import decrypted_bodies, traces_after_erasure
 from support.memory.app import MASTER_KEY, MemoryEnv, mappings, memory_env
+from support.memory.erasure import ANNA, BORIS, NAMES, RENUMBERED, SNILS, policy, populate_patients, result
 
-ANNA, BORIS, RENUMBERED = "7756410834123459", "7752410895000045", "7754240826000015"
 OPERATOR = "ГБУЗ «Поликлиника 1», Москва, Лесная 5"
-NAMES = {ANNA: "Журавушкина", BORIS: "Чайкин"}
-SNILS = {ANNA: "11223344595", BORIS: "08765430300"}
-
-
-# Erasure from a complete database.
-def policy(side: Side, number: str, **changes: Any) -> dict[str, Any]:
-    identity = {"policy_number": number, "last_name": NAMES[number], "snils": SNILS[number]}
-    fields = {rule.name: rule.example for rule in mappings()["policy"].rule.fields} | identity | changes
-    return mappings()["policy"].write(side, fields, None)
-
-
-def result(number: str) -> dict[str, Any]:
-    fields = {rule.name: rule.example for rule in mappings()["result"].rule.fields}
-    fields |= {
-        "policy_number": number,
-        "document_id": f"d-{number}",
-        "conclusion": f"Диагноз {NAMES[number]}",
-    }
-    return mappings()["result"].write(Side.EMIAS, fields, None)
 
 
 def make_app(env: MemoryEnv, folder: Path) -> Any:
@@ -87,32 +66,6 @@ def renumber(env: MemoryEnv) -> str:
     ]
     env.emias.edit("policy", ref, **policy(Side.EMIAS, ANNA, policy_number=RENUMBERED))
     return ref
-
-
-async def populate_patients(env: MemoryEnv) -> None:
-    """Link both patients and create a policy, a result and a conflict for each."""
-    for number in (ANNA, BORIS):
-        refs = {side: env.systems[side].put("policy", policy(side, number)) for side in BOTH}
-        await env.synchronize()
-        await env.link(number)
-        env.emias.put("result", result(number))
-        await env.synchronize()
-        for side in BOTH:
-            env.systems[side].edit(
-                "policy", refs[side], **policy(side, number, patronymic=f"{NAMES[number]}-{side}")
-            )
-    await env.synchronize()
-
-    def propose(tx: Any) -> None:
-        """Propose a bulk action whose reason contains one patient's name."""
-        ids = [row[0] for row in tx.execute("SELECT id FROM pair WHERE kind = 'result'")]
-        params = {"reason": f"Так просит {NAMES[ANNA]}"}
-        bulk = BulkProposal(
-            act="pairs.release", number=2, proposed_by="o", proposed_at=1.0, items=ids, how=params, sums={}
-        )
-        bulk_proposals.propose(tx, env.context.cipher, bulk)
-
-    await env.database.write(propose)
 
 
 async def erase(env: MemoryEnv, certificate: Path) -> dict[str, Any]:

@@ -7,46 +7,22 @@ import sqlite3
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
-from typing import Any
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_private_key
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from medmost.crypto.cipher import Cipher
-from medmost.crypto.signing_key import LocalSigningKey, as_pem, read_public
 from medmost.features.journal import checkpoints
 from medmost.features.journal.checkpoint_file import FileUnavailable, add_checkpoints, read_checkpoints
-from medmost.features.journal.checkpoints import Checkpoint, key_fingerprint
-from medmost.features.journal.export import JournalFile, VerificationResult, verify_files
+from medmost.features.journal.checkpoints import key_fingerprint
+from medmost.features.journal.export import verify_files
 from medmost.store import retention
 from medmost.store.history import journal
 from medmost.store.history.journal_chain import START, chain
 from medmost.store.schema import upgrade
+from support.journal_files import CIPHER, KEY, check, export_journal, new_key, sign
 
-CIPHER = Cipher(bytes(range(32)))
 WRITERS = ("main", "worker")
 DAY = 86400.0
-
-
-def new_key(private: Any = None) -> LocalSigningKey:
-    private = private or Ed25519PrivateKey.generate()
-    return LocalSigningKey(private.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode())
-
-
-KEY = new_key()
-
-
-def sign(
-    tx: sqlite3.Connection, at: float, key: LocalSigningKey = KEY, retention_days: int = 1095
-) -> Checkpoint:
-    statement = checkpoints.current_statement(tx, CIPHER, at, retention_days)
-    checkpoint = Checkpoint(
-        statement=statement, key=key_fingerprint(key.public()), signature=key.sign(statement.encode())
-    )
-    checkpoints.add(tx, checkpoint)
-    return checkpoint
 
 
 @pytest.fixture(scope="module")
@@ -67,17 +43,6 @@ def tx(empty: Path) -> Iterator[sqlite3.Connection]:
             if number % 4 == 0:
                 sign(connection, number * DAY + 60)
         yield connection
-
-
-def export_journal(tx: sqlite3.Connection, directory: Path) -> Path:
-    file = JournalFile(directory / "journal.txt")
-    file.write_entries(tx)
-    file.finish(checkpoints.created_after(tx, 0.0))
-    return file.path
-
-
-def check(*paths: Path, key: LocalSigningKey = KEY, **options: Any) -> VerificationResult:
-    return verify_files(paths, [read_public(as_pem(key.public()).encode())], **options)
 
 
 def split_lines(path: Path) -> tuple[list[bytes], list[bytes]]:

@@ -22,10 +22,10 @@ from medmost.sync.matching.find_pair import _is_same_occurrence, is_for_other_pa
 from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.engine.bench import LOST, NUMBER, Bench
 from support.stepped.systems import Behavior
 from support.stepped.users import UNLINKED_PATIENT
 from support.stepped.world import CIPHER
-from unit.sync.test_exchange_rules import LOST, NUMBER, Bench
 
 OTHER_NUMBERS = ("7756410834100001", "7756410834100002")
 

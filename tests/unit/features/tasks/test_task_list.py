@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -11,7 +9,6 @@ import pytest
 from medmost.dispatch import run
 from medmost.domain.errors import Fatal
 from medmost.domain.reasons import UNDER_REVIEW
-from medmost.features.citizen.schemas import DecideReport
 from medmost.features.pairs.schemas import ListCauses, ListPairs, ShowCard
 from medmost.features.patients.schemas import ShowPatient
 from medmost.features.stages.schemas import SetPause
@@ -20,32 +17,16 @@ from medmost.features.status.schemas import ShowCounts
 from medmost.features.tasks.causes import CAUSES
 from medmost.features.tasks.schemas import ListTaskRefs, ListTasks, ShowTask, UpdateTask
 from medmost.server.monitoring_jobs import MetricsRefresher
-from medmost.store.backends.postgresql import PostgresqlDatabase
-from medmost.store.channels import citizen_reports
 from medmost.store.records import pairs
 from medmost.sync.pairs.causes import classify_next_batch
 from medmost.sync.rereads.patient_links import close_link
-from support.console.server import app_of
-from support.memory.app import ManualClock, memory_env
-from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
+from support.memory.clinic import FIRST, SECOND, Clinic
 from support.memory.patients import result
+from support.memory.tasks import NEXT_WEEK, clinic, confirm_report, edit_result
+
+__all__ = ["clinic"]  # fixtures
 
 LAST_HELD_PAIR = "SELECT MAX(pair) FROM pair_cause"
-NEXT_WEEK = "2026-11-25"
-
-
-@pytest.fixture
-async def clinic(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Clinic]:
-    clock, database = ManualClock(), None
-    if getattr(request, "param", "") == "postgresql":
-        database = await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open()
-    async with memory_env(tmp_path, clock=clock, patient_keys=True, database=database) as env:
-        clinic = Clinic(env, clock)
-        clinic.app = app_of(env, tmp_path)
-        for number, person in ((FIRST, ANNA), (SECOND, ZOYA)):
-            await clinic.register(number, person)
-            await clinic.link(number, account=number[-9:])
-        yield clinic
 
 
 async def add_invalid(clinic: Clinic, count: int) -> list[str]:
@@ -55,28 +36,8 @@ async def add_invalid(clinic: Clinic, count: int) -> list[str]:
     return refs
 
 
-async def edit_result(clinic: Clinic, ref: str, **changes: Any) -> None:
-    clinic.clock.at += 60
-    clinic.env.emias.edit("result", ref, **changes)
-    await clinic.sync()
-
-
 async def listed(clinic: Clinic) -> list[tuple[str, int]]:
     return [(task.cause, task.exposed) for task in await run(clinic.app, ListTasks())]
-
-
-async def confirm_report(clinic: Clinic, topic: str, text: str = "") -> None:
-    cipher = clinic.env.context.cipher
-
-    def add(tx: Any) -> int:
-        (row,) = pairs.by_ids(tx, cipher, pairs.latest_ids(tx, "result", 1)).values()
-        about: Any = {"pair": row.pair.id, "link": 1, "kind": "result", "patient": row.patient_index}
-        contents = citizen_reports.ReportContents("1", text)
-        return citizen_reports.add(
-            tx, cipher, contents, topic=citizen_reports.Topic(topic), author="1", at=clinic.clock.at, **about
-        )
-
-    await run(clinic.app, DecideReport(id=await clinic.env.database.write(add), confirmed=True, reply="Да"))
 
 
 @pytest.mark.parametrize("clinic", ["sqlite", "postgresql"], indirect=True)

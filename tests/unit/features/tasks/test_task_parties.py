@@ -33,7 +33,7 @@ from medmost.store.records import pairs
 from support.console.users import add_accounts
 from support.memory.clinic import FIRST, SECOND, Clinic
 from support.memory.patients import result
-from unit.features.tasks.test_task_list import NEXT_WEEK, clinic, confirm_report, edit_result
+from support.memory.tasks import NEXT_WEEK, clinic, confirm_report, edit_result
 
 __all__ = ["clinic"]
 NORTH, SOUTH = "1.2.643.5.1.13.13.12.2.77.1", "1.2.643.5.1.13.13.12.2.77.2"

@@ -30,8 +30,8 @@ from medmost.sync.drift.held_fields import (
 )
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.engine.bench import Bench
 from support.stepped.systems import Behavior
-from unit.sync.test_exchange_rules import Bench
 
 POLICY = (Side.EMIAS, "policy")
 LOST = SchemaChange(what="lost", risk="breaking", field="phone", at="contacts.phone")

@@ -32,10 +32,10 @@ from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.engine.bench import LOST, NUMBER, Bench
 from support.stepped.systems import Behavior
 from support.stepped.users import UNLINKED_PATIENT
 from support.stepped.world import CIPHER
-from unit.sync.test_exchange_rules import LOST, NUMBER, Bench
 
 
 @pytest.fixture

@@ -13,8 +13,8 @@ from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import MIN_SAMPLE_SIZE, ingest_list_page
 from medmost.sync.pairs.context import Context, MappedObservation
+from support.engine.bench import Bench
 from support.stepped.systems import Behavior
-from unit.sync.test_exchange_rules import Bench
 
 COUNT = 200
 

@@ -15,9 +15,9 @@ from medmost.store.transaction import Transaction
 from medmost.sync.matching.reassignment import is_correction, reassign_record
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.engine.bench import Bench
 from support.stepped.systems import Behavior
 from support.stepped.users import PATIENTS
-from unit.sync.test_exchange_rules import Bench
 
 ANNA, BORIS, *_ = PATIENTS
 

@@ -25,8 +25,8 @@ from medmost.sync.rereads.quarantine import (
     release_corrected,
 )
 from medmost.sync.waits.slot_waits import wait_for_slot
+from support.engine.bench import NUMBER, Bench
 from support.stepped.systems import Behavior
-from unit.sync.test_exchange_rules import NUMBER, Bench
 
 
 @pytest.fixture

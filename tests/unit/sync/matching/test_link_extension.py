@@ -32,7 +32,7 @@ from medmost.sync.matching.link_extension import (
 )
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
-from unit.sync.pairs.test_replanning import ANNA, BORIS, example, here, pair, state, work
+from support.engine.pairs import ANNA, BORIS, example, here, pair, state, work
 
 __all__ = ["state", "work"]  # fixtures
 NEW, THIRD = "7748410896000058", "7756410834199999"

@@ -24,7 +24,7 @@ from medmost.sync.matching.patient import (
 )
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from unit.sync.pairs.test_replanning import ANNA, BORIS, example, here, pair, sent, state, synced_pair, work
+from support.engine.pairs import ANNA, BORIS, example, here, pair, sent, state, synced_pair, work
 
 __all__ = ["state", "work"]  # fixtures
 OTHER_PERSON: dict[str, Any] = {

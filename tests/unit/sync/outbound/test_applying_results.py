@@ -33,8 +33,8 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.waits.postpone import pending_parent
 from medmost.systems.contract import Accepted, Unready
+from support.engine.bench import NUMBER, Bench
 from support.stepped.systems import Behavior
-from unit.sync.test_exchange_rules import NUMBER, Bench
 
 
 @pytest.fixture

@@ -33,10 +33,10 @@ from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.console.conflicts import listed_conflicts
+from support.engine.bench import LOST, NUMBER, Bench
 from support.stepped.systems import Behavior
 from support.stepped.users import UNLINKED_PATIENT
 from support.stepped.world import CIPHER
-from unit.sync.test_exchange_rules import LOST, NUMBER, Bench
 
 
 @pytest.fixture

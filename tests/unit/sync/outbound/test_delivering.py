@@ -17,8 +17,8 @@ from medmost.sync.outbound.broker_consumer import ClaimFilter
 from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed
 from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.outbound.send import OutboundRequest, Outcome
+from support.engine.scripted_system import ScriptedSystem, request
 from support.memory.app import mappings, memory_env
-from unit.sync.outbound.test_sending import ScriptedSystem, request
 
 BOOKED = {"status": "booked"}
 CANCELLED = {"status": "cancelled"}

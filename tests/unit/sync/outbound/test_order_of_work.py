@@ -19,13 +19,13 @@ from medmost.sync.outbound.patient_turns import PatientTurns, Turn
 from medmost.sync.outbound.send_slots import RequestQueue
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.waits.postpone import pending_parent
+from support.engine.requests import put_request
 from support.memory import clinic as people
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.backlog import add_history, add_organizations, days_ago, written
 from support.memory.citizen import citizen_pages, session_of
 from support.memory.clinic import FIRST, SECOND, Clinic
 from support.memory.patients import ANNA, BORIS, document, register_patients, result, visit
-from unit.sync.outbound.test_send_slots import put_request
 
 
 @pytest.fixture

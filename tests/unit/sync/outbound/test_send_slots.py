@@ -11,36 +11,11 @@ from medmost.domain.traffic.bulkheads import PREFETCH_PER_SLOT, SLOW_RESPONSE_SE
 from medmost.domain.traffic.priorities import LAST_RANK, Priority, lane_of
 from medmost.mapping import load_mappings
 from medmost.store.records import deliveries
-from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.outbound.send_slots import SendSlots
+from support.engine.requests import put_request
 from support.memory.app import ManualClock, memory_env
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
-
-
-def put_request(pair: int, kind: str = "policy", patient: bytes | None = None) -> OutboundRequest:
-    return OutboundRequest(
-        pair=pair,
-        side=Side.EMIAS,
-        kind=kind,
-        token=pair * 10,
-        lease_until=60.0,
-        op="put",
-        ref=str(pair),
-        doc={},
-        base={},
-        expected=1,
-        key="",
-        origin=None,
-        natural_key=None,
-        unconfirmed=False,
-        read_only=False,
-        is_retry=False,
-        deadline_passed=False,
-        correlation="",
-        first_at=0.0,
-        patient=patient,
-    )
 
 
 def fast_slots(number: int) -> SendSlots:

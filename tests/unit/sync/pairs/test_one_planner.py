@@ -6,7 +6,7 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.features.migration.dry_run import plan_migration
-from unit.sync.pairs.test_retractions import BLOCKS, block
+from support.engine.blocks import BLOCKS, block
 
 
 @pytest.mark.parametrize("cause", BLOCKS)

@@ -11,24 +11,11 @@ from medmost.features.pairs.schemas import ListPairs
 from medmost.features.pairs.service import list_pairs
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.controls import safety_stops, stages
-from medmost.sync.matching.link_checks import report_death
-from medmost.sync.rereads.patient_links import close_link
 from support.corrections import without_correction_mark
+from support.engine.blocks import BLOCKS, block
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA
 from support.memory.faults import rejection
 from support.memory.patients import document, records, result, visit, visits
-
-BLOCKS = ["invalid", "suspended", "revoked"]
-
-
-async def block(clinic, cause):
-    """Block Anna's records. Return the members that make the next version of a result invalid, if any."""
-    env = clinic.env
-    if cause == "suspended":
-        await env.database.write(lambda tx: report_death(tx, env.context, 1))
-    elif cause == "revoked":
-        await env.database.write(lambda tx: close_link(tx, env.context, 1, "citizen"))
-    return {"labRemark": "гемолиз"} if cause == "invalid" else {}
 
 
 async def change_result(clinic, **members):

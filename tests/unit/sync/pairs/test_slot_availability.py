@@ -20,9 +20,9 @@ from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.waits.slot_waits import refresh_affected_slots
+from support.engine.bench import NUMBER, Bench
 from support.stepped.systems import Behavior
 from support.stepped.users import UNLINKED_PATIENT
-from unit.sync.test_exchange_rules import NUMBER, Bench
 
 OTHER = "7756410834100001"
 TAKEN = Refused("MM-SYS-REFUSED", "нет", "no", said="TAKEN", reason="", means="slot_taken")

@@ -15,7 +15,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.waits import postpone
 from medmost.sync.waits.postpone import pending_parent, release_children, wait, wait_with_backoff
-from unit.sync.pairs.test_replanning import half, here, pair, state, synced_pair, work
+from support.engine.pairs import half, here, pair, state, synced_pair, work
 
 __all__ = ["state", "work"]  # fixtures
 

@@ -1,0 +1,12 @@
+"""A lease that never ends."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from medmost.store.leader import Leadership
+
+
+class PermanentLeadership(Leadership):
+    def holds(self, tx: Any) -> bool:
+        return True

@@ -1,0 +1,42 @@
+"""Policies of which only some have an optional field."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from medmost.domain.record import Doc, Side
+from medmost.sync.remapping.mapping_versions import check_mapping_versions
+from support.memory.app import MemoryEnv
+from support.memory.drift import (
+    POLICY,
+)
+
+COUNT, WITH_FIELD = 60, 12
+
+
+async def create_policies_with_field(
+    env: MemoryEnv, field: str, with_field: int = WITH_FIELD, count: int = COUNT
+) -> list[str]:
+    """Create `count` policies, of which `with_field` have the field, and return the EMIAS refs of those."""
+    await check_mapping_versions(env.context, env.database)
+    mapping, refs = env.context.mappings["policy"], []
+    for number in range(count):
+        fields = {**POLICY, "policy_number": f"77564108341{number:05}", "snils": None}
+        if number % (count // with_field):
+            fields[field] = None
+        doc = {
+            name: value
+            for name, value in mapping.write(Side.EMIAS, fields, None).items()
+            if value is not None
+        }
+        refs.append(env.emias.put("policy", doc))
+    await env.synchronize()
+    assert await env.states("policy") == {"level": count}
+    return [ref for number, ref in enumerate(refs) if not number % (count // with_field)]
+
+
+def value(doc: Doc, at: str) -> Any:
+    node: Any = doc
+    for key in at.split("."):
+        node = (node or {}).get(key)
+    return node

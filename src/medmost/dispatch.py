@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator
-from importlib import import_module
 from inspect import iscoroutinefunction, signature
 from types import ModuleType
 from typing import Any, Final, get_type_hints
 
 import msgspec
 
+from medmost import features
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.operations.base import Request, ResponseT, decode
+from medmost.operations.discovery import modules_of
 from medmost.operations.progress import Progress, no_progress
 from medmost.translation import gettext as _
 
@@ -26,58 +27,9 @@ def _operations_of(module: ModuleType) -> Iterator[tuple[type[Request[Any]], Cal
                 yield request, function
 
 
-MODULES: Final = (
-    "acceptance.service",
-    "assignments.service",
-    "audit.finding_values",
-    "audit.service",
-    "booking.service",
-    "safety_stops.service",
-    "bulk.service",
-    "checks.service",
-    "checks.unnoticed",
-    "citizen.reports",
-    "conflicts.restore",
-    "conflicts.service",
-    "connect.service",
-    "failed_deliveries.service",
-    "documents.dictionaries.service",
-    "documents.service",
-    "double_entry.service",
-    "erasure.service",
-    "exports.run_reports",
-    "exports.service",
-    "journal.service",
-    "keys.service",
-    "links.bulk_import",
-    "links.service",
-    "mappings.amendments",
-    "mappings.drift",
-    "mappings.service",
-    "migration.service",
-    "notifications.service",
-    "pairs.clinics",
-    "pairs.invalid_records",
-    "pairs.labels",
-    "pairs.release",
-    "pairs.service",
-    "patients.service",
-    "runs.service",
-    "schedule.service",
-    "stages.channels",
-    "stages.pauses",
-    "stages.service",
-    "database.service",
-    "status.live_counts",
-    "status.service",
-    "status.shift",
-    "tasks.service",
-    "users.service",
-)
-"""The modules under `medmost.features` that contain request handlers."""
 OPERATIONS: Final = {
     request: function
-    for module in (import_module(f"medmost.features.{name}") for name in MODULES)
+    for module in modules_of(features, r"(.+_)?service")
     for request, function in _operations_of(module)
 }
 REQUESTS = {request.operation: request for request in OPERATIONS}

@@ -16,7 +16,7 @@ from medmost.app import App
 from medmost.config.horizons import horizons_of
 from medmost.dispatch import operate
 from medmost.features.keys import rotation
-from medmost.features.pairs.invalid_records import list_causes
+from medmost.features.pairs.invalid_records_service import list_causes
 from medmost.features.pairs.schemas import ListCauses, ListPairs
 from medmost.features.pairs.service import list_pairs
 from medmost.features.patients import store as patient_store

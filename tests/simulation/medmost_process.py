@@ -41,10 +41,10 @@ from medmost.features.conflicts.schemas import ResolveConflict
 from medmost.features.conflicts.service import resolve_conflict
 from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
-from medmost.features.links.bulk_import import add_links
+from medmost.features.links.bulk_import_service import add_links
 from medmost.features.links.row_validation import ConsentRow, read_row
 from medmost.features.links.schemas import ImportLinks
-from medmost.features.mappings.drift import end_drift
+from medmost.features.mappings.drift_service import end_drift
 from medmost.features.mappings.schemas import EndDrift
 from medmost.mapping import load_mappings
 from medmost.queue.embedded import Wakeup

@@ -14,7 +14,7 @@ from medmost.bootstrap import poll_metrics_callback
 from medmost.domain.record import Side
 from medmost.features.patients.coverage import explain_coverage
 from medmost.features.status.conditions import current_conditions, end_outage_from_last_run, save_activity
-from medmost.features.status.live_counts import show_traffic
+from medmost.features.status.live_counts_service import show_traffic
 from medmost.features.status.schemas import ShowTraffic
 from medmost.store.controls import safety_stops, stages
 from medmost.store.history import activity, incidents

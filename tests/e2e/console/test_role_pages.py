@@ -10,7 +10,7 @@ import zipfile
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from medmost.features.citizen import reports
+from medmost.features.citizen import reports_service
 from medmost.features.notifications.state import Event
 from medmost.i18n.journal_entries import record_history
 from medmost.store.channels.citizen_reports import Topic
@@ -100,7 +100,7 @@ async def test_security_officer_follows_an_incident_to_its_record_and_report(tmp
         choice = await clinic.choice(ANNA, FIRST)
         for topic, text in ((Topic.ERROR, "Неверный диагноз"), (Topic.NOT_MINE, "Я не сдавала")):
             await env.backend.database.write(
-                lambda tx, topic=topic, text=text: reports.submit(
+                lambda tx, topic=topic, text=text: reports_service.submit(
                     tx, env.backend.context, choice, author="1", pair=pair, topic=topic, text=text
                 )
             )
@@ -110,7 +110,7 @@ async def test_security_officer_follows_an_incident_to_its_record_and_report(tmp
                 at=datetime.now(UTC) - timedelta(minutes=1),
                 system="",
                 object_kind="result",
-                code=reports.NOT_MINE,
+                code=reports_service.NOT_MINE,
             )
         )
         await env.app.notifier.tick()

@@ -13,7 +13,7 @@ import pytest
 from contract.system_harness import SystemHarness, running
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
-from medmost.features.checks import clinic_api, connectivity, unnoticed
+from medmost.features.checks import clinic_api, connectivity
 from medmost.features.checks.connectivity import ERROR_FINDINGS, check
 from medmost.features.checks.findings import ADVICE, CheckReport
 from medmost.features.checks.schemas import CheckFinding

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from medmost.domain.record import Side
-from medmost.features.links import bulk_import
+from medmost.features.links import bulk_import_service
 from medmost.features.links.schemas import ImportLinks
 from support.memory.clinic import ANNA, FIRST, SECOND, VERA, Clinic
 from support.memory.patients import document
@@ -24,5 +24,7 @@ async def link_all(clinic: Clinic, numbers: list[str]) -> list[tuple[int, str]]:
         {"oid": index, "policy_number": number, "consent": {"text": "да"}}
         for index, number in enumerate(numbers)
     ]
-    linked = await bulk_import.import_links(clinic.app, ImportLinks(rows, again=True), lambda *_: None)
+    linked = await bulk_import_service.import_links(
+        clinic.app, ImportLinks(rows, again=True), lambda *_: None
+    )
     return [(row.row, row.code) for row in linked.refused]

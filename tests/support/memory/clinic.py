@@ -12,7 +12,7 @@ from medmost.features.citizen.policies import PolicyChoice, choices_of
 from medmost.features.links.create import LinkRequest, open_link
 from medmost.features.links.schemas import ConfirmLink
 from medmost.features.links.service import confirm_link
-from medmost.features.pairs.release import release_pair
+from medmost.features.pairs.release_service import release_pair
 from medmost.features.pairs.schemas import ReleasePair
 from medmost.store import erasure
 from medmost.store.controls import stages

@@ -34,11 +34,11 @@ from medmost.features.common.service import (
     resolve_kinds,
 )
 from medmost.features.conflicts import grouping
-from medmost.features.conflicts.restore import restore
+from medmost.features.conflicts.restore_service import restore
 from medmost.features.conflicts.schemas import ResolveAlike, ResolveConflict, RestoreValue
 from medmost.features.conflicts.service import conflict_line, decide, undo, undo_until
 from medmost.features.failed_deliveries.service import retry_or_drop
-from medmost.features.pairs.release import release_pair
+from medmost.features.pairs.release_service import release_pair
 from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES, ReleasePair
 from medmost.features.pairs.service import pair_line
 from medmost.features.safety_stops import service as safety_stops

@@ -10,7 +10,7 @@ from medmost.config.guesses import unconfirmed_error
 from medmost.domain.record import Side
 from medmost.features.checks.findings import FindingsBuilder
 from medmost.features.checks.schemas import CheckFinding
-from medmost.features.checks.unnoticed import check_unnoticed
+from medmost.features.checks.unnoticed_service import check_unnoticed
 from medmost.sync.engine.schedule import FRESHNESS_TARGET_SECONDS
 from medmost.sync.inbound.linked_patients import LinkedPatients
 from medmost.systems.adapter.kind_router import lists_per_patient

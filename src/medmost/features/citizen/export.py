@@ -14,7 +14,7 @@ from medmost.features.citizen import history
 from medmost.features.citizen.history import SentRecord
 from medmost.features.citizen.policies import PolicyChoice
 from medmost.features.citizen.receipts import Receipt
-from medmost.features.citizen.reports import OwnReport
+from medmost.features.citizen.reports_service import OwnReport
 from medmost.features.status.schemas import Status
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow

@@ -25,7 +25,7 @@ from medmost.features.citizen.export import CLINIC_FIELDS, PolicyCopy
 from medmost.features.citizen.history import PolicyHistory, SentRecord
 from medmost.features.citizen.policies import PolicyChoice, can_renew, replaces_representative
 from medmost.features.citizen.receipts import Receipt
-from medmost.features.citizen.reports import OwnReport
+from medmost.features.citizen.reports_service import OwnReport
 from medmost.features.links.consent_terms import SERVICES, Terms, WithdrawalEffects, unnamed_recipients
 from medmost.i18n.labels import CitizenLabel
 from medmost.i18n.names import Lang, Titles, kind_name

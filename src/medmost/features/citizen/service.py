@@ -15,7 +15,7 @@ import structlog
 from medmost import failures
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import BOTH, Side
-from medmost.features.citizen import consent, export, history, reports
+from medmost.features.citizen import consent, export, history, reports_service
 from medmost.features.citizen.choices import POLICY_HELP_LABELS
 from medmost.features.citizen.consent import ConsentDocument
 from medmost.features.citizen.export import PolicyCopy
@@ -27,7 +27,7 @@ from medmost.features.citizen.policies import (
     replaces_representative,
 )
 from medmost.features.citizen.receipts import Receipt, receipts_of
-from medmost.features.citizen.reports import OwnReport
+from medmost.features.citizen.reports_service import OwnReport
 from medmost.features.citizen.sessions import CitizenSession, CitizenSessions
 from medmost.features.links import families
 from medmost.features.links.consent_terms import Terms, consequences_of, store_receipt, unnamed_recipients
@@ -186,7 +186,7 @@ class CitizenService:
     async def reports(self, visit: CitizenSession) -> list[OwnReport]:
         def read(tx: Transaction) -> list[OwnReport]:
             choices = choices_of(tx, self._context, _holders(visit))
-            return reports.own_reports(tx, self._context, _account(visit), _holders(visit), choices)
+            return reports_service.own_reports(tx, self._context, _account(visit), _holders(visit), choices)
 
         return await self._database.read(read)
 
@@ -195,7 +195,7 @@ class CitizenService:
         choice = self._linked(await self.choices(visit), at)
 
         def read(tx: Transaction) -> history.SentRecord:
-            row = reports.reportable_row(tx, self._context, choice, pair, topic)
+            row = reports_service.reportable_row(tx, self._context, choice, pair, topic)
             return history.describe(tx, self._context, [row])[0]
 
         return await self._database.read(read)
@@ -260,11 +260,11 @@ class CitizenService:
         """Report a record and return the report's ID. Raises Refused (see `reports.submit`)."""
         choice = self._linked(await self.choices(visit), at)
         id_ = await self._database.write(
-            lambda tx: reports.submit(
+            lambda tx: reports_service.submit(
                 tx, self._context, choice, author=_account(visit), pair=pair, topic=topic, text=text
             )
         )
-        await reports.make_durable(self._database, self._context, id_)
+        await reports_service.make_durable(self._database, self._context, id_)
         log.info("a citizen reported a record", report=id_, topic=topic.value)
         return id_
 

@@ -27,7 +27,7 @@ from medmost.features.common.service import (
 )
 from medmost.features.conflicts.grouping import annotate_similar
 from medmost.features.conflicts.last_edits import last_edits
-from medmost.features.conflicts.restore import DECIDED, restorable_sides
+from medmost.features.conflicts.restore_service import DECIDED, restorable_sides
 from medmost.features.conflicts.schemas import (
     Conflict,
     ConflictLine,

@@ -9,7 +9,7 @@ from medmost.app import App
 from medmost.domain.record import BOTH
 from medmost.domain.rollout.double_entry import organization
 from medmost.features.common.service import available_fields
-from medmost.features.pairs.clinics import list_clinics
+from medmost.features.pairs.clinics_service import list_clinics
 from medmost.features.pairs.schemas import ListClinics
 from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.i18n.field_errors import invalid_reason

@@ -12,7 +12,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
 from medmost.features.common.service import resolve_kinds
-from medmost.features.mappings.amendments import accept_changes, proposed_mappings
+from medmost.features.mappings.amendments_service import accept_changes, proposed_mappings
 from medmost.features.mappings.diff import count_effects, rule_differences
 from medmost.features.mappings.diff_text import describe_changes, describe_outcome
 from medmost.features.mappings.schemas import (

@@ -7,7 +7,7 @@ import asyncio
 from medmost.app import App
 from medmost.domain.record import Side
 from medmost.features.common.service import resolve_kinds
-from medmost.features.links.bulk_import import link_waiting
+from medmost.features.links.bulk_import_service import link_waiting
 from medmost.features.stages.monitor import TrialMonitor
 from medmost.features.status.collect import current_status
 from medmost.features.status.schemas import ShowStatus, Status, SyncNow, SyncResult

@@ -18,7 +18,7 @@ from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
 from medmost.features.citizen import presenters
 from medmost.features.citizen.history import SentRecord
-from medmost.features.citizen.reports import (
+from medmost.features.citizen.reports_service import (
     MAX_REPORTS,
     NOT_MINE,
     WINDOW_SECONDS,
@@ -30,7 +30,7 @@ from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
 from medmost.features.notifications.rules import NotificationRules
 from medmost.features.notifications.state import Event, NotifierState
-from medmost.features.pairs.release import release_pair
+from medmost.features.pairs.release_service import release_pair
 from medmost.features.pairs.schemas import ReleasePair
 from medmost.features.tasks.schemas import ListTasks
 from medmost.features.tasks.service import list_tasks

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain.record import Side
-from medmost.features.links import bulk_import
+from medmost.features.links import bulk_import_service
 from medmost.store.records import links
 from support.memory.app import ManualClock, memory_env
 from support.memory.bulk_links import link_all, register_many
@@ -62,5 +62,5 @@ async def test_set_based_import_stores_the_same_links(
             return rejected, {link.account: replace(link, id=0) for link in stored}, tables
 
     in_sets = await outcome(tmp_path / "sets")
-    monkeypatch.setattr(bulk_import, "open_first_links", lambda *_: {})
+    monkeypatch.setattr(bulk_import_service, "open_first_links", lambda *_: {})
     assert in_sets == await outcome(tmp_path / "rows")

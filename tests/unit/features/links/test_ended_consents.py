@@ -14,7 +14,7 @@ from medmost.domain.errors import Fatal
 from medmost.features.checks.consents import check_recreated_links
 from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
-from medmost.features.links.bulk_import import import_links, link_waiting
+from medmost.features.links.bulk_import_service import import_links, link_waiting
 from medmost.features.links.consent_file import read_consents
 from medmost.features.links.schemas import ImportLinks, Linked
 from medmost.store.records import links

@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain.errors import Refused
-from medmost.features.links.bulk_import import import_links
+from medmost.features.links.bulk_import_service import import_links
 from medmost.features.links.consent_file import read_consents
 from medmost.features.links.consent_wording import count_statuses
 from medmost.features.links.row_dates import consent_in_effect

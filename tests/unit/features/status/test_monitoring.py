@@ -11,7 +11,7 @@ import pytest
 
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
-from medmost.features.status.live_counts import quantile
+from medmost.features.status.live_counts_service import quantile
 from medmost.i18n.journal_entries import record_history
 from medmost.store.history import journal, throughput
 from medmost.store.history.throughput import (

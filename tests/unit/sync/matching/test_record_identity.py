@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain.record import Doc, Side
-from medmost.features.pairs.release import release_pair
+from medmost.features.pairs.release_service import release_pair
 from medmost.features.pairs.schemas import ReleasePair
 from medmost.store import erasure
 from medmost.store.records import links, pairs

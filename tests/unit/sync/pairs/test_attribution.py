@@ -11,7 +11,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.identity import Person
 from medmost.domain.record import Side
 from medmost.domain.states import Hold
-from medmost.features.pairs.release import release_pair, show_identity
+from medmost.features.pairs.release_service import release_pair, show_identity
 from medmost.features.pairs.schemas import ListPairs, ReleasePair, ShowIdentity
 from medmost.features.pairs.service import list_pairs
 from medmost.store.records import links, number_assignments

@@ -14,7 +14,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.pairs.release import release_pair
+from medmost.features.pairs.release_service import release_pair
 from medmost.features.pairs.schemas import ListPairs, ReleasePair
 from medmost.features.pairs.service import list_pairs
 from medmost.store.leader import SoleProcess

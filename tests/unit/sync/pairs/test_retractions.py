@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from medmost.domain.record import BOTH, Side
-from medmost.features.citizen import history, reports
+from medmost.features.citizen import history, reports_service
 from medmost.features.citizen.schemas import DecideReport
 from medmost.features.pairs.schemas import ListPairs
 from medmost.features.pairs.service import list_pairs
@@ -127,12 +127,14 @@ async def test_confirmed_strangers_record_is_removed_and_returns_if_that_was_a_m
     env, choice = clinic.env, await clinic.choice(ANNA, FIRST)
     (line,) = await list_pairs(clinic.app, ListPairs(kind="result", state="level"))
     id_ = await env.database.write(
-        lambda tx: reports.submit(
+        lambda tx: reports_service.submit(
             tx, env.context, choice, author="1", pair=line.pair, topic=Topic.NOT_MINE, text=""
         )
     )
     for confirmed in (True, False):
-        await reports.decide_report(clinic.app, DecideReport(id=id_, confirmed=confirmed, reply="ответ"))
+        await reports_service.decide_report(
+            clinic.app, DecideReport(id=id_, confirmed=confirmed, reply="ответ")
+        )
         assert clinic.has_sent("old") is not confirmed
 
 

@@ -14,7 +14,7 @@ from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.common.service import append_journal_entry, deliver, resolve_kinds
-from medmost.features.mappings.drift import end_drift
+from medmost.features.mappings.drift_service import end_drift
 from medmost.features.mappings.schemas import AmendMapping, Applied, ApplyMappings, EndDrift, RejectMapping
 from medmost.mapping.amendments import Amendment, amended
 from medmost.mapping.compiler import KindMapping

@@ -48,6 +48,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.schema.tables import metadata
 from medmost.store.transaction import Rows, Transaction
 from support.databases import FreshDatabase
+from support.stored_links import all_links
 
 CIPHER = Cipher(bytes(range(32)))
 TABLES = sorted(table.name for table in metadata.sorted_tables)
@@ -786,7 +787,7 @@ async def test_pairs_without_body_are_found_by_state(state: Database) -> None:
 
     def save_link(tx: Transaction) -> None:
         tx.execute("UPDATE pair SET state = 'no_consent' WHERE id = 3")
-        links.save(tx, CIPHER, links.list_all(tx, CIPHER))
+        links.save(tx, CIPHER, all_links(tx, CIPHER))
 
     await state.write(save_link)  # for example, a suspension has ended
     assert await state.read(pairs.ids_unread) == [1, 3]

@@ -75,6 +75,7 @@ from simulation.system_model import EPOCH
 from simulation.transport import SimTransport
 from support.console.conflicts import listed_conflicts
 from support.decrypted_state import decrypted_bodies
+from support.stored_links import all_links
 from support.unexpected import raise_unexpected_errors
 
 if TYPE_CHECKING:
@@ -340,7 +341,7 @@ class Process:
             self.simulation.log.unlinked(patient, self.simulation.loop.now)
 
         async def run() -> None:
-            for link in await self.database.read(lambda tx: links.list_all(tx, CIPHER)):
+            for link in await self.database.read(lambda tx: all_links(tx, CIPHER)):
                 if link.policy_number == patient and link.state == "active":
                     await self.database.write(lambda tx, id_=link.id: close(tx, id_))  # type: ignore[misc]  # default argument
                     await self._repeat_import([link])

@@ -20,7 +20,6 @@ from medmost.features.audit.repair import repair
 from medmost.features.audit.schemas import AuditFinding
 from medmost.features.conflicts.schemas import ShowConflict
 from medmost.features.conflicts.service import show_conflict
-from medmost.store.records import links
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.engine.recovery import check_for_rollback, withdraw_durably
 from simulation.documents import BOTH, DOCTORS, STATES, STATUS, new_document, slot_of, status_of
@@ -37,6 +36,7 @@ from simulation.medmost_process import CIPHER, Process, dump_state
 from simulation.restore_oracle import RestoreLog
 from simulation.runner import Plan, Simulation
 from simulation.system_model import Doc, StoredRecord, SystemModel
+from support.stored_links import all_links
 
 FAULTS = {
     *CALL_FAULTS,
@@ -74,7 +74,7 @@ class RecoveringProcess(Process):
 
     def withdraw(self, patient: str) -> None:
         async def run() -> None:
-            for link in await self.database.read(lambda tx: links.list_all(tx, CIPHER)):
+            for link in await self.database.read(lambda tx: all_links(tx, CIPHER)):
                 if link.policy_number == patient and await withdraw_durably(
                     self.context, self.database, link.id, "citizen"
                 ):

@@ -12,8 +12,6 @@ key rotation, it is also encrypted as a single AES block and followed by one mor
 
 from __future__ import annotations
 
-import base64
-import binascii
 import hmac
 import os
 import threading
@@ -142,24 +140,6 @@ class Cipher:
         self.last_decrypted: tuple[bytes, DataKeys] | None = None  # saves calls to the key service
         self.nonce = nonce
         self._keys = _Keys(DataKeys(master), 0)
-
-    @classmethod
-    def from_text(cls, text: str) -> Cipher:
-        """Create a cipher from a key in the format that `medmost init` writes: 32 bytes in base64.
-
-        Raises:
-            Fatal: The text is not a valid key.
-        """
-        try:
-            master = base64.b64decode(text.strip(), validate=True)
-        except binascii.Error:
-            master = b""
-        if len(master) != 32:
-            raise Fatal(
-                "MM-KEY-FORMAT",
-                _("the encryption key must be 32 bytes in base64: create one with medmost init"),
-            )
-        return cls(master)
 
     @classmethod
     def with_master_key(cls, master_key: MasterKey) -> Cipher:

@@ -19,13 +19,13 @@ from medmost.features.documents.schemas import CheckDocuments
 from medmost.features.documents.service import check_documents
 from medmost.store.channels import documents
 from medmost.store.controls import stages
-from medmost.store.records import links
 from medmost.store.settings import set_setting
 from medmost.sync.rereads.patient_links import close_link
 from medmost.systems.signing.signer import make_signer
 from support.console.server import Client, console_env
 from support.documents.waiting import DOCTOR, waiting_document
 from support.signing_keys import ecdsa_files
+from support.stored_links import all_links
 
 
 async def upload_signature(client: Client, id_: int, signature: bytes) -> tuple[int, str]:
@@ -71,7 +71,7 @@ async def test_withdrawn_consent_blocks_access_to_registered_file(tmp_path: Path
 
         await env.backend.database.write(register)
         assert (await client.request("GET", f"/documents/{id_}/file"))[0] == 200
-        (link,) = await env.backend.database.read(lambda tx: links.list_all(tx, cipher))
+        (link,) = await env.backend.database.read(lambda tx: all_links(tx, cipher))
         await env.backend.database.write(lambda tx: close_link(tx, env.backend.context, link.id, "anna"))
         for address in (f"/documents/{id_}/file", f"/api/v1/documents/{id_}"):
             status, response = await client.request("GET", address)

@@ -23,7 +23,7 @@ import structlog
 
 from medmost.domain.record import Side
 from medmost.features.documents.remd.client import load_error_actions
-from medmost.store.records import links, pairs
+from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -33,6 +33,7 @@ from support.documents.clinic import clinic, deliver, record, sign_all
 from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv, mappings
 from support.memory.visits import ANNA
+from support.stored_links import all_links
 
 LINKED, WITHDRAWN, UNLINKED = ANNA, "7756410834100002", "7756410834100003"
 FAULT_PROBABILITY = 0.2
@@ -130,7 +131,7 @@ class _Patients:
 
     async def withdraw(self, env: MemoryEnv) -> None:
         def close(tx: Transaction) -> None:
-            for link in links.list_all(tx, env.context.cipher):
+            for link in all_links(tx, env.context.cipher):
                 if link.policy_number == WITHDRAWN:
                     close_link(tx, env.context, link.id, "anna")
 

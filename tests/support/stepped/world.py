@@ -54,6 +54,7 @@ from support.stepped.users import (
     casefolded,
     synced_fields,
 )
+from support.stored_links import all_links
 
 MAPPINGS = {name: mapping for name, mapping in load_mappings().items() if name in KINDS}
 CIPHER = Cipher(bytes(range(32)))
@@ -269,7 +270,7 @@ class World:
             )
 
     def unlink(self, patient: str) -> None:
-        listed = self.database.read_sync(lambda tx: links.list_all(tx, CIPHER))
+        listed = self.database.read_sync(lambda tx: all_links(tx, CIPHER))
         for link in listed:
             if link.policy_number == patient and link.state == "active":
                 self.database.write_sync(lambda tx, id_=link.id: close_link(tx, self.context, id_, "test"))

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import base64
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -108,16 +106,3 @@ def test_origin_id_cannot_be_forged() -> None:
 @given(st.text(max_size=40))
 def test_arbitrary_text_is_not_an_origin_id(text: str) -> None:
     assert CIPHER.parse_origin_id(text) is None
-
-
-def test_key_must_be_32_bytes_in_base64() -> None:
-    cipher = Cipher.from_text(base64.b64encode(bytes(range(32))).decode() + "\n")
-    assert cipher.blind("x", "y") == CIPHER.blind("x", "y")
-    for invalid in (
-        "",
-        "short",
-        base64.b64encode(bytes(31)).decode(),
-        base64.b64encode(bytes(33)).decode(),
-        "!" * 44,
-    ):
-        assert error_code(Cipher.from_text, invalid) == "MM-KEY-FORMAT"

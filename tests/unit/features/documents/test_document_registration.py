@@ -16,7 +16,7 @@ from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.documents.remd.blocked_organizations import active_blocks, block_organization
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
-from medmost.store.records import links, pairs
+from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -34,6 +34,7 @@ from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv
 from support.memory.visits import ANNA
 from support.signing_keys import ecdsa_files
+from support.stored_links import all_links
 
 RESULT_TIMEOUT_SECONDS = 21_600.0
 
@@ -196,7 +197,7 @@ async def test_file_is_withheld_after_consent_is_withdrawn(tmp_path: Path) -> No
         env.emias.put("result", record("result"))
         await deliver(env)
         await sign_all(env, tmp_path)
-        (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+        (link,) = await env.database.read(lambda tx: all_links(tx, env.context.cipher))
         await env.database.write(lambda tx: close_link(tx, env.context, link.id, "anna"))
         await register.work()
         assert register.registered == {}
@@ -216,7 +217,7 @@ async def test_registered_document_is_never_sent_after_consent_is_withdrawn(tmp_
         patient = organization_and_patient(document.contents.file)[1]
         channel: Any = env.engine.deliverers[Side.GOSUSLUGI].system
         assert await register.file(document.uid) == document.contents.file
-        (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+        (link,) = await env.database.read(lambda tx: all_links(tx, env.context.cipher))
         await env.database.write(lambda tx: close_link(tx, env.context, link.id, "anna"))
         assert await env.database.read(documents.count_withheld) == 1
 

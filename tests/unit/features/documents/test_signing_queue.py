@@ -15,13 +15,14 @@ from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.features.documents.drafts import KINDS_OF_DOCUMENTS, DraftBuilder
 from medmost.features.documents.signatures import validate_signature
 from medmost.store.channels import documents
-from medmost.store.records import deliveries, links
+from medmost.store.records import deliveries
 from medmost.sync.rereads.patient_links import close_link
 from medmost.systems.signing.signer import make_signer
 from support.documents.clinic import DOCTOR, clinic, deliver, record, sign, signature, waiting
 from support.documents.samples import EDITIONS, samples
 from support.memory.app import ManualClock
 from support.signing_keys import ecdsa_files
+from support.stored_links import all_links
 
 
 async def test_document_waits_indefinitely_for_the_doctors_signature(tmp_path: Path) -> None:
@@ -171,7 +172,7 @@ async def test_withdrawing_consent_deletes_the_document(tmp_path: Path) -> None:
         env.emias.put("result", record("result"))
         await deliver(env)
         assert len(await waiting(env)) == 1
-        (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+        (link,) = await env.database.read(lambda tx: all_links(tx, env.context.cipher))
         await env.database.write(lambda tx: close_link(tx, env.context, link.id, "anna"))
         assert await env.database.read(documents.count) == {}
 

@@ -30,6 +30,7 @@ from support.console.conflicts import listed_conflicts
 from support.decrypted_state import decrypted_bodies, traces_after_erasure
 from support.memory.app import MASTER_KEY, MemoryEnv, mappings, memory_env
 from support.memory.erasure import ANNA, BORIS, NAMES, RENUMBERED, SNILS, policy, populate_patients, result
+from support.stored_links import all_links
 
 OPERATOR = "ГБУЗ «Поликлиника 1», Москва, Лесная 5"
 
@@ -174,7 +175,7 @@ async def test_old_backups_do_not_restore_an_erased_patient(tmp_path: Path) -> N
     assert readable_patients(tmp_path / "copy.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
     restore(tmp_path, "copy.db")
     async with memory_env(tmp_path, patient_keys=True, systems=systems) as env:
-        (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+        (link,) = await env.database.read(lambda tx: all_links(tx, env.context.cipher))
         assert link.policy_number == BORIS
     assert readable_patients(tmp_path / "state.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
     async with memory_env(tmp_path, patient_keys=True, systems=systems) as env:

@@ -30,6 +30,7 @@ from medmost.sync.rereads.patient_links import close_link
 from support.databases import FreshDatabase
 from support.fakes.ferzl import Register, person
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
+from support.stored_links import all_links
 
 ANNA, BORIS, NEW = "7756410834123459", "7752410895000045", "7756410834100001"
 CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
@@ -498,5 +499,5 @@ async def test_a_death_in_the_register_suspends_the_link(tmp_path: Path) -> None
     async with clinic(tmp_path, ANNA) as env:
         env.register.responses[ANNA] = RegisteredPerson(deceased=True)
         await env.run_checks()
-        (link,) = await env.backend.database.read(lambda tx: links.list_all(tx, env.backend.context.cipher))
+        (link,) = await env.backend.database.read(lambda tx: all_links(tx, env.backend.context.cipher))
         assert link.suspension == "deceased"

@@ -34,6 +34,7 @@ from medmost.sync.rereads.patient_links import close_link
 from support.console.conflicts import listed_conflicts
 from support.memory.app import MASTER_KEY, MemoryEnv, mappings, memory_env
 from support.memory.citizen import citizen_pages, session_of
+from support.stored_links import all_links
 
 ANNA, BORIS, CLARA = "7756410834123459", "7752410895000045", "7748410896000058"
 PATIENTS: dict[str, dict[str, Any]] = {
@@ -161,7 +162,7 @@ def snapshot(tx: Any, cipher: Cipher) -> dict[str, Any]:
         "groups": {number: len(patients.group(tx, index)) for number, index in indexes.items()},
         "keys": pairs.ids_by_keys(tx, "result", [cipher.blind("key result", "d-1")]).popitem()[1],
         "snils": patients.with_snils(tx, cipher, str(PATIENTS[ANNA]["snils"])),
-        "links": links.list_all(tx, cipher),
+        "links": all_links(tx, cipher),
         "reports": citizen_reports.of_author(tx, cipher, f"oid-{BORIS}")[0].contents,
         "accounts": len(links.of_accounts(tx, cipher, [f"oid-{ANNA}"])),
         "conflicts": [(conflict.gosuslugi, conflict.emias) for conflict in listed_conflicts(tx, cipher)],

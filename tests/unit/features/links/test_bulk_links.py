@@ -10,11 +10,11 @@ from msgspec.structs import replace
 
 from medmost.domain.record import Side
 from medmost.features.links import bulk_import_service
-from medmost.store.records import links
 from support.memory.app import ManualClock, memory_env
 from support.memory.bulk_links import link_all, register_many
 from support.memory.clinic import FIRST, SECOND, THIRD, ZOYA, Clinic
 from support.memory.patients import result, results
+from support.stored_links import all_links
 
 
 @pytest.mark.parametrize("count", [20, 200])
@@ -47,7 +47,7 @@ async def test_set_based_import_stores_the_same_links(
             for number in (THIRD, "200000000"):  # two policies of one person
                 await clinic.register(number, ZOYA)
             rejected = await link_all(clinic, [*numbers, numbers[3], FIRST, SECOND, THIRD, "200000000"])
-            stored = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+            stored = await env.database.read(lambda tx: all_links(tx, env.context.cipher))
             tables = await env.database.read(
                 lambda tx: [
                     sorted(tx.execute(query))

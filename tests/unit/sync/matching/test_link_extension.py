@@ -33,6 +33,7 @@ from medmost.sync.matching.link_extension import (
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 from support.engine.pairs import ANNA, BORIS, example, here, pair, state, work
+from support.stored_links import all_links
 
 __all__ = ["state", "work"]  # fixtures
 NEW, THIRD = "7748410896000058", "7756410834199999"
@@ -432,7 +433,7 @@ def test_patient_lookup_uses_index(work: UnitOfWork, lookup: Any) -> None:
 # ---------------------------------------------------------------- the person who consented
 def change_link(work: UnitOfWork, **changes: Any) -> int:
     """Change attributes of the only link, and return its ID."""
-    (stored,) = links.list_all(work.tx, work.context.cipher)
+    (stored,) = all_links(work.tx, work.context.cipher)
     links.save(work.tx, work.context.cipher, [msgspec.structs.replace(stored, **changes)])
     return stored.id
 
@@ -456,7 +457,7 @@ def test_confirmed_holder_is_stored_in_the_link(work: UnitOfWork) -> None:
     own = UnitOfWork(work.tx, work.context, "test")
     own.load([old, new])
     link_extension._extend_confirmed(own, own.rows[new], own.rows[old])
-    (stored,) = links.list_all(work.tx, work.context.cipher)
+    (stored,) = all_links(work.tx, work.context.cipher)
     assert stored.confirmed[new].last_name == SURNAME["last_name"]
 
 

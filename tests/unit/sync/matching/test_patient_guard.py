@@ -25,6 +25,7 @@ from medmost.sync.matching.patient import (
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.engine.pairs import ANNA, BORIS, example, here, pair, sent, state, synced_pair, work
+from support.stored_links import all_links
 
 __all__ = ["state", "work"]  # fixtures
 OTHER_PERSON: dict[str, Any] = {
@@ -300,7 +301,7 @@ def test_series_of_small_edits_is_reported_once_it_replaces_the_consenter(
 ) -> None:
     edits = {name: OTHER_PERSON[name] for name in earlier_edits}
     row = synced_pair(work, **edits)
-    (link,) = links.list_all(work.tx, work.context.cipher)
+    (link,) = all_links(work.tx, work.context.cipher)
     confirmations = {row.pair.id: person_of(example("policy", **edits))} if confirmed else {}
     link = msgspec.structs.replace(link, holder=person_of(example("policy")), confirmed=confirmations)
     links.save(work.tx, work.context.cipher, [link])

@@ -15,7 +15,7 @@ from medmost.features.audit.repair import release_quarantined
 from medmost.mapping import load_mappings
 from medmost.store.controls import stages
 from medmost.store.history import events as event_log
-from medmost.store.records import links, pairs
+from medmost.store.records import pairs
 from medmost.sync.inbound import ingest
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.webhooks import Receiver
@@ -24,6 +24,7 @@ from medmost.sync.rereads.patient_links import close_link, read_pending_records
 from support.console.conflicts import listed_conflicts
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.patients import visits
+from support.stored_links import all_links
 
 MAPPINGS = load_mappings()
 ANNA, BORIS = "7756410834123459", "7752410895000045"
@@ -150,7 +151,7 @@ async def test_wrong_copy_is_deleted_regardless_of_links(
         await env.synchronize()
         assert patients(env, Side.GOSUSLUGI, "result") == [ANNA]
         if ANNA not in linked:
-            (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+            (link,) = await env.database.read(lambda tx: all_links(tx, env.context.cipher))
             assert await env.database.write(lambda tx: close_link(tx, env.context, link.id, "anna"))
         await env.link(*(number for number in linked if number != ANNA))
         env.emias.edit("result", ref, policyNumber=BORIS)

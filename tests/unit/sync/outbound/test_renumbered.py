@@ -9,10 +9,10 @@ import pytest
 
 from medmost.domain.record import BOTH, Side
 from medmost.features.audit.compare import audit
-from medmost.store.records import links
 from medmost.sync.rereads.patient_links import close_link
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.visits import ANNA, register_anna, visit
+from support.stored_links import all_links
 
 SECOND, THIRD = "7752410895000045", "7756410834123459"
 NUMBER = {Side.GOSUSLUGI: "Номер полиса", Side.EMIAS: "policyNumber"}
@@ -70,7 +70,7 @@ async def test_new_record_under_the_old_number_is_created(env: MemoryEnv) -> Non
 
 async def test_two_numbers_are_no_conflict_after_linking_again(env: MemoryEnv) -> None:
     await edit(env, Side.EMIAS, "visit", roomNumber="1")
-    (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+    (link,) = await env.database.read(lambda tx: all_links(tx, env.context.cipher))
     await env.database.write(lambda tx: close_link(tx, env.context, link.id, "test"))
     await env.link(ANNA)
     await env.synchronize()

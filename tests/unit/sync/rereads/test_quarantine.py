@@ -21,6 +21,7 @@ from medmost.systems.contract import Write
 from support.console.conflicts import listed_conflicts
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.visits import visit
+from support.stored_links import all_links
 
 MAPPINGS = load_mappings()
 ANNA, BORIS, CLARA = "7756410834123459", "7752410895000045", "7748410896000058"
@@ -350,7 +351,7 @@ async def test_new_number_stays_with_same_person(tmp_path: Path) -> None:
         await env.synchronize()
         assert await env.states("result") == {"level": 2}
         assert bodies(env, Side.GOSUSLUGI, "result").count(CLARA) == 2
-        (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+        (link,) = await env.database.read(lambda tx: all_links(tx, env.context.cipher))
         assert await env.database.write(lambda tx: close_link(tx, env.context, link.id, "anna"))
         assert await env.states("result") == {"no_consent": 2}
 

@@ -29,14 +29,13 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-import clusters
-import servers
-from fhir_servers import build_hapi, build_medplum
-from launching import ROOT, Entry, ServiceError, is_ready
-from processes import end
-from vault_server import fetch_vault
+from servers import clusters, single_nodes
+from servers.background import end
+from servers.fhir import build_hapi, build_medplum
+from servers.startup import ROOT, Entry, ServiceError, is_ready
+from servers.vault import fetch_vault
 
-STARTS = {**servers.STARTS, **clusters.STARTS}
+STARTS = {**single_nodes.STARTS, **clusters.STARTS}
 NAMES = tuple(STARTS)
 USUAL = ("postgresql", "rabbitmq", "kafka")
 State = dict[str, Entry]
@@ -106,7 +105,7 @@ def restart_services(folder: Path, names: list[str]) -> None:
         for name in names:
             service, __, number = name.partition(".")
             for entry in _nodes(state[service], number):
-                servers.restart(entry.get("name", service), folder, entry)
+                single_nodes.restart(entry.get("name", service), folder, entry)
 
 
 def _nodes(entry: Entry, number: str) -> list[Entry]:

@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import Any
 
 import certificates
-import deployed
-import fhir_servers
-import vault_server
-from launching import (
+
+from servers import deployed, fhir, vault
+from servers.background import children, end, launch
+from servers.startup import (
     ROOT,
     START_SECONDS,
     Entry,
@@ -32,9 +32,8 @@ from launching import (
     unprivileged,
     wait,
 )
-from processes import children, end, launch
 
-KAFKA_POM = ROOT / "tools" / "kafka" / "pom.xml"
+KAFKA_POM = ROOT / "tools" / "servers" / "kafka" / "pom.xml"
 USER = "medmost"
 
 
@@ -243,9 +242,9 @@ def _postgresql_is_ready(entry: Entry) -> bool:
 API_VERSIONS_REQUEST = struct.pack(">ihhih", 10, 18, 0, 7, -1)
 """A Kafka ApiVersions request: version 0, correlation ID 7, no client ID."""
 HEALTH_CHECKS: Mapping[str, Callable[[Entry], bool]] = {
-    "vault": vault_server.is_responding,
+    "vault": vault.is_responding,
     **deployed.HEALTH_CHECKS,
-    **dict.fromkeys(fhir_servers.STARTS, fhir_servers.is_responding),
+    **dict.fromkeys(fhir.STARTS, fhir.is_responding),
     "postgresql": _postgresql_is_ready,
     "rabbitmq": lambda entry: (first_response(entry["port"], b"AMQP\x00\x00\x09\x01") or b"")[:1] == b"\x01",
     "kafka": lambda entry: (
@@ -256,8 +255,8 @@ STARTS: Mapping[str, Callable[[Path, Entry], None]] = {
     "postgresql": _start_postgresql,
     "rabbitmq": _start_rabbitmq,
     "kafka": _start_kafka,
-    "vault": vault_server.start_vault,
-    **fhir_servers.STARTS,
+    "vault": vault.start_vault,
+    **fhir.STARTS,
     **deployed.STARTS,
 }
 
@@ -275,4 +274,4 @@ def restart(name: str, folder: Path, entry: Entry) -> None:
     options = dict(entry["again"])
     serve(entry, options.pop("command"), Path(options.pop("log")), **options)
     health_check = HEALTH_CHECKS[entry.get("broker", name)]
-    wait(name, folder, entry, health_check, fhir_servers.START_SECONDS.get(name, START_SECONDS))
+    wait(name, folder, entry, health_check, fhir.START_SECONDS.get(name, START_SECONDS))

@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from launching import (
+from servers.startup import (
     FETCH_SECONDS,
     ROOT,
     Entry,
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 BUILT = ROOT / ".services"
-HAPI, MEDPLUM = ROOT / "tools" / "hapi", ROOT / "tools" / "medplum"
+HAPI, MEDPLUM = ROOT / "tools" / "servers" / "hapi", ROOT / "tools" / "servers" / "medplum"
 START_SECONDS = {"hapi": 600.0, "hapi_on_disk": 600.0}
 """HAPI takes 45 seconds to start on an idle core, and longer while tests are running."""
 MIN_NODE_VERSION = 20

@@ -9,8 +9,8 @@ import uuid
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from launching import Entry, execute, free_port, make_home, program_path, serve, unprivileged, wait
-from servers import HEALTH_CHECKS, USER, kafka_java, start_epmd
+from servers.single_nodes import HEALTH_CHECKS, USER, kafka_java, start_epmd
+from servers.startup import Entry, execute, free_port, make_home, program_path, serve, unprivileged, wait
 
 NODES = 3
 

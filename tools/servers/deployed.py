@@ -8,7 +8,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 import certificates
-from launching import (
+
+from servers.startup import (
     ROOT,
     Entry,
     ServiceError,

@@ -14,9 +14,10 @@ from pathlib import Path
 from typing import Any
 
 import ports
-from processes import is_running, launch
 
-ROOT = Path(__file__).resolve().parent.parent
+from servers.background import is_running, launch
+
+ROOT = Path(__file__).resolve().parents[2]
 START_SECONDS, FETCH_SECONDS = 90.0, 600.0
 Entry = dict[str, Any]
 """The recorded state of one service: its `url`, `port`, `home` directory and `processes`."""

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- HAPI's JPA server for tools/fhir_servers.py. Maven only fetches the dependencies. -->
+<!-- HAPI's JPA server for tools/servers/fhir.py. Maven only fetches the dependencies. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>medmost</groupId>

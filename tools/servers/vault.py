@@ -12,7 +12,18 @@ from pathlib import Path
 from typing import Any
 
 import certificates
-from launching import FETCH_SECONDS, ROOT, Entry, ServiceError, execute, free_port, make_home, serve, wait
+
+from servers.startup import (
+    FETCH_SECONDS,
+    ROOT,
+    Entry,
+    ServiceError,
+    execute,
+    free_port,
+    make_home,
+    serve,
+    wait,
+)
 
 VERSION = "2.0.1"
 BUILT = ROOT / ".services"

@@ -78,10 +78,12 @@ def measure(pairs: int, seed: int, memory: int) -> Result:
         comparison = SqlComparison(database, Digester(KIND))
         fill(database, comparison, pairs, seed, differences)
         comparison.end_adding()
-        started, cpu_started = time.perf_counter(), time.process_time()
+        started = time.perf_counter()
+        cpu_started = time.process_time()
         comparison.classify()
         found = {classify(finding, differences) for batch in comparison.mismatches() for finding in batch}
-        seconds, cpu_seconds = time.perf_counter() - started, time.process_time() - cpu_started
+        seconds = time.perf_counter() - started
+        cpu_seconds = time.process_time() - cpu_started
         peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
         started = time.perf_counter()
         table = comparison.seen_table
@@ -134,7 +136,8 @@ def fill(
 ) -> None:
     """Insert the rows that reading both sets would produce, with the digests of their values."""
     database.run("CREATE TEMP TABLE planted (i BIGINT, what VARCHAR, field VARCHAR)")
-    numbers, details = list(differences), list(differences.values())
+    numbers = list(differences)
+    details = list(differences.values())
     database.run(
         "INSERT INTO planted SELECT unnest($1::BIGINT[]), unnest($2::VARCHAR[]), unnest($3::VARCHAR[])",
         [numbers, [category for category, _ in details], [field for _, field in details]],

@@ -31,7 +31,8 @@ class BarePage:
     """
 
     def __init__(self, url: str, context: Context) -> None:
-        self._connection, self._context = psycopg.connect(url, autocommit=True), context
+        self._connection = psycopg.connect(url, autocommit=True)
+        self._context = context
         self._dictionary = dictionaries_of(context.mappings["policy"])[1]
         self._round = 0
 
@@ -47,7 +48,8 @@ class BarePage:
         If `rows_alone` is true, nothing is mapped or decrypted, and the rows are written back unchanged.
         """
         self._round += 1
-        ids, entry = list(observations), "x" * 40 * len(observations)
+        ids = list(observations)
+        entry = "x" * 40 * len(observations)
         started = time.perf_counter()
         read = self._context.mappings["policy"].read
         fields = (
@@ -104,8 +106,11 @@ class BarePage:
 
         The changed body is encrypted again. The other body is None, so the upsert retains its stored value.
         """
-        updated, cipher, now = list(row), self._context.cipher, time.time()
-        id_, patient = row[COLUMN_INDEX["id"]], row[COLUMN_INDEX["patient_index"]]
+        updated = list(row)
+        cipher = self._context.cipher
+        now = time.time()
+        id_ = row[COLUMN_INDEX["id"]]
+        patient = row[COLUMN_INDEX["patient_index"]]
         g, e = (
             unpack_side(expand(self._connection, cipher, cipher.decrypt(f"pair.{side}", id_, patient, body)))
             for side, body in zip(
@@ -144,10 +149,8 @@ TABLES = ("pair", "delivery", "journal", "journal_pair")
 
 def _upsert_sql(table: str) -> str:
     definition = metadata.tables[table]
-    names, keys = (
-        [column.name for column in definition.columns],
-        [column.name for column in definition.primary_key],
-    )
+    names = [column.name for column in definition.columns]
+    keys = [column.name for column in definition.primary_key]
     arrays = ", ".join(f"%b::{array_type}[]" for array_type in array_types(table, names))
     body_expressions = {
         name: f"COALESCE(excluded.{name}, bare_{table}.{name})" for name in names if name.endswith("_body")

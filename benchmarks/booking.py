@@ -35,7 +35,9 @@ from medmost.sync.pairs.context import Context
 from medmost.systems.settings import FerSettings
 from medmost.systems.soap.envelope import IncomingCall, Templates, build_envelope
 
-SLOTS_PER_SCHEDULE, SCHEDULES_PER_CLINIC, CALLS = 280, 10, 300
+SLOTS_PER_SCHEDULE = 280
+SCHEDULES_PER_CLINIC = 10
+CALLS = 300
 """Slots per schedule (two weeks), schedules per clinic, and requests per benchmark."""
 POLICY = "7756410834100001"
 
@@ -92,10 +94,8 @@ async def _fill(context: Context, database: SqliteDatabase, slots: int) -> list[
     records_by_kind: dict[str, list[Fields]] = {"organization": [], "schedule": [], "slot": [], "policy": []}
     doctors = []
     for number in range(-(-slots // SLOTS_PER_SCHEDULE)):
-        clinic, snils = (
-            f"1.2.643.5.1.13.13.12.2.77.{10_000 + number // SCHEDULES_PER_CLINIC}",
-            _snils(100_000_000 + number),
-        )
+        clinic = f"1.2.643.5.1.13.13.12.2.77.{10_000 + number // SCHEDULES_PER_CLINIC}"
+        snils = _snils(100_000_000 + number)
         if not number % SCHEDULES_PER_CLINIC:
             records_by_kind["organization"].append({"oid": clinic, "parent_oid": None})
         schedule = {"schedule_id": f"sch-{number}", "doctor_snils": snils, "organization_oid": clinic}
@@ -138,13 +138,15 @@ async def _median_latency(
     name: str, endpoint: FerEndpoint, doctors: Sequence[tuple[str, str]], calls: int
 ) -> Row:
     """Return the median latency of a request, after one warm-up request."""
-    rng, samples = Random(1), []
+    rng = Random(1)
+    samples = []
     for attempt in range(calls + 1):
         clinic, snils = rng.choice(doctors)
         fields = f"<MO_OID>{clinic}</MO_OID>"
         method = "GetMOResourceInfo"
         if name == "booking.times":
-            method, fields = "GetScheduleInfo", f"<Specialist_SNILS>{snils}</Specialist_SNILS>{fields}"
+            method = "GetScheduleInfo"
+            fields = f"<Specialist_SNILS>{snils}</Specialist_SNILS>{fields}"
         started = time.perf_counter()
         await _request(endpoint, method, fields)
         if attempt:

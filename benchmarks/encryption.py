@@ -30,8 +30,11 @@ def encryption(size: Size, wanted: Wanted) -> Iterator[Row]:
             baseline=fields,
         )
         bodies.append(msgspec.msgpack.encode(state))
-    cipher, patient, aes = Cipher(os.urandom(32)), os.urandom(16), AESGCM(os.urandom(32))
-    nonce, associated_data = os.urandom(12), b"pair.e|1|" + patient
+    cipher = Cipher(os.urandom(32))
+    patient = os.urandom(16)
+    aes = AESGCM(os.urandom(32))
+    nonce = os.urandom(12)
+    associated_data = b"pair.e|1|" + patient
     encrypted = [cipher.encrypt("pair.e", number, patient, body) for number, body in enumerate(bodies)]
     aes_encrypted = [aes.encrypt(nonce, body, associated_data) for body in bodies]
     variants = {

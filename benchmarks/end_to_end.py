@@ -77,7 +77,8 @@ async def _fill(app: App, sessions: dict[Side, RawClient], size: Size) -> None:
 
 # ---------------------------------------------------------------- reading
 async def _pull(setup: SyncedApp, size: Size) -> Row:
-    system, session = setup.app.systems[Side.EMIAS], setup.bare[Side.EMIAS]
+    system = setup.app.systems[Side.EMIAS]
+    session = setup.bare[Side.EMIAS]
     count = await session.count()
 
     async def with_medmost() -> None:
@@ -117,7 +118,8 @@ async def _deliver(setup: SyncedApp, size: Size) -> Row:
     half = added[: len(added) // 2]
     numbers = {doc["Номер полиса"] for doc in half}
     others = [doc for doc in emias_docs if doc["policyNumber"] not in numbers]
-    rng, rounds = Random(1), iter(range(1, 1000))
+    rng = Random(1)
+    rounds = iter(range(1, 1000))
 
     async def with_medmost() -> float:
         round_number = next(rounds)

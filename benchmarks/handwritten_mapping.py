@@ -31,8 +31,10 @@ TYPES = {
     "Полис ОМС единого образца": "single",
 }
 TYPE_CODES = {"1": "old", "2": "temporary", "3": "single"}
-SEXES, SEX_CODES = {"Мужской": "male", "Женский": "female"}, {"M": "male", "F": "female"}
-STATES, STATE_CODES = {"Действует": "active", "Погашен": "closed"}, {"ACTIVE": "active", "CLOSED": "closed"}
+SEXES = {"Мужской": "male", "Женский": "female"}
+SEX_CODES = {"M": "male", "F": "female"}
+STATES = {"Действует": "active", "Погашен": "closed"}
+STATE_CODES = {"ACTIVE": "active", "CLOSED": "closed"}
 
 EMAIL = re.compile(r"[a-z0-9._+-]{1,64}+@[a-z0-9-]{1,60}+\.[a-z0-9-]{1,60}+(?:\.[a-z0-9-]{1,60}+)?").fullmatch
 AREAS = {f"+7({code:03d}": f"+7{code:03d}" for code in range(1000)}
@@ -46,19 +48,16 @@ OIDS: Memo = {None: None, "": None}
 CHECK = [""] * 2169 + [f"{total % 101 % 100:02d}" for total in range(406)]  # indexed by Adler-32's upper half
 YEARS = {str(year): str(year) for year in range(1900, 2100)}
 _DAYS = [date(2001, 1, 1) + timedelta(days=number) for number in range(365)]
-DAYS, DAYS_ISO = (
-    {f"{day:%d.%m.}": f"{day:-%m-%d}" for day in _DAYS},
-    frozenset(f"{day:-%m-%d}" for day in _DAYS),
-)
-TO_4, FROM_4, TO_6, FROM_6, TO_9, FROM_9 = (
-    slice(4),
-    slice(4, None),
-    slice(6),
-    slice(6, None),
-    slice(9),
-    slice(9, None),
-)
-MAX_CACHE_SIZE, MAX_CACHED_LENGTH = 1 << 16, 80
+DAYS = {f"{day:%d.%m.}": f"{day:-%m-%d}" for day in _DAYS}
+DAYS_ISO = frozenset(f"{day:-%m-%d}" for day in _DAYS)
+TO_4 = slice(4)
+FROM_4 = slice(4, None)
+TO_6 = slice(6)
+FROM_6 = slice(6, None)
+TO_9 = slice(9)
+FROM_9 = slice(9, None)
+MAX_CACHE_SIZE = 1 << 16
+MAX_CACHED_LENGTH = 80
 
 
 class _NeedsSlowPath(Exception):
@@ -72,7 +71,9 @@ def gosuslugi(doc: Any) -> Reading:
         number = get("Номер полиса")
         if len(number) != 16 or not number.encode().isdigit():
             raise _NeedsSlowPath
-        last, first, patronymic = get("Фамилия"), get("Имя"), get("Отчество")
+        last = get("Фамилия")
+        first = get("Имя")
+        patronymic = get("Отчество")
         if last in NO_NAME or not last.isalpha() or not is_normalized("NFC", last):
             raise _NeedsSlowPath
         if first in NO_NAME or not first.isalpha() or not is_normalized("NFC", first):
@@ -100,7 +101,9 @@ def gosuslugi(doc: Any) -> Reading:
         email = get("Электронная почта")
         if email is not None and EMAIL(email) is None:
             raise _NeedsSlowPath
-        born, since, until = get("Дата рождения"), get("Дата выдачи"), get("Действует до")
+        born = get("Дата рождения")
+        since = get("Дата выдачи")
+        until = get("Действует до")
         return Reading(
             {
                 "policy_number": number,
@@ -132,7 +135,9 @@ def emias(doc: Any) -> Reading:
         number = get("policyNumber")
         if len(number) != 16 or not number.encode().isdigit():
             raise _NeedsSlowPath
-        last, first, patronymic = get("lastName"), get("firstName"), get("secondName")
+        last = get("lastName")
+        first = get("firstName")
+        patronymic = get("secondName")
         if last in NO_NAME or not last.isalpha() or not is_normalized("NFC", last):
             raise _NeedsSlowPath
         if first in NO_NAME or not first.isalpha() or not is_normalized("NFC", first):
@@ -156,14 +161,17 @@ def emias(doc: Any) -> Reading:
         email = get("email")
         if email is not None and EMAIL(email) is None:
             raise _NeedsSlowPath
-        born, since, until = get("birthDate"), get("validFrom"), get("validTo")
+        born = get("birthDate")
+        since = get("validFrom")
+        until = get("validTo")
         if born[FROM_4] not in DAYS_ISO or born[TO_4] not in YEARS:
             raise _NeedsSlowPath
         if since is not None and (since[FROM_4] not in DAYS_ISO or since[TO_4] not in YEARS):
             raise _NeedsSlowPath
         if until is not None and (until[FROM_4] not in DAYS_ISO or until[TO_4] not in YEARS):
             raise _NeedsSlowPath
-        insurer, attachment = get("insurer"), get("attachment")
+        insurer = get("insurer")
+        attachment = get("attachment")
         return Reading(
             {
                 "policy_number": number,
@@ -214,15 +222,11 @@ def _code_reader(codes: dict[str, str]) -> Reader:
     return read
 
 
-_policy, _oid = (
-    _normalizing_reader(normalize.policy_number, "16 digits"),
-    _normalizing_reader(normalize.oid, "1.2.643.…"),
-)
+_policy = _normalizing_reader(normalize.policy_number, "16 digits")
+_oid = _normalizing_reader(normalize.oid, "1.2.643.…")
 _snils = _normalizing_reader(normalize.snils, "11 digits with right check digits")
-_phone, _email = (
-    _normalizing_reader(normalize.phone, "+7XXXXXXXXXX"),
-    _normalizing_reader(normalize.email, "name@domain.zone"),
-)
+_phone = _normalizing_reader(normalize.phone, "+7XXXXXXXXXX")
+_email = _normalizing_reader(normalize.email, "name@domain.zone")
 _Rule = tuple[str, tuple[str, ...], Reader, bool, Memo | None]
 _GOSUSLUGI: list[_Rule] = [
     ("policy_number", ("Номер полиса",), _policy, True, None),

@@ -64,7 +64,8 @@ async def _ingest(context: Context, database: SqliteDatabase, page: Sequence[Obs
 
 
 async def _measure_new(context: Context, folder: Path, size: Size) -> Row:
-    database, plain = await _open(folder / "fresh.db"), _PlainTable(folder / "plain-fresh.db")
+    database = await _open(folder / "fresh.db")
+    plain = _PlainTable(folder / "plain-fresh.db")
     seeds = iter(range(1, size.rounds + 2))
 
     async def ingest() -> float:
@@ -82,7 +83,8 @@ async def _measure_new(context: Context, folder: Path, size: Size) -> Row:
 
 async def _measure_existing(context: Context, folder: Path, size: Size) -> list[Row]:
     records = policies(size.state, seed=50)
-    database, plain = await _open(folder / "state.db"), _PlainTable(folder / "plain.db")
+    database = await _open(folder / "state.db")
+    plain = _PlainTable(folder / "plain.db")
     for start in range(0, size.state, size.page):
         batch = records[start : start + size.page]
         page = [
@@ -94,7 +96,8 @@ async def _measure_existing(context: Context, folder: Path, size: Size) -> list[
     bodies = await _body_sizes(database)
     for start in range(1, size.state + 1, size.page):
         plain.upsert(range(start, min(start + size.page, size.state + 1)), bodies)
-    rng, versions = Random(1), iter(range(2, 1000))
+    rng = Random(1)
+    versions = iter(range(2, 1000))
 
     async def changed() -> float:
         return await _ingest(

@@ -99,7 +99,8 @@ class _State:
     """A database of synchronized policies, with a configurable number of copies of each."""
 
     def __init__(self, context: Context, database: SqliteDatabase) -> None:
-        self.context, self.database = context, database
+        self.context = context
+        self.database = database
 
     @classmethod
     async def open(cls, folder: Path) -> _State:

@@ -24,7 +24,8 @@ from medmost.domain.record import Side
 CHANGES_PER_SECOND = 100
 PATIENTS_PER_CHANGE = 4
 """A safety stop holds the changes if more than 30% of the records change in one polling cycle."""
-MAIL, NUMBER = "Электронная почта", {Side.GOSUSLUGI: "Номер полиса", Side.EMIAS: "policyNumber"}
+MAIL = "Электронная почта"
+NUMBER = {Side.GOSUSLUGI: "Номер полиса", Side.EMIAS: "policyNumber"}
 SYSTEM_FIELDS = {"id", "редакция", "изменено", "внешнийИд"}
 """The fields of a record that Gosuslugi sets itself."""
 
@@ -89,7 +90,8 @@ async def _measure_latencies(simulator: Simulator, max_changes: int) -> list[flo
             if record.get(NUMBER[Side.GOSUSLUGI]) in emias_ids and record.get(MAIL)
         ][:max_changes]
         before = {side: len(await fetch_lines(side, "/stand/effects")) for side in Side}
-        started, tasks = time.perf_counter(), []
+        started = time.perf_counter()
+        tasks = []
         for number, policy in enumerate(policies):
             await asyncio.sleep(started + number / CHANGES_PER_SECOND - time.perf_counter())
             tasks.append(asyncio.create_task(change(policy, number)))

@@ -33,7 +33,8 @@ from medmost_stand.world import build_world
 PATIENTS = 150
 BATCH_SIZE = 200
 """Records per timed batch: few enough to fit in the CPU cache and to run undisturbed in some round."""
-TIMED_PAGES, ROUND_MULTIPLIER = 20, 15
+TIMED_PAGES = 20
+ROUND_MULTIPLIER = 15
 """The number of validated pages that are also timed, and the multiplier for the number of rounds.
 
 Only the fastest round of each batch counts, and few rounds are undisturbed on a shared machine.
@@ -77,7 +78,9 @@ class Race:
     def __init__(
         self, batches: Sequence[bytes], prepare: Callable[[bytes], Any], *functions: Callable[[Any], None]
     ) -> None:
-        self._batches, self._prepare, self._functions = batches, prepare, functions
+        self._batches = batches
+        self._prepare = prepare
+        self._functions = functions
         self._best = [[math.inf] * len(batches) for _ in functions]
 
     def round(self) -> None:
@@ -86,7 +89,8 @@ class Race:
         for number, batch in enumerate(self._batches):
             for index in range(len(self._functions))[:: 1 if number % 2 else -1]:  # alternate the order
                 prepared = None  # free the previous batch first, so that two do not share the CPU cache
-                prepared, fastest = self._prepare(batch), self._best[index]
+                prepared = self._prepare(batch)
+                fastest = self._best[index]
                 started = time.process_time()
                 self._functions[index](prepared)
                 fastest[number] = min(fastest[number], time.process_time() - started)

@@ -107,7 +107,8 @@ class Stopwatch:
     """A timer of elapsed time, and of the CPU time of this process and its finished subprocesses."""
 
     def __init__(self) -> None:
-        self._started_at, self._cpu_seconds = time.perf_counter(), _cpu_seconds()
+        self._started_at = time.perf_counter()
+        self._cpu_seconds = _cpu_seconds()
 
     def usage(self) -> Usage:
         return Usage(time.perf_counter() - self._started_at, _cpu_seconds() - self._cpu_seconds)

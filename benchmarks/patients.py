@@ -59,7 +59,8 @@ def patients(size: Size, wanted: Wanted) -> Iterator[Row]:
 
 
 def _add_results(city: Installation, people: Iterable[int]) -> None:
-    results, template = city.systems[Side.EMIAS].collections["result"], Population(1, today())
+    results = city.systems[Side.EMIAS].collections["result"]
+    template = Population(1, today())
     for person in people:
         fields = template.fields("result", len(results)) | {"policy_number": policy_number(person)}
         results.put(document("result", Side.EMIAS, fields))
@@ -70,7 +71,9 @@ async def _bulk(city: Installation, server: Server, size: Size) -> list[Row]:
     rows = []
     for name, people in (("import", ()), ("spread", range(size.links)), ("history", [1] * size.links)):
         _add_results(city, people)
-        statements, written, seconds = server.statements(), server.written_rows(), server.cpu_seconds()
+        statements = server.statements()
+        written = server.written_rows()
+        seconds = server.cpu_seconds()
         finished = await (city.command("sync", "--kind", "result") if people else city.link_patients())
         totals = {
             ("cpu", "ms"): 1000 * (finished.cpu_seconds + server.cpu_seconds() - seconds),

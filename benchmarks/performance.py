@@ -172,9 +172,11 @@ def main() -> None:
 def caption(runs: int | None = None) -> Text:
     """Return the date, hardware and load average, and optionally the number of runs."""
     model = re.search(r"model name\s*: (.+)", Path("/proc/cpuinfo").read_text())
-    name, cores = model[1].strip() if model else "CPU", os.cpu_count()
+    name = model[1].strip() if model else "CPU"
+    cores = os.cpu_count()
     memory = round(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 1024**3)
-    load, python = round(os.getloadavg()[1]), ".".join(map(str, sys.version_info[:3]))
+    load = round(os.getloadavg()[1])
+    python = ".".join(map(str, sys.version_info[:3]))
     day = date.today()  # noqa: DTZ011  # the local date is intended
     ru = f"{day:%d.%m.%Y}, {name}, ядер {cores}, {memory} ГБ, Python {python}; средняя загрузка {load}"
     en = f"{day:%Y-%m-%d}, {name}, {cores} cores, {memory} GB, Python {python}; load average {load}"
@@ -201,7 +203,8 @@ def write_table(name: str, table: Table, note: Text, docs: Path = DOCS) -> None:
         header, *rows = ([_format_cell(cell, lang) for cell in row] for row in table)
         lines = [header, ["---", *["--:"] * (len(header) - 1)], *rows]
         markdown = "\n".join(f"| {' | '.join(line)} |" for line in lines)
-        start, end = f"<!-- {name} -->", f"<!-- /{name} -->"
+        start = f"<!-- {name} -->"
+        end = f"<!-- /{name} -->"
         before, _, rest = page.read_text(encoding="utf-8").partition(start)
         _, found, after = rest.partition(end)
         if not found:

@@ -76,11 +76,10 @@ def temporary_database(server: str) -> Iterator[str]:
 # ---------------------------------------------------------------- ingest
 async def _measure_ingest(url: str, size: Size) -> list[Row]:
     """Compare ingesting a page of changes with a minimal transaction, and with only rewriting its rows."""
-    context, records = (
-        Context(load_mappings(), Cipher(os.urandom(32))),
-        policies(min(size.state, PAIRS), seed=51),
-    )
-    database, bare = await PostgresqlDatabase(url).open(), BarePage(url, context)
+    context = Context(load_mappings(), Cipher(os.urandom(32)))
+    records = policies(min(size.state, PAIRS), seed=51)
+    database = await PostgresqlDatabase(url).open()
+    bare = BarePage(url, context)
     await database.write(lambda tx: stages.set_stage(tx, "policy", "full"))
     for start in range(0, len(records), size.page):
         batch = records[start : start + size.page]
@@ -92,7 +91,8 @@ async def _measure_ingest(url: str, size: Size) -> list[Row]:
             await database.write(lambda tx, mapped=mapped: ingest_mapped(tx, context, mapped, action="bench"))  # type: ignore[misc]  # untyped lambda default
     bare.fill()
     ids = dict(await database.read(lambda tx: tx.execute("SELECT e_ref, id FROM pair").fetchall()))
-    rng, versions = Random(1), iter(range(2, 1000))
+    rng = Random(1)
+    versions = iter(range(2, 1000))
 
     def page() -> Sequence[Observation]:
         return changed_at_emias(context, rng.sample(records, size.page), next(versions))
@@ -131,7 +131,8 @@ async def _measure_delivery(url: str, size: Size) -> Row:
     limits = {f"MEDMOST_SYSTEMS__{side.value.upper()}__IN_FLIGHT": str(MAX_IN_FLIGHT) for side in BOTH}
     async with synced_app(_small(size), MEDMOST_STATE__URL=url, **limits) as setup:
         gosuslugi_docs, emias_docs = await _split_policies(setup)
-        rng, rounds = Random(1), iter(range(1, 1000))
+        rng = Random(1)
+        rounds = iter(range(1, 1000))
         queue = psycopg.connect(url, autocommit=True)
         queue.execute("CREATE TABLE owed (ref text PRIMARY KEY, state text)")
         queue.execute("ANALYZE")  # autovacuum would do this within a minute
@@ -144,7 +145,8 @@ async def _measure_delivery(url: str, size: Size) -> Row:
             )
 
         async def direct() -> float:
-            sample, round_number = {str(doc["id"]): doc for doc in rng.sample(emias_docs, puts)}, next(rounds)
+            sample = {str(doc["id"]): doc for doc in rng.sample(emias_docs, puts)}
+            round_number = next(rounds)
             with queue.cursor() as cursor:
                 cursor.executemany("INSERT INTO owed VALUES (%s, 'due')", [(ref,) for ref in sample])
             started = time.perf_counter()
@@ -164,7 +166,8 @@ async def _claim_put_ack(
     rows = queue.execute(f"UPDATE owed SET state = 'out' WHERE ref IN ({due}) RETURNING ref").fetchall()
 
     async def put(ref: str) -> None:
-        doc, version = docs[ref], int(docs[ref]["version"])
+        doc = docs[ref]
+        version = int(docs[ref]["version"])
         body = {name: value for name, value in doc.items() if name not in ("id", "version", "updatedAt")}
         await setup.bare[Side.EMIAS].put(ref, {**body, "phone": f"+7910{round_number:07d}"}, version)
         doc["version"] = version + 1
@@ -254,7 +257,8 @@ async def _rate(session: aiohttp.ClientSession, due: int) -> float:
         async with session.get(f"/stand/effects?after={after}") as response:
             return (await response.read()).count(b"\n")
 
-    before, samples = await count(0), [(0, time.perf_counter())]
+    before = await count(0)
+    samples = [(0, time.perf_counter())]
     for _ in range(3000):
         await asyncio.sleep(0.05)
         samples.append((await count(before), time.perf_counter()))

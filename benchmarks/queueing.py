@@ -54,9 +54,11 @@ async def _measure(name: str, url: str, size: Size) -> list[Row]:
     prefix = f"bench-{token_hex(4)}"
     queue: Queue
     if name == "rabbitmq":
-        queue, direct = RabbitMQ(url, prefix=prefix), partial(_direct_rabbitmq, url, prefix, count)
+        queue = RabbitMQ(url, prefix=prefix)
+        direct = partial(_direct_rabbitmq, url, prefix, count)
     else:
-        queue, direct = Kafka(url, prefix=prefix), partial(_direct_kafka, url, prefix, count)
+        queue = Kafka(url, prefix=prefix)
+        direct = partial(_direct_kafka, url, prefix, count)
     await queue.prepare()
     try:
         variants = [partial(_with_medmost, queue, count), direct]
@@ -105,7 +107,8 @@ async def _direct_rabbitmq(url: str, prefix: str, count: int) -> dict[str, float
     connection = await aio_pika.connect(url)
     channel = await connection.channel()
     await channel.set_qos(prefetch_count=PREFETCH)
-    exchange, queue = await channel.get_exchange(prefix), await channel.get_queue(f"{prefix}.{TOPIC}")
+    exchange = await channel.get_exchange(prefix)
+    queue = await channel.get_queue(f"{prefix}.{TOPIC}")
     messages: asyncio.Queue[Any] = asyncio.Queue()
     await queue.consume(messages.put)
     started = time.perf_counter()
@@ -131,13 +134,15 @@ async def _direct_rabbitmq(url: str, prefix: str, count: int) -> dict[str, float
 
 
 async def _direct_kafka(url: str, prefix: str, count: int) -> dict[str, float]:
-    hosts, topic = url.partition("://")[2], f"{prefix}.{TOPIC}"
+    hosts = url.partition("://")[2]
+    topic = f"{prefix}.{TOPIC}"
     producer = AIOKafkaProducer(bootstrap_servers=hosts, acks="all", enable_idempotence=True)
     consumer = AIOKafkaConsumer(topic, bootstrap_servers=hosts, group_id=topic, enable_auto_commit=False)
     await producer.start()
     await consumer.start()
     await consumer.getmany(timeout_ms=500)
-    started, sent = time.perf_counter(), 0
+    started = time.perf_counter()
+    sent = 0
     for offset in range(0, count, BATCH_SIZE):
         bodies = encode_messages(range(offset, min(offset + BATCH_SIZE, count)))
         sent += len(bodies)

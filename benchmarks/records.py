@@ -33,18 +33,21 @@ INSURERS = {
 }
 CLINICS = [f"1.2.643.5.1.13.13.12.2.77.{number}" for number in range(8000, 12000, 10)]
 MAIL_DOMAINS = "mail.example.ru post.example.ru inbox.example.ru example.ru example.com example.org".split()
-BORN, ISSUED = date(1925, 1, 1), date(2010, 5, 1)
+BORN = date(1925, 1, 1)
+ISSUED = date(2010, 5, 1)
 
 
 def policies(count: int, *, seed: int = 1) -> list[Fields]:
     """Return `count` policies. Their numbers are unique, also across seeds up to 100."""
-    rng, names = Random(seed), Person(Locale.RU, seed=seed)
+    rng = Random(seed)
+    names = Person(Locale.RU, seed=seed)
     return [_policy(rng, names, seed * 10**7 + number) for number in range(count)]
 
 
 def _policy(rng: Random, names: Person, number: int) -> Fields:
     body = f"77{number:013d}"
-    insurer, gender = rng.choice(list(INSURERS)), rng.choice([Gender.FEMALE, Gender.MALE])
+    insurer = rng.choice(list(INSURERS))
+    gender = rng.choice([Gender.FEMALE, Gender.MALE])
     issued = ISSUED + timedelta(rng.randrange(5800))
     temporary = rng.random() < 0.03
     return {

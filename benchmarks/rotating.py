@@ -40,7 +40,8 @@ async def _measure(size: Size) -> list[tuple[str, float, float]]:
         added = [doc for doc in docs if str(doc.get("Электронная почта")).startswith("person")]
         work = _Workload(setup, added, size.puts)
         setup.app.engine.running = True  # makes the rotation yield to other work
-        with_rotation, without_rotation = [], []
+        with_rotation = []
+        without_rotation = []
         for round_number in range(size.rounds + 1):
             during = await work.until(
                 asyncio.create_task(rotate_key(setup.app, RotateKey(to=None, actor="bench"), lambda *_: None))
@@ -65,14 +66,19 @@ class _Workload:
     """A continuous stream of deliveries."""
 
     def __init__(self, setup: SyncedApp, docs: list[Doc], puts: int) -> None:
-        self._setup, self._docs, self._puts = setup, docs, puts
-        self._rng, self._round = Random(1), 0
+        self._setup = setup
+        self._docs = docs
+        self._puts = puts
+        self._rng = Random(1)
+        self._round = 0
         self.last = 0
         """The number of deliveries in the last measurement."""
 
     async def until(self, task: asyncio.Task[object]) -> Cost:
         """Deliver changes until the task is done, and return the cost per delivery."""
-        clock, processor, self.last = time.perf_counter(), time.process_time(), 0
+        clock = time.perf_counter()
+        processor = time.process_time()
+        self.last = 0
         while not task.done():
             self._round += 1
             sample = self._rng.sample(self._docs, self._puts)

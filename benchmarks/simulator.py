@@ -110,7 +110,9 @@ class RawClient:
 
     async def pages(self) -> AsyncIterator[list[Doc]]:
         """Yield all policies page by page, decoded but not mapped."""
-        path, number, token = COLLECTION[self.side], 0, None
+        path = COLLECTION[self.side]
+        number = 0
+        token = None
         while True:
             query = f"?page={number}&size={PAGE[self.side]}"
             if self.side is Side.EMIAS:
@@ -119,7 +121,8 @@ class RawClient:
                 payload = orjson.loads(await response.read())
             docs = payload["items" if self.side is Side.EMIAS else "content"]
             yield docs
-            token, number = payload.get("nextPageToken"), number + 1
+            token = payload.get("nextPageToken")
+            number = number + 1
             if token is None and len(docs) < PAGE[self.side]:
                 return
 

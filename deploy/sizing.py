@@ -70,7 +70,8 @@ class Volume(NamedTuple):
 def measured_costs(path: Path) -> dict[str, float]:
     """Return the assumptions that follow from the results of `make city`."""
     results = json.loads(path.read_text(encoding="utf-8"))
-    migration, peak = results["migration"], results["peak"]
+    migration = results["migration"]
+    peak = results["peak"]
     serial_steps = {
         name: 1000 * results[step]["seconds"] / results[step]["records"]
         for name, step in (("policy_read_ms", "policies"), ("link_import_ms", "link_import"))
@@ -99,7 +100,8 @@ def measured_costs(path: Path) -> dict[str, float]:
 
 def volumes(people: float, assumptions: Mapping[str, float]) -> dict[str, Volume]:
     """Return the volume of each kind."""
-    linked, doctors = assumptions["linked"], people * assumptions["doctors_per_thousand"] / 1000
+    linked = assumptions["linked"]
+    doctors = people * assumptions["doctors_per_thousand"] / 1000
     days = min(365 * assumptions["years_kept"], assumptions["horizon_days"] or math.inf)
 
     def personal(name: str, versions: int = 1) -> Volume:

@@ -219,7 +219,8 @@ def _parameter_help(parameter: Any, lang: str) -> str:
 
 def _settings(struct: Any, prefix: str) -> Iterator[tuple[str, Any]]:
     for field in msgspec.structs.fields(struct):
-        name, inner = f"{prefix}{field.encode_name}", unwrap_type(field.type)
+        name = f"{prefix}{field.encode_name}"
+        inner = unwrap_type(field.type)
         if name in DERIVED_SETTINGS:
             continue
         if get_origin(inner) is tuple and get_args(inner)[0] is Recipient:

@@ -21,7 +21,8 @@ def make(folder: Path, owner: int | None = None) -> dict[str, Path]:
 
     `both` contains the key and the certificate. If `owner` is given, the files are owned by that user ID.
     """
-    ca_key, key = ec.generate_private_key(ec.SECP256R1()), ec.generate_private_key(ec.SECP256R1())
+    ca_key = ec.generate_private_key(ec.SECP256R1())
+    key = ec.generate_private_key(ec.SECP256R1())
     authority = _issue_certificate(
         "medmost test authority", ca_key, "medmost test authority", ca_key, authority=True
     )

@@ -31,7 +31,8 @@ def build(root: Path, target: Path) -> None:
         subprocess.run(command, cwd=root, check=True)
 
     with tempfile.TemporaryDirectory(dir=target.parent) as name:
-        tools, pip = Path(name), ("-m", "pip", "install", "--quiet", "--disable-pip-version-check")
+        tools = Path(name)
+        pip = ("-m", "pip", "install", "--quiet", "--disable-pip-version-check")
 
         def add(environment: Path, *arguments: str | Path) -> None:
             python = environment / "bin/python"

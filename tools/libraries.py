@@ -84,7 +84,8 @@ def locked_in(text: str) -> dict[str, str]:
 
 def check(root: Path, tools: Path) -> int:
     """Print all missed deadlines and return the exit code. `tools` is an environment with pip-audit."""
-    promise, today = promise_of(root), datetime.now(UTC).date()
+    promise = promise_of(root)
+    today = datetime.now(UTC).date()
     locked = locked_in((root / "requirements/base.txt").read_text(encoding="utf-8"))
     newest = newest_on(root, today - timedelta(days=promise.days["behind"]))
     violations = late(promise, find_vulnerabilities(tools, root), today) + behind(locked, newest)

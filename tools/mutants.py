@@ -14,7 +14,8 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).parent.parent
-SOURCE, WORK = ROOT / "src/medmost", ROOT / "build/mutants"
+SOURCE = ROOT / "src/medmost"
+WORK = ROOT / "build/mutants"
 DEFAULT_MODULES = ("merge", "pairing", "decisions", "identity", "safety_stops", "history")
 ALIASES = {
     "brakes": "domain/safety_stops",

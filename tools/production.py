@@ -21,7 +21,8 @@ SIMULATOR_LIBRARIES = ("mimesis", "ruamel-yaml")
 def production_config(root: Path) -> dict[str, Any]:
     """Return the contents of `pyproject.toml` without the simulator and the demo."""
     config = tomllib.loads((root / "pyproject.toml").read_text(encoding="utf-8"))
-    project, wheel = config["project"], config["tool"]["hatch"]["build"]["targets"]["wheel"]
+    project = config["project"]
+    wheel = config["tool"]["hatch"]["build"]["targets"]["wheel"]
     project["dependencies"] = [
         line for line in project["dependencies"] if not line.startswith(SIMULATOR_LIBRARIES)
     ]

@@ -63,7 +63,8 @@ def main(root: Path = ROOT) -> int:
     run(sys.executable, "docs/build.py", "--asvs", str(target), cwd=root)
     wheel = build_packages(root, target)
     with tempfile.TemporaryDirectory(prefix="medmost-release-") as folder:
-        tools, installed = Path(folder) / "tools", Path(folder) / "installed"
+        tools = Path(folder) / "tools"
+        installed = Path(folder) / "installed"
         install(tools, "--require-hashes", "-r", str(root / "requirements/release.txt"))
         install(installed, "--require-hashes", "-r", str(root / "requirements/production.txt"))
         install(installed, "--no-deps", str(wheel), new=False)

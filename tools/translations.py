@@ -154,7 +154,8 @@ DOMAINS: dict[str, Callable[[], Iterable[Entry]]] = {
 
 def updated(text: str, entries: Iterable[Entry]) -> str:
     """Return the text of a catalog that contains exactly `entries`, with the translations from `text`."""
-    old, new = _parse(text), Catalog(locale="ru")
+    old = _parse(text)
+    new = Catalog(locale="ru")
     for context, message, plural in set(entries):
         key = (message, plural) if plural else message
         if known := old.get(message, context):
@@ -171,7 +172,8 @@ def updated(text: str, entries: Iterable[Entry]) -> str:
 
 def problems(text: str, entries: Iterable[Entry]) -> Iterator[str]:
     """Yield a description of each defect of the catalog `text`, given the messages that are in use."""
-    used, catalog = set(entries), _parse(text)
+    used = set(entries)
+    catalog = _parse(text)
     present = set()
     for entry in catalog:
         if not entry.id:
@@ -240,7 +242,8 @@ def main() -> int:
     options = parser.parse_args()
     errors = list(untranslated_modules())
     for domain in options.domains:
-        path, entries = CATALOGS / f"{domain}.po", list(DOMAINS[domain]())
+        path = CATALOGS / f"{domain}.po"
+        entries = list(DOMAINS[domain]())
         text = path.read_text(encoding="utf-8") if path.exists() else HEADER
         if not options.check:
             text = updated(text, entries)

@@ -61,7 +61,8 @@ async def measure(folder: Path, server: Server, args: argparse.Namespace) -> Non
             report("full_audit", await phases.audit("full"))
             report("peak", await phases.peak())
             report("nightly_audit", await phases.audit("nightly"))
-    nightly, full = results["nightly_audit"], results["full_audit"]
+    nightly = results["nightly_audit"]
+    full = results["full_audit"]
     names = ("cpu_seconds", "calls", "records_checked", "records_downloaded")
     report("nightly_to_full", {name: nightly[name] / full[name] for name in names})
     # Fail only now, so that a long run keeps its figures.

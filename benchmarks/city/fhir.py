@@ -49,9 +49,11 @@ class FhirSource(System):
 
     async def _forward(self, request: web.Request) -> web.Response:
         """Forward a request with its Host header, so that the links to further pages lead to the proxy."""
-        url, data = URL(self._url).join(request.rel_url), await request.read() or None
+        url = URL(self._url).join(request.rel_url)
+        data = await request.read() or None
         async with self._session.request(request.method, url, headers=request.headers, data=data) as response:
-            body, headers = await response.read(), response.headers.copy()
+            body = await response.read()
+            headers = response.headers.copy()
         for name in CONNECTION_HEADERS:
             headers.popall(name, None)
         self.calls["fhir"] += 1

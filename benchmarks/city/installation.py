@@ -67,10 +67,12 @@ class Installation:
 
     def choose_console_port(self) -> None:
         """Choose the port immediately before the service starts, because a free port does not stay free."""
-        port, metrics_port = free_port(), free_port()
+        port = free_port()
+        metrics_port = free_port()
         # Without its own port, a worker that starts first serves its metrics on the console's port.
         self.environ["MEDMOST_METRICS__PORT"] = str(metrics_port)
-        self.environ["MEDMOST_CONSOLE__PORT"], self.console = str(port), f"http://127.0.0.1:{port}"
+        self.environ["MEDMOST_CONSOLE__PORT"] = str(port)
+        self.console = f"http://127.0.0.1:{port}"
 
     def log(self) -> str:
         return (self.folder / "medmost.log").read_text()[-3000:]
@@ -132,7 +134,8 @@ async def installed(
     """
     source = FhirSource(folder, population, fhir_url) if fhir_url else System(folder, Side.EMIAS, population)
     systems = {Side.GOSUSLUGI: System(folder, Side.GOSUSLUGI, population), Side.EMIAS: source}
-    credentials, ports = generate_credentials(), (free_port(), free_port())
+    credentials = generate_credentials()
+    ports = (free_port(), free_port())
     addresses = Addresses(*(f"http://127.0.0.1:{port}" for port in (*ports, 0)))  # see `choose_console_port`
     with locked(folder):
         write_config(folder, credentials, addresses, limit=UNLIMITED)

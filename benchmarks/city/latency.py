@@ -33,7 +33,9 @@ class Probe:
 
     def __init__(self, city: Installation, phases: Phases, session: aiohttp.ClientSession) -> None:
         population = city.population
-        self._phases, self._session, self._population = phases, session, population
+        self._phases = phases
+        self._session = session
+        self._population = population
         self._numbers = (
             n for n in count(population.count("result")) if population.is_synchronized("result", n)
         )
@@ -47,7 +49,8 @@ class Probe:
                 arrival.set()
 
     async def _send(self) -> float:
-        number, started_at = next(self._numbers), time.monotonic()
+        number = next(self._numbers)
+        started_at = time.monotonic()
         arrival = self._arrivals[self._population.fields("result", number)["document_id"]] = asyncio.Event()
         await self._phases.change(self._session, "result", number)
         await asyncio.wait_for(arrival.wait(), WAIT_SECONDS)
@@ -84,7 +87,8 @@ async def measure(folder: Path, server: Server, args: argparse.Namespace) -> Non
         # The service may close an idle connection just as a webhook reuses it.
         aiohttp.ClientSession(connector=aiohttp.TCPConnector(force_close=True)) as session,
     ):
-        phases, target = Phases(city, population, server, args.workers), city.systems[Side.GOSUSLUGI]
+        phases = Phases(city, population, server, args.workers)
+        target = city.systems[Side.GOSUSLUGI]
         await phases.read_policies()
         await phases.import_links()
         target.latency_seconds = target.read_latency_seconds = args.response_ms / 1000

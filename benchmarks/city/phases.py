@@ -37,7 +37,9 @@ class Phases:
     def __init__(
         self, city: Installation, population: RealisticPopulation, server: Server, workers: int
     ) -> None:
-        self._city, self._population, self._server = city, population, server
+        self._city = city
+        self._population = population
+        self._server = server
         self._workers = [("worker", "--roles", "deliver,audit")] * (workers - 1)
         self._pairs = sum(map(city.population.count, KINDS))
         self._service: list[subprocess.Popen[bytes]] = []
@@ -50,13 +52,14 @@ class Phases:
 
     async def _serial_step(self, command: Awaitable[CommandResult], records: int) -> Figures:
         """Measure a command that runs in one process. The CPU time includes the database server."""
-        server, calls = self._server, self._calls()
-        statements, server_seconds, started_at = server.statements(), server.cpu_seconds(), time.monotonic()
+        server = self._server
+        calls = self._calls()
+        statements = server.statements()
+        server_seconds = server.cpu_seconds()
+        started_at = time.monotonic()
         finished = await command
-        seconds, cpu = (
-            time.monotonic() - started_at,
-            finished.cpu_seconds + server.cpu_seconds() - server_seconds,
-        )
+        seconds = time.monotonic() - started_at
+        cpu = finished.cpu_seconds + server.cpu_seconds() - server_seconds
         return {
             "records": records,
             "seconds": seconds,
@@ -77,7 +80,8 @@ class Phases:
 
     async def renumber(self) -> Figures:
         """Give some linked policies a new number in EMIAS, so that all later phases run with them."""
-        renumbered, systems = self._population.renumbered(), self._city.systems
+        renumbered = self._population.renumbered()
+        systems = self._city.systems
         for person, number in renumbered.items():
             fields = self._population.fields("policy", person) | {"policy_number": number}
             await self._put("policy", fields, person)
@@ -89,12 +93,14 @@ class Phases:
 
     async def migrate(self) -> Figures:
         """Migrate the remaining records. The migration includes its audit."""
-        city, target = self._city, self._city.systems[Side.GOSUSLUGI]
+        city = self._city
+        target = self._city.systems[Side.GOSUSLUGI]
         for system in city.systems.values():
             system.calls.clear()
             system.writes.clear()
         statements = self._server.statements()
-        started_at, server_seconds = time.monotonic(), self._server.cpu_seconds()
+        started_at = time.monotonic()
+        server_seconds = self._server.cpu_seconds()
         async with city.running(*self._workers) as workers:
             finished = await city.command("migrate", codes=(0, 1))  # the invalid records are not in sync
             seconds = time.monotonic() - started_at
@@ -124,7 +130,8 @@ class Phases:
         return figures | self._sizes()
 
     def _check_copies(self) -> None:
-        population, target = self._population, self._city.systems[Side.GOSUSLUGI]
+        population = self._population
+        target = self._city.systems[Side.GOSUSLUGI]
         for kind in KINDS:
             expected = sum(population.is_synchronized(kind, n) for n in range(population.count(kind)))
             collection = target.collections[kind]
@@ -195,8 +202,11 @@ class Phases:
         return max(peak_memory_mb(process.pid) for process in self._service)
 
     async def erase(self) -> Figures:
-        service, erased = Service(self._city, self._service), self._population.erased()
-        statements, before, started_at = self._server.statements(), self._used_seconds(), time.monotonic()
+        service = Service(self._city, self._service)
+        erased = self._population.erased()
+        statements = self._server.statements()
+        before = self._used_seconds()
+        started_at = time.monotonic()
         for person in erased:
             await service.request("person.erase", policy=policy_number(person), reason="benchmark")
         return {
@@ -214,12 +224,10 @@ class Phases:
 
     async def audit(self, scope: str) -> Figures:
         """Run an audit in the service, which executes the commands of its configuration directory."""
-        started_at, before, calls, listed = (
-            time.monotonic(),
-            self._used_seconds(),
-            self._calls(),
-            self._listed(),
-        )
+        started_at = time.monotonic()
+        before = self._used_seconds()
+        calls = self._calls()
+        listed = self._listed()
         finished = await self._city.command("audit", "--scope", scope, codes=(0, 1))
         cpu = self._used_seconds() - before
         checked = sum(counts["gosuslugi"] + counts["emias"] for counts in finished.result["kinds"].values())
@@ -237,7 +245,8 @@ class Phases:
     async def peak(self) -> Figures:
         """Send a day's changes at the rate of the busiest hour."""
         statements = self._server.statements()
-        before, journal_bytes = self._used_seconds(), self._table_bytes()[0]
+        before = self._used_seconds()
+        journal_bytes = self._table_bytes()[0]
         async with aiohttp.ClientSession() as session:
             figures = await self._send_changes(session)
         return figures | {
@@ -257,7 +266,8 @@ class Phases:
 
     async def _send_changes(self, session: aiohttp.ClientSession) -> Figures:
         """Close slots and add results in EMIAS, announce each by webhook, and wait for its delivery."""
-        population, target = self._population, self._city.systems[Side.GOSUSLUGI]
+        population = self._population
+        target = self._city.systems[Side.GOSUSLUGI]
         total = max(MIN_CHANGES, round(self._pairs * DAILY_CHANGES_PER_PAIR))
         results = (
             number
@@ -267,7 +277,9 @@ class Phases:
         )
         changes = [("result", number) for number in islice(results, total // 3)]
         changes += [("slot", number) for number in range(total - len(changes))]
-        started_at, writes, calls = time.monotonic(), target.writes.total(), self._calls()
+        started_at = time.monotonic()
+        writes = target.writes.total()
+        calls = self._calls()
         async with asyncio.TaskGroup() as group:
             for position, (kind, number) in enumerate(changes):
                 await asyncio.sleep(max(0.0, started_at + position / PEAK_PER_SECOND - time.monotonic()))
@@ -302,7 +314,8 @@ class Phases:
             doc = await self._put(kind, fields)
         if isinstance(self._city.systems[Side.EMIAS], FhirSource):
             return  # the server sends no webhooks
-        name, now = mappings()[kind].kind.collection, datetime.now(UTC)
+        name = mappings()[kind].kind.collection
+        now = datetime.now(UTC)
         body = orjson.dumps({"collection": name, "id": doc["id"], "version": doc["version"], "record": doc})
         webhook_id = f"{name}-{doc['id']}-{doc['version']}"
         headers = {

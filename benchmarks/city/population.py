@@ -17,7 +17,8 @@ MOSCOW: Final = timezone(timedelta(hours=3))
 DAY: Final = 86400
 HISTORY_DAYS: Final = 3 * 365
 PER_PERSON: Final = {"policy": 1, "slot": 2, "visit": 3, "result": 3, "vaccination": 1}
-SLOTS_PER_SCHEDULE, SCHEDULES_PER_ORGANIZATION = 300, 50
+SLOTS_PER_SCHEDULE = 300
+SCHEDULES_PER_ORGANIZATION = 50
 KINDS: Final = ("organization", "schedule", *PER_PERSON)
 PERSONAL: Final = ("visit", "result", "vaccination")
 BIRTH_DATES: Final = 15_000
@@ -95,7 +96,8 @@ class Population:
         return document(kind, side, self.fields(kind, number))
 
     def _own_fields(self, kind: str, number: int) -> dict[str, Any]:
-        person, organization = self.patient(kind, number), _oid(number % self.count("organization"))
+        person = self.patient(kind, number)
+        organization = _oid(number % self.count("organization"))
         if kind == "organization":
             return {"oid": organization, "parent_oid": None}
         if kind == "schedule":

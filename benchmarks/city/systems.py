@@ -42,10 +42,13 @@ class Collection:
     """The records of one kind in one system, ordered by modification time in microseconds."""
 
     def __init__(self, folder: Path, side: Side, kind: str) -> None:
-        self.side, self.kind, self._mapping = side, kind, mappings()[kind]
+        self.side = side
+        self.kind = kind
+        self._mapping = mappings()[kind]
         self._file = sqlite3.connect(folder / f"{side}-{kind}.db")
         self._file.executescript(SCHEMA)
-        self._times, self._ids = array("q"), array("q")
+        self._times = array("q")
+        self._ids = array("q")
 
     def __len__(self) -> int:
         return len(self._ids)
@@ -65,7 +68,8 @@ class Collection:
         else:
             query = "SELECT modified, body FROM record WHERE id = ?"
             modified, body = self._file.execute(query, (id_,)).fetchone()
-            position, version = bisect_left(self._times, modified), orjson.loads(body)[version_name] + 1
+            position = bisect_left(self._times, modified)
+            version = orjson.loads(body)[version_name] + 1
             del self._times[position], self._ids[position]
         modified = max(int((at or time.time()) * 1e6), self._times[-1] + 1 if self._times else 0)
         self._times.append(modified)
@@ -93,7 +97,8 @@ class Collection:
     def page(self, since: int, offset: int, size: int) -> tuple[list[orjson.Fragment], int, int | None]:
         """Return a page of the records modified since a time, their total and the time of the next record."""
         first = bisect_left(self._times, since)
-        start, end = first + offset, first + offset + size
+        start = first + offset
+        end = first + offset + size
         query = "SELECT body FROM json_each(?) AS ids JOIN record ON record.id = ids.value ORDER BY ids.key"
         rows = self._file.execute(query, (orjson.dumps(self._ids[start:end].tolist()).decode(),))
         following = self._times[end] if end < len(self) else None
@@ -175,7 +180,8 @@ class System:
         return _json({"items": rows, "nextPageToken": token and str(token), "serverTime": now})
 
     async def _list(self, request: web.Request) -> web.Response:
-        collection, query = self._collection(request), request.query
+        collection = self._collection(request)
+        query = request.query
         size = int(query.get("size") or query.get("pageSize") or 500)
         if "origin" in query:
             rows = collection.where("origin", query["origin"])

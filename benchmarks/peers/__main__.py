@@ -68,7 +68,8 @@ def main() -> None:
     )
     parser.add_argument("--folder", type=Path, default=FOLDER, help="installation directory for the programs")
     args = parser.parse_args()
-    peers, selected = Peers(args.folder), args.only or [*copying.PROGRAMS, "unchanged"]
+    peers = Peers(args.folder)
+    selected = args.only or [*copying.PROGRAMS, "unchanged"]
     peers.install()
     names = [name for name in selected if name in copying.PROGRAMS]
     jobs = {"copy": measure_copy(peers, args.number, args.rounds, names)}

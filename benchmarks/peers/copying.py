@@ -25,7 +25,8 @@ from benchmarks.simulator import RawClient, Simulator, bare, run_simulator
 from medmost.domain.record import Side
 
 JOBS = Path(__file__).parent / "jobs"
-AT_EMIAS, AT_GOSUSLUGI = "/api/v1/slots", "/api/exchange/v1/slots"
+AT_EMIAS = "/api/v1/slots"
+AT_GOSUSLUGI = "/api/exchange/v1/slots"
 STATUS = {"FREE": "Свободно", "BUSY": "Занято", "CLOSED": "Закрыто"}
 SYSTEM_FILE = "systems/gosuslugi.yaml"
 IN_FLIGHT = 32
@@ -88,7 +89,8 @@ async def measure(program: Program, setup: CopyEnv, peers: Peers) -> Usage:
 
     Raise `RuntimeError` if it creates a different number.
     """
-    slots, calls = await _count(setup.clients[Side.GOSUSLUGI]), await count_calls(setup)
+    slots = await _count(setup.clients[Side.GOSUSLUGI])
+    calls = await count_calls(setup)
     stopwatch = Stopwatch()
     await program(setup, peers)
     usage = stopwatch.usage()
@@ -114,7 +116,8 @@ async def _create_slots(clients: dict[Side, RawClient], number: int) -> dict[str
     emias = clients[Side.EMIAS].session
     async with emias.get(f"{AT_EMIAS}?pageSize=1") as response:
         page = orjson.loads(await response.read())
-    (template,), since = page["items"], page["serverTime"]
+    (template,) = page["items"]
+    since = page["serverTime"]
     first_start = datetime.fromisoformat(template["startTime"]) + timedelta(days=60)
     fields = {name: template[name] for name in ("scheduleId", "status", "receptionType")}
     for first in range(0, number, 500):
@@ -151,7 +154,8 @@ async def _count(client: RawClient) -> int:
 # ---------------------------------------------------------------- the programs
 async def bare_calls(setup: CopyEnv, _: Peers) -> None:
     """Copy the slots with concurrent requests and no other work. This is the ceiling."""
-    source, target = setup.clients[Side.EMIAS].session, setup.clients[Side.GOSUSLUGI].session
+    source = setup.clients[Side.EMIAS].session
+    target = setup.clients[Side.GOSUSLUGI].session
     slots: list[dict[str, Any]] = []
     parameters: dict[str, str] = {}
     while True:

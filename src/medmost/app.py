@@ -94,7 +94,8 @@ class App:
 
     @cached_property
     def verification(self) -> Verification:
-        config, side = self.config, Side.EMIAS
+        config = self.config
+        side = Side.EMIAS
         return Verification(
             self.engine.pollers[side], systems_of(config)[side], config.systems.emias, config.audit
         )
@@ -165,7 +166,8 @@ def soap_client(config: Config, url: str) -> SoapClient:
 
 def status_events(config: Config, context: Context, database: Database) -> StatusEvents | None:
     """Return the sender of request status events, or None if requests do not use the `smev3` channel."""
-    settings, templates_dir = config.systems.gosuslugi, config.folder / TEMPLATES_DIR
+    settings = config.systems.gosuslugi
+    templates_dir = config.folder / TEMPLATES_DIR
     if settings.channels.get("request") != "smev3":
         return None
     signer = signer_from_settings(settings)
@@ -222,7 +224,8 @@ def _effective_system_settings(
     A kind's collection name comes from the settings, then from the system definition, then from the kind's
     mapping.
     """
-    configured, definitions = config.systems, systems_of(config)
+    configured = config.systems
+    definitions = systems_of(config)
     names = {
         side: {
             kind: (system.collections or collections).get(kind, name) for kind, name in collections.items()

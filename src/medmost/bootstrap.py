@@ -171,7 +171,9 @@ async def _build(config: Config, clock: StoreClock | None) -> App:
 
 async def _apply_config_changes(app: App, *, rereads: bool) -> None:
     """Apply the changes to limit overrides, stages, mappings and rules since the last start."""
-    config, context, database = app.config, app.context, app.database
+    config = app.config
+    context = app.context
+    database = app.database
     await app.live_settings.check()
     await database.write(lambda tx: import_from_config(tx, context, config.folder))
     await app.amended_mappings.check()
@@ -253,13 +255,16 @@ async def _prepare_database(context: Context, database: Database, config: Config
 async def _assemble_app(config: Config, context: Context, database: Database, mappings_digest: str) -> App:
     leaders = Leaders(context.clock, context.writer, database)
     remd = config.systems.gosuslugi.remd
-    editions, is_simulator = load_editions(config.folder / "documents"), config.environment.name == "stand"
+    editions = load_editions(config.folder / "documents")
+    is_simulator = config.environment.name == "stand"
     drafts = DraftBuilder(context, editions, remd.editions, remd.organizations, samples=is_simulator)
     system_renewals: list[SecretsCallback] = []
     systems = await _connect(
         config, context, database, leaders=leaders, drafts=drafts, renewals=system_renewals
     )
-    wakeup, metrics, throughput = Wakeup(), Metrics(context.mappings), Throughput()
+    wakeup = Wakeup()
+    metrics = Metrics(context.mappings)
+    throughput = Throughput()
     queue = create_queue(
         config.queue.address, prefix=config.queue.prefix, ca=config.queue.ca, sasl=config.queue.sasl
     )
@@ -397,7 +402,8 @@ def fer_channel(config: Config, context: Context, database: Database) -> FerChan
 
     The hub is notified of changes to visits only if its URL is configured.
     """
-    gosuslugi, templates_dir = config.systems.gosuslugi, config.folder / TEMPLATES_DIR
+    gosuslugi = config.systems.gosuslugi
+    templates_dir = config.folder / TEMPLATES_DIR
     client = soap_client(config, gosuslugi.fer.hub_url) if gosuslugi.fer.hub_url else None
     hub = Hub(client, Templates(templates_dir), load_codes(templates_dir))
 
@@ -411,7 +417,8 @@ def _subscriber(config: Config, context: Context, secrets: dict[Side, str]) -> S
     """Return a function that subscribes to a system's webhooks for the kinds that are exchanged with it."""
 
     async def subscribe(system: System) -> None:
-        address, excluded = f"{config.console.url}/hooks/{system.side}", set[str]()
+        address = f"{config.console.url}/hooks/{system.side}"
+        excluded = set[str]()
         if system.side is Side.GOSUSLUGI:
             excluded = set(_dedicated_channels(config))
         exchanged = [name for kind, name in _collections(context).items() if kind not in excluded]

@@ -57,7 +57,8 @@ class Metrics:
     def __init__(self, kinds: Iterable[str]) -> None:
         self._kinds = frozenset(kinds)
         self.registry = CollectorRegistry()
-        system, system_kind = ["system"], ["system", "kind"]
+        system = ["system"]
+        system_kind = ["system", "kind"]
         self._observations = self._counter(
             "observations", "Records received, by outcome", [*system_kind, "outcome"]
         )

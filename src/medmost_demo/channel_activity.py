@@ -14,7 +14,9 @@ from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.gosuslugi.fer.client import HubSession, text_of
 
 Body = dict[str, Any]
-_RECEIVED, _COMPLETED = 2, 3  # statuses of a request
+# statuses of a request
+_RECEIVED = 2
+_COMPLETED = 3
 
 
 async def export(emias: aiohttp.ClientSession, collection: str) -> list[Body]:
@@ -47,7 +49,8 @@ async def book_visit(endpoint: str, policy: Body) -> bool:
 
 async def complete_requests(emias: aiohttp.ClientSession, policy_numbers: set[str]) -> int:
     """Mark the open requests of these patients as completed in EMIAS. Return their number."""
-    now, title = datetime.now(MOSCOW).isoformat(timespec="seconds"), "Услуга оказана"
+    now = datetime.now(MOSCOW).isoformat(timespec="seconds")
+    title = "Услуга оказана"
     requests = [
         request
         for request in await export(emias, "requests")

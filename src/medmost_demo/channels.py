@@ -61,7 +61,8 @@ async def reserve_doctor(
         if (result.get("status"), result.get("type")) == ("FINAL", "LAB") and result[
             "policyNumber"
         ] in citizens:
-            snils, settings = result["doctor"]["snils"], folder / "systems.toml"
+            snils = result["doctor"]["snils"]
+            settings = folder / "systems.toml"
             command = '"medmost_stand.doctor"'
             text = settings.read_text(encoding="utf-8").replace(command, f'{command}, "--except", "{snils}"')
             settings.write_text(text, encoding="utf-8")
@@ -162,9 +163,11 @@ async def _wait_for(condition: Callable[[], Awaitable[bool]], server: asyncio.Ta
 async def _print_counts(app: App) -> None:
     """Print medmost's counts of documents and bookings, and the simulator's counts of what it received."""
     documents = await _documents(app)
-    registered, rejected = documents.get("registered", 0), documents.get("refused", 0)
+    registered = documents.get("registered", 0)
+    rejected = documents.get("refused", 0)
     booked = sum(row.number for row in (await run(app, ShowBookings())).counts if row.outcome == "done")
-    checked, statuses = await _received(app, "ferzl", "asked"), await _received(app, "smev3", "messages")
+    checked = await _received(app, "ferzl", "asked")
+    statuses = await _received(app, "smev3", "messages")
     print_localized(
         _("REMD: documents registered: {registered}, rejected: {rejected}").format(
             registered=registered, rejected=rejected

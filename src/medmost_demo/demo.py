@@ -93,7 +93,9 @@ def main(args: Sequence[str] | None = None) -> None:
     options = parser.parse_args(args)
     options.command = "make demo" if args is None else "medmost demo"
     if options.fhir_data is not None:
-        options.emias, options.people = "fhir-r4", 10  # the smallest world of the simulator
+        # the smallest world of the simulator
+        options.emias = "fhir-r4"
+        options.people = 10
     if options.channels and options.emias is not None:
         print_error(
             Fatal(
@@ -148,7 +150,8 @@ async def demo(options: argparse.Namespace) -> int:
     started_at = time.monotonic()
     console, gosuslugi, emias = ports()
     check_free(console, gosuslugi, emias)
-    portal_url, emias_url = f"http://127.0.0.1:{gosuslugi}", f"http://127.0.0.1:{emias}"
+    portal_url = f"http://127.0.0.1:{gosuslugi}"
+    emias_url = f"http://127.0.0.1:{emias}"
     async with AsyncExitStack() as stack:
         stack.enter_context(empty_folder(folder))
         data = FhirData(options.fhir_data) if options.fhir_data is not None else None

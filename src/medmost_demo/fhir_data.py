@@ -129,7 +129,8 @@ class FhirData:
                     tx, app.context.cipher, ids[start : start + pairs.READ_BATCH_SIZE]
                 ).values()
             }
-            tally, withheld = Tally(), suspended.withheld_ids(tx, app, [kind])
+            tally = Tally()
+            withheld = suspended.withheld_ids(tx, app, [kind])
             tallies[kind] = tally
             keys = {key for key in self._resources if key.startswith(f"{type_}/")}
             keys.update(standalone_observations(self._resources) if kind == "result" else ())

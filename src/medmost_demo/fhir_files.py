@@ -58,7 +58,8 @@ class Dataset:
 
 def read_directory(directory: Path) -> Dataset:
     """Read every file in a directory tree. A file that is not FHIR JSON is rejected as a whole."""
-    dataset, by_directory = Dataset(), dict[Path, dict[str, str]]()
+    dataset = Dataset()
+    by_directory = dict[Path, dict[str, str]]()
     local_urls: list[tuple[Doc, dict[str, str], dict[str, str]]] = []
     for path in sorted(directory.rglob("*")):
         name = path.relative_to(directory)
@@ -72,7 +73,8 @@ def read_directory(directory: Path) -> Dataset:
         urls: dict[str, str] = {}
         aliases = by_directory.setdefault(path.parent, {})  # unrelated exports use the same IDs
         for url, resource in entries:
-            type_, id_ = resource["resourceType"], str(resource.get("id", ""))
+            type_ = resource["resourceType"]
+            id_ = str(resource.get("id", ""))
             original = f"{type_}/{id_}"
             if not _VALID_ID.fullmatch(id_) or dataset.resources.get(original, resource) != resource:
                 known = aliases.get(original, "").partition("/")[2] if id_ else ""

@@ -17,7 +17,8 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 SNILS_OID = "1.2.643.100.3"  # приказ ФСБ от 27.12.2011 № 795
-VALID_BEFORE, VALID_AFTER = timedelta(days=200), timedelta(days=250)
+VALID_BEFORE = timedelta(days=200)
+VALID_AFTER = timedelta(days=250)
 """A personal certificate typically lasts 15 months."""
 _CA_CONFIG = """[ca]
 default_ca = own
@@ -69,8 +70,10 @@ def sign(file: bytes, snils: str) -> bytes:
         x509.NameAttribute(x509.NameOID.COMMON_NAME, "Врач стенда медмост"),
         x509.NameAttribute(x509.ObjectIdentifier(SNILS_OID), snils),
     ]
-    name, now = x509.Name(attributes), datetime.now(UTC)
-    not_before, not_after = now - VALID_BEFORE, now + VALID_AFTER
+    name = x509.Name(attributes)
+    now = datetime.now(UTC)
+    not_before = now - VALID_BEFORE
+    not_after = now + VALID_AFTER
     builder = x509.CertificateBuilder(
         name, name, key.public_key(), x509.random_serial_number(), not_before, not_after
     )

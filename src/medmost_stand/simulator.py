@@ -218,7 +218,8 @@ class Simulator:
             else:
                 populations[name] = population
         if empty:
-            world, settings = self._world(), self._settings
+            world = self._world()
+            settings = self._settings
             for name in empty:
                 populations[name] = populate(cores[name].system, world, settings.people, settings.seed)
         return populations

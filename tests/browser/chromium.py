@@ -262,7 +262,8 @@ async def accessibility_problems(page: Page) -> list[tuple[object, ...]]:
     Dark mode affects only colors, so all other rules are checked in light mode only. It is not checked again
     for a page with the same elements and styles, such as most translations.
     """
-    problems, digests = list[tuple[object, ...]](), dict[int, str]()
+    problems = list[tuple[object, ...]]()
+    digests = dict[int, str]()
     await _load_axe(page)
     await page.emulate_media(color_scheme="light")
     for width in (390, 1280) if (page.viewport_size or {}).get("width") == 390 else (1280, 390):

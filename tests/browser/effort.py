@@ -47,7 +47,8 @@ class Counter:
         names = ("clicks", "keys", "fields", "pages")
         script = "(names) => names.map((name) => Number(sessionStorage[name] ?? 0))"
         now = Effort(*await self._page.evaluate(script, names), time.monotonic())
-        before, self._before = self._before, now
+        before = self._before
+        self._before = now
         return Effort(*(getattr(now, name) - getattr(before, name) for name in Effort.__dataclass_fields__))
 
 

@@ -101,7 +101,8 @@ class BrowserEnv:
         return [row for row in rows if row["field"] == "last_name"]
 
     async def names(self, number: str) -> tuple[str, str]:
-        gosuslugi, emias = await self.policy("gosuslugi", number), await self.policy("emias", number)
+        gosuslugi = await self.policy("gosuslugi", number)
+        emias = await self.policy("emias", number)
         return str(gosuslugi["Фамилия"]), str(emias["lastName"])
 
     async def failed_deliveries(self, citizens: list[Body]) -> list[str]:

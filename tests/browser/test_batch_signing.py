@@ -24,7 +24,8 @@ from support.e2e.processes import (
 )
 
 pytestmark = MARKS
-PASSWORD, DOCTOR = "Stand-pult-1", "11223344595"
+PASSWORD = "Stand-pult-1"
+DOCTOR = "11223344595"
 
 
 async def test_doctor_signs_twenty_documents_on_a_desktop_and_two_on_a_phone(

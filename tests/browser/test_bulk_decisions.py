@@ -38,7 +38,8 @@ async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(
         await expect(page.get_by_role("status")).to_have_text("Решение применено ко всем похожим конфликтам.")
         await expect(page.locator("h1")).to_have_text("Задача закрыта")
         await server.backend.synchronize()
-        emias, gosuslugi = server.backend.emias, server.backend.gosuslugi
+        emias = server.backend.emias
+        gosuslugi = server.backend.gosuslugi
         assert {gosuslugi.doc("policy", ref)["Фамилия"] for ref in gosuslugi.refs("policy")} == {"Чижова"}
         await page.get_by_role("button", name="Отменить").click()
         await expect(page.get_by_role("status")).to_have_text("Отменено во всех записях.")

@@ -157,7 +157,8 @@ async def inspect(page: Page, name: str) -> None:
 
 async def link_policy(env: Environment, position: int) -> tuple[Page, Body]:
     """Log in as a citizen whom no other test uses, and link their policy."""
-    citizen, page = (await adults(env.systems))[position], await env.browser.page(**PHONE)
+    citizen = (await adults(env.systems))[position]
+    page = await env.browser.page(**PHONE)
     await page.goto(env.systems.console + "/link?lang=ru")
     await page.get_by_role("link", name="Войти через Госуслуги").click()
     await sign_in_with_esia(page, citizen)
@@ -170,7 +171,9 @@ async def link_policy(env: Environment, position: int) -> tuple[Page, Body]:
 
 async def test_wrong_record_is_reported_reviewed_and_resolved(env: Environment) -> None:
     page, citizen = await link_policy(env, 1)
-    number, title, markup = str(citizen["policy_number"]), "Чужой анализ", "<img src=x><b>не сдавал</b>"
+    number = str(citizen["policy_number"])
+    title = "Чужой анализ"
+    markup = "<img src=x><b>не сдавал</b>"
     oid = (await find_record(env.systems, "emias", "schedules") or {})["lpuOid"]
     created = await env.systems.as_user("emias", "POST", "results", analysis(number, oid, title))
     await until(lambda: env.at_gosuslugi(created["documentId"]), "the result at Gosuslugi", TIMEOUT_SECONDS)

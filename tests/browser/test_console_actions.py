@@ -66,8 +66,10 @@ async def test_operator_decision_reaches_both_systems(env: BrowserEnv) -> None:
 
 async def test_conflict_is_resolved_from_the_list_with_one_key(env: BrowserEnv) -> None:
     citizen = env.linked[1]
-    number, id_ = str(citizen["policy_number"]), await env.create_conflict(citizen, "Левина", "Лёвина")
-    page, second_page = await env.sign_in("anna", "/tasks?cause=conflict"), await env.sign_in("boris", "/own")
+    number = str(citizen["policy_number"])
+    id_ = await env.create_conflict(citizen, "Левина", "Лёвина")
+    page = await env.sign_in("anna", "/tasks?cause=conflict")
+    second_page = await env.sign_in("boris", "/own")
     # Otherwise, a live update would remove the second operator's buttons before the click.
     await env.browser.add_script(second_page, DISABLE_LIVE_UPDATES)
     await second_page.goto(f"{env.running.url}/tasks?cause=conflict")

@@ -104,7 +104,9 @@ class StubBackend:
         for minute in range(30, 38):  # EMIAS is down, and the backlog is sent when it returns
             emias["carried"][38] += emias["carried"][minute]
             emias["backlog"][minute] = emias["backlog"][minute - 1] + emias["carried"][minute]
-            emias["carried"][minute], emias["errors"][minute], emias["most"][minute] = 0, 4, None
+            emias["carried"][minute] = 0
+            emias["errors"][minute] = 4
+            emias["most"][minute] = None
         for series in (gosuslugi, emias):
             series["whole"] = {name: sum(series[name]) for name in ("carried", "errors")} | {
                 name: max(filter(None, series[name])) for name in ("most", "backlog")
@@ -122,7 +124,11 @@ class Screen:
     def __init__(
         self, backend: StubBackend, browser: MonitoredBrowser, url: str, stop: asyncio.Event, token: str
     ) -> None:
-        self.backend, self.browser, self.url, self.stop, self.token = backend, browser, url, stop, token
+        self.backend = backend
+        self.browser = browser
+        self.url = url
+        self.stop = stop
+        self.token = token
 
     async def open(self, path: str = "/", **context: Any) -> Page:
         page = await self.browser.page(**context)
@@ -150,7 +156,8 @@ async def screen(browser: MonitoredBrowser, tmp_path: Path) -> AsyncIterator[Scr
             coverage=lambda: Coverage(visible=3772, total=3789),
             support="Горячая линия: 8-800-000-00-00, круглосуточно\nПочта: support@example.ru",
         )
-        stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
+        stop = asyncio.Event()
+        port = asyncio.get_running_loop().create_future()
         serving = asyncio.create_task(serve(make_console(ports), "127.0.0.1", 0, stop, bound=port.set_result))
         yield Screen(backend, browser, f"http://127.0.0.1:{await port}", stop, token)
         await browser.aclose()

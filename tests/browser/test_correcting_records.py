@@ -80,7 +80,8 @@ async def test_field_rename_is_accepted_and_approved_by_two_users(
         for ref in refs:
             emias.edit("policy", ref, phone=None, phoneNumber="+79160000000")
         await server.backend.synchronize()
-        page, admin_page = await open_as(server, browser, "senior"), await open_as(server, browser, "admin")
+        page = await open_as(server, browser, "senior")
+        admin_page = await open_as(server, browser, "admin")
         await page.goto(f"{server.url}/drift")
         await page.get_by_role("button", name="Принять исправление: Телефон").click()
         await expect(page.get_by_role("status")).to_contain_text("должен утвердить другой")

@@ -144,7 +144,9 @@ async def matrix(
 async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matrix, role: Role) -> None:
     """Permitted pages and actions are offered and work. All others are hidden, and rejected with an error."""
     lang = "en" if role in (Role.ADMIN, Role.OPERATOR, Role.AUDITOR) else "ru"
-    rights, fetched, rejections = RIGHTS[role], [], {}
+    rights = RIGHTS[role]
+    fetched = []
+    rejections = {}
     async with matrix.env.browser(role.value) as client:
         session = client.session
         session.cookie_jar.update_cookies({"lang": lang})
@@ -158,7 +160,9 @@ async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matri
     assert rejections == dict.fromkeys(rejections, (403, True)) != {}
     page = await matrix.browser.page()
     # `linked` maps each page to a page that links to it.
-    linked, offered, problems = dict[str, str](), set[str](), list[str]()
+    linked = dict[str, str]()
+    offered = set[str]()
+    problems = list[str]()
     sensitive = sensitive_actions(matrix.env.console)
     responses = await page.evaluate(PARSE_PAGES_SCRIPT, [matrix.env.url, fetched])
     for (route, permission), response in zip(matrix.pages.items(), responses, strict=True):
@@ -202,7 +206,8 @@ async def test_every_page_is_accessible(matrix: Matrix, role: Role) -> None:
     matrix.browser.errors.clear()
     covered = set[Right]().union(*(RIGHTS[other] for other in AUDITED_ROLES[: AUDITED_ROLES.index(role)]))
     routes = [route for route, permission in matrix.pages.items() if permission in RIGHTS[role] - covered]
-    page, problems = await matrix.sign_in_as(role, "ru"), list[object]()
+    page = await matrix.sign_in_as(role, "ru")
+    problems = list[object]()
     await matrix.browser.add_script(page, TRACKING_SCRIPT)
     await page.goto(f"{matrix.env.url}/own")
     for url in [

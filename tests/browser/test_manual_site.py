@@ -30,7 +30,8 @@ async def url(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[str]:
     assert await build.wait() == 0
     server = web.Application()
     server.router.add_static("/", directory)
-    runner, port = web.AppRunner(server), free_port()
+    runner = web.AppRunner(server)
+    port = free_port()
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", port).start()
     try:
@@ -43,7 +44,8 @@ async def url(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[str]:
 async def test_search_finds_the_right_page(url: str, browser: MonitoredBrowser, lang: str) -> None:
     page = await browser.page(viewport={"width": 1400, "height": 900})
     await page.goto(f"{url}/{lang}/glossary.html")
-    field, results = page.locator("[name=query]"), page.locator(".md-search-result__item > a")
+    field = page.locator("[name=query]")
+    results = page.locator(".md-search-result__item > a")
     hits = {}
     for query in SEARCHES[lang]:
         await field.click()

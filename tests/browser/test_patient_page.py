@@ -58,7 +58,8 @@ async def check_accessibility(page: Page, name: str) -> None:
 
 async def test_first_page_after_a_search_names_the_cause(tmp_path: Path, browser: MonitoredBrowser) -> None:
     async with console_env(tmp_path) as env:
-        clinic, page = Clinic(env.backend, ManualClock()), await sign_in(env, browser, "operator")
+        clinic = Clinic(env.backend, ManualClock())
+        page = await sign_in(env, browser, "operator")
         card = await clinic.register(FIRST, ANNA)
         assert not await clinic.sends(FIRST, "Ферритин")
         await search(page, FIRST, "has never been linked", "not visible")
@@ -139,9 +140,11 @@ async def test_task_leads_to_the_identity_comparison_and_counts_agree(
 
 
 async def test_causes_of_the_federal_channels_are_named(tmp_path: Path, browser: MonitoredBrowser) -> None:
-    doctor, password = "11223344595", "Stand-pult-1"
+    doctor = "11223344595"
+    password = "Stand-pult-1"
     async with simulator_process(tmp_path, people=10, arguments=list(SIMULATOR_FLAGS)) as systems:
-        settings, signer = systems.folder / "systems.toml", '"medmost_stand.doctor"'
+        settings = systems.folder / "systems.toml"
+        signer = '"medmost_stand.doctor"'
         settings.write_text(settings.read_text().replace(signer, f'{signer}, "--except", "{doctor}"'))
         results, *others = [
             (await systems.export("emias", name)).values() for name in ("results", "vaccinations", "visits")

@@ -39,7 +39,8 @@ class Console:
 
 
 async def _create_date_and_type_conflicts(server: ConsoleEnv) -> None:
-    env, number = server.backend, policy(77)["policyNumber"]
+    env = server.backend
+    number = policy(77)["policyNumber"]
     ref = env.emias.put("policy", policy(77))
     await env.synchronize()
     gosuslugi_ref = next(

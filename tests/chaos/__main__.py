@@ -31,9 +31,11 @@ BROKERS = ("rabbitmq", "kafka")
 async def run_with_broker(broker: str, args: argparse.Namespace, seed: int) -> int:
     """Run the chaos test against one broker on dedicated servers, and return the exit code."""
     with tempfile.TemporaryDirectory(prefix="medmost-chaos-") as temp_dir:
-        directory, servers = Path(temp_dir), Path(temp_dir) / "servers"
+        directory = Path(temp_dir)
+        servers = Path(temp_dir) / "servers"
         prefix = f"chaos-{secrets.token_hex(4)}"
-        tool, folder_args = [sys.executable, str(TOOL)], ["--folder", str(servers)]
+        tool = [sys.executable, str(TOOL)]
+        folder_args = ["--folder", str(servers)]
         service = f"{broker}_cluster" if args.replicated else broker
         try:
             start = [*tool, "start", "postgresql", service, *folder_args]

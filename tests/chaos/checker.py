@@ -174,13 +174,15 @@ def _request(body: Body, side: int) -> tuple[tuple[Any, ...], tuple[Any, ...]]:
     """Return the key and the content of an order, which Gosuslugi nests and EMIAS stores flat."""
     if side == 0:
         order = body["order"]
-        number, service = order["id"], order["eserviceId"]
+        number = order["id"]
+        service = order["eserviceId"]
         rows = [
             (row["statusId"], _parse_time(row["date"], 1), row.get("comment") or None)
             for row in order["statuses"]
         ]
     else:
-        number, service = body["orderId"], body["serviceCode"]
+        number = body["orderId"]
+        service = body["serviceCode"]
         rows = [(row["statusId"], _parse_time(row["at"], 1), row.get("comment")) for row in body["history"]]
     return (int(number),), (service, tuple(sorted(rows, key=lambda row: (row[1], row[0]))))
 
@@ -207,7 +209,9 @@ class Snapshot:
     """The records, accepted writes and planted differences that one simulated system exports."""
 
     def __init__(self, system: str, url: str) -> None:
-        self.system, self.side, self._url = system, SYSTEMS.index(system), url.rstrip("/")
+        self.system = system
+        self.side = SYSTEMS.index(system)
+        self._url = url.rstrip("/")
         self.planted: Body = self._get("/stand/planted")[0]
         self.effects = self._get("/stand/effects?after=0")
         self.records = {
@@ -270,7 +274,8 @@ def find_differences(portal: Snapshot, clinic: Snapshot, linked: Collection[str]
             for ref in (portal_invalid | clinic_invalid) - expected_differences
         ]
         for key in portal_records.keys() | clinic_records.keys():
-            left, right = dict(portal_records.get(key, {})), dict(clinic_records.get(key, {}))
+            left = dict(portal_records.get(key, {}))
+            right = dict(clinic_records.get(key, {}))
             for ref, values in list(left.items()):
                 match = next((other for other, other_rest in right.items() if other_rest == values), None)
                 if match is not None:
@@ -361,14 +366,16 @@ def find_lost(portal: Snapshot, clinic: Snapshot, edits: Iterable[Body]) -> tupl
             if effect["client"] == "person":
                 latest_versions[snapshot.system, str(effect["id"])] = int(effect["version"])
     fields = {"policies": ("Электронная почта", "email"), "results": ("Заключение", "conclusion")}
-    checked, problems = 0, []
+    checked = 0
+    problems = []
     for edit in edits:
         if latest_versions.get((edit["system"], edit["id"]), 0) > edit["version"]:
             continue  # A later edit superseded this one.
         checked += 1
         collection = edit["collection"]
         for snapshot in (portal, clinic):
-            key, field = RULES[collection][0][0][0][snapshot.side], fields[collection][snapshot.side]
+            key = RULES[collection][0][0][0][snapshot.side]
+            field = fields[collection][snapshot.side]
             values = [
                 record.get(field)
                 for record in snapshot.live(collection).values()
@@ -385,7 +392,8 @@ def run_checks(gosuslugi: str, emias: str, linked: Collection[str], edits: Itera
     The result has lists of problems under `find_differences`, `find_duplicates` and `find_lost`, the number of edits checked under
     `followed`, and the number of medmost's writes under `writes`.
     """
-    portal, clinic = Snapshot("gosuslugi", gosuslugi), Snapshot("emias", emias)
+    portal = Snapshot("gosuslugi", gosuslugi)
+    clinic = Snapshot("emias", emias)
     checked, missing = find_lost(portal, clinic, edits)
     writes = sum(effect["client"] != "person" for snapshot in (portal, clinic) for effect in snapshot.effects)
     return {

@@ -76,7 +76,9 @@ async def run_chaos(
 
     After the faults stop, synchronization may make no progress for at most `timeout_seconds` seconds.
     """
-    started, verdict, rng = time.monotonic(), Verdict(), random.Random(seed)
+    started = time.monotonic()
+    verdict = Verdict()
+    rng = random.Random(seed)
     known_people = PersonalData(await systems.citizens())
     streams = {"the database": Stream(known_people), "the broker": Stream(known_people)}
     engines.state.on_data, engines.queue.on_data = (stream.feed for stream in streams.values())
@@ -123,11 +125,9 @@ async def _wait_until_in_sync(
     timeout_seconds: float,
 ) -> None:
     """Wait until the systems are in sync, a write is duplicated, or progress stalls for `timeout_seconds`."""
-    started, checker_edits, timeout = (
-        time.monotonic(),
-        [_as_checker_edit(edit) for edit in edits],
-        ProgressTimeout(timeout_seconds),
-    )
+    started = time.monotonic()
+    checker_edits = [_as_checker_edit(edit) for edit in edits]
+    timeout = ProgressTimeout(timeout_seconds)
     while True:
         await pool.revive(verdict.faults)
         urls = (systems.urls["gosuslugi"], systems.urls["emias"])

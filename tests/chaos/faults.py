@@ -20,7 +20,8 @@ FIRST_WORKER_ROLES = "poll,receive,relay,deliver,schedule,audit,notify,console"
 OTHER_WORKER_ROLES = "poll,relay,deliver,schedule,notify"
 SETTINGS = {"MEDMOST_POLL__MIN": "8", "MEDMOST_POLL__MAX": "8", "MEDMOST_DELIVER__DEADLINE": "3"}
 LEASE_SECONDS = 15.0
-TRANSACTION_TIMEOUT, START_TIMEOUT = 8.0, 30.0
+TRANSACTION_TIMEOUT = 8.0
+START_TIMEOUT = 30.0
 """Seconds allowed for catching a worker inside a transaction, and for a worker to start."""
 STARTED_MESSAGE = b"a worker runs"
 PROXY_FAULTS: tuple[Mode, ...] = ("delay", "drop", "half-open")
@@ -54,7 +55,8 @@ class Workers:
             **systems.environ,
             **engines.environ(),
         }
-        self.engines, self.all = engines, []
+        self.engines = engines
+        self.all = []
         for index in range(count):
             roles = FIRST_WORKER_ROLES if index == 0 else OTHER_WORKER_ROLES
             command = ["medmost.cli.main", "worker", "--roles", roles]
@@ -89,7 +91,8 @@ class Workers:
         """
         if stats.kills % 3:
             await self._wait_until_started(worker)
-        deadline, in_transaction = time.monotonic() + (TRANSACTION_TIMEOUT if stats.kills % 3 else 0.0), False
+        deadline = time.monotonic() + (TRANSACTION_TIMEOUT if stats.kills % 3 else 0.0)
+        in_transaction = False
         while worker.running:
             os.kill(worker.pid, signal.SIGSTOP)
             if (
@@ -144,7 +147,8 @@ class Workers:
 
 async def inject_fault(workers: Workers, rng: random.Random, stats: FaultCounts) -> None:
     """Inject one random fault, usually a kill."""
-    engines, roll = workers.engines, rng.random()
+    engines = workers.engines
+    roll = rng.random()
     available = [worker for worker in workers.all if worker not in workers.stopped and worker.running]
     if roll < 0.8 and available:
         await workers.kill(rng.choice(available), stats)
@@ -152,7 +156,8 @@ async def inject_fault(workers: Workers, rng: random.Random, stats: FaultCounts)
         stats.others["worker stopped for three leases"] += 1
         await workers.freeze(rng.choice(available), 3 * LEASE_SECONDS)
     elif roll < 0.93:
-        proxy, fault = rng.choice((engines.state, engines.queue)), rng.choice(PROXY_FAULTS)
+        proxy = rng.choice((engines.state, engines.queue))
+        fault = rng.choice(PROXY_FAULTS)
         stats.others[f"{'database' if proxy is engines.state else 'broker'} {fault}"] += 1
         proxy.mode = fault
         await asyncio.sleep(rng.uniform(1, 5))

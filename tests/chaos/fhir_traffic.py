@@ -22,7 +22,9 @@ class Traffic:
     """New, corrected and deleted results, bookings and cancellations. `url` bypasses the gateway."""
 
     def __init__(self, systems: Systems, url: str, slots: int) -> None:
-        self._systems, self._url, self._slots = systems, url, slots
+        self._systems = systems
+        self._url = url
+        self._slots = slots
         self._first_slot = datetime.now(MOSCOW).replace(minute=0, second=0, microsecond=0) + timedelta(days=2)
         self._numbers = count(1)
         self._generated: dict[str, set[str]] = {}
@@ -55,7 +57,8 @@ class Traffic:
             await self._call("POST", self._url, bundle)
 
     async def _all(self, type_: str) -> list[Body]:
-        url, found = f"{self._url}/{type_}?_count=200", []
+        url = f"{self._url}/{type_}?_count=200"
+        found = []
         while url:
             bundle = await self._call("GET", url)
             found += [entry["resource"] for entry in bundle.get("entry", ())]
@@ -103,7 +106,8 @@ class Traffic:
 
     async def _issue(self) -> None:
         number = next(self._numbers)
-        id_, subject = f"r{number}", fhir.ref(f"Patient/p{number % len(POLICIES)}")
+        id_ = f"r{number}"
+        subject = fhir.ref(f"Patient/p{number % len(POLICIES)}")
         identifier = [{"system": "urn:medmost:document", "value": id_}]
         report = fhir.report(f"Observation/{id_}", id=id_, subject=subject, identifier=identifier)
         await self._put(fhir.observation(id_, valueInteger=number), report)
@@ -112,7 +116,8 @@ class Traffic:
 
     async def _correct(self) -> None:
         """Change only the Observation of an older report."""
-        id_, value = list(self.results)[len(self.results) // 2], next(self._numbers)
+        id_ = list(self.results)[len(self.results) // 2]
+        value = next(self._numbers)
         await self._put(fhir.observation(id_, valueInteger=value, status="corrected"))
         self.results[id_] = value
         self.changes += 1

@@ -34,7 +34,9 @@ from support.e2e.processes import Process, Systems, simulator_process, until
 from support.e2e.production import CONSOLE_ROLES, DELIVERY_ROLES, missing, services
 from support.standby import PRIMARY, STANDBY, Cluster, cluster
 
-HAPI, GATEWAY, BROKER = "hapi_on_disk", "gateway", "rabbitmq"
+HAPI = "hapi_on_disk"
+GATEWAY = "gateway"
+BROKER = "rabbitmq"
 ROUTES = ("^/fhir/Observation", "^/fhir/(Appointment|$)", "/_history$", "^/fhir/Slot")
 STATUSES = (403, 404, 502, 503)
 ROLES = {"delivery": DELIVERY_ROLES, "console": CONSOLE_ROLES}
@@ -185,7 +187,8 @@ async def under_traffic(folder: Path, python: str, size: int, pause_seconds: flo
         stack.callback(services, folder / "servers", "stop")
         if (started := services(folder / "servers", "start", HAPI, GATEWAY, BROKER)).returncode:
             missing(started.stderr)
-        state, database = _servers(folder), stack.enter_context(cluster())
+        state = _servers(folder)
+        database = stack.enter_context(cluster())
         database.configure(PRIMARY, "synchronous_standby_names", "*")
         kinds = ("organization", "schedule", "slot", "policy", "visit", "result")
         systems = await stack.enter_async_context(simulator_process(folder, people=10, kinds=kinds))

@@ -28,7 +28,8 @@ class Proxy:
     """A proxy that forwards one loopback port to another, with the fault that `mode` selects."""
 
     def __init__(self, *, at: int, to: int, seed: int = 1) -> None:
-        self.at, self.to = at, to
+        self.at = at
+        self.to = to
         self.passed = 0
         """The number of connections accepted so far."""
         self.on_data: Callable[[bytes], None] | None = None
@@ -90,7 +91,8 @@ class _Endpoint(asyncio.Protocol):
     """
 
     def __init__(self, proxy: Proxy, other: _Endpoint | None = None) -> None:
-        self._proxy, self.other = proxy, other
+        self._proxy = proxy
+        self.other = other
         self._transport: asyncio.Transport | None = None
         self._buffer: list[bytes] = []
         self._connect_task: asyncio.Task[None] | None = None
@@ -129,7 +131,8 @@ class _Endpoint(asyncio.Protocol):
         """Forward the buffered data, unless the proxy is half-open or the other side is not connected."""
         if self.other is None or self.other._transport is None or self._proxy.mode == "half-open":
             return
-        chunks, self._buffer = self._buffer, []
+        chunks = self._buffer
+        self._buffer = []
         self.other._transport.writelines(chunks)
 
     def connection_lost(self, exc: Exception | None) -> None:

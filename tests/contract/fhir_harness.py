@@ -69,7 +69,9 @@ class FhirHarness:
     )
 
     def __init__(self, url: str, session: aiohttp.ClientSession) -> None:
-        self._url, self._session, self._wire = url, session, LossyTransport()
+        self._url = url
+        self._session = session
+        self._wire = LossyTransport()
         self._first_number = 78 * 10**14 + randbelow(10**10) * 1000
         self._since = ""
         """The time at which this instance created its first record, by the server's clock."""

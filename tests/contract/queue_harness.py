@@ -68,7 +68,8 @@ class CrashingQueue:
     name = "dying"
 
     def __init__(self, queue: Queue, *, sent: bool) -> None:
-        self._queue, self._sent = queue, sent
+        self._queue = queue
+        self._sent = sent
 
     async def prepare(self) -> None:
         await self._queue.prepare()
@@ -89,14 +90,16 @@ class QueueHarness:
     """The harness for the embedded queue, which uses only the delivery table."""
 
     def __init__(self, env: MemoryEnv, clock: OffsetClock) -> None:
-        self.env, self.clock = env, clock
+        self.env = env
+        self.clock = clock
         self.queue: Queue | None = None
         self.relays: list[Relay] = []
 
     # Running deliveries.
     async def create_pending(self, count: int) -> None:
         """Create and ingest `count` EMIAS records that must be delivered to Gosuslugi."""
-        mapping, known = self.env.context.mappings[KIND], len(self.env.emias.refs(KIND))
+        mapping = self.env.context.mappings[KIND]
+        known = len(self.env.emias.refs(KIND))
         for number in range(known, known + count):
             fields = {**EXAMPLE, "oid": f"1.2.643.5.1.13.13.12.2.77.{10000 + number}", "parent_oid": None}
             self.env.emias.put(KIND, mapping.write(Side.EMIAS, fields, None))
@@ -119,8 +122,11 @@ class QueueHarness:
     @asynccontextmanager
     async def running(self, *, relays: bool = True) -> AsyncIterator[None]:
         """Run a relay and a deliverer, and stop them gracefully as SIGTERM does."""
-        stop, wakeup = asyncio.Event(), Wakeup()
-        context, database, system = self.env.context, self.env.database, self.env.systems[SIDE]
+        stop = asyncio.Event()
+        wakeup = Wakeup()
+        context = self.env.context
+        database = self.env.database
+        system = self.env.systems[SIDE]
         feed = None if self.queue is None else BrokerFeed(context, self.queue, SIDE, wakeup)
         tasks = [
             asyncio.create_task(
@@ -201,7 +207,8 @@ class QueueHarness:
 class RabbitHarness(QueueHarness):
     def __init__(self, env: MemoryEnv, clock: OffsetClock) -> None:
         super().__init__(env, clock)
-        self.url, self.prefix = broker("rabbitmq"), f"t{token_hex(4)}"
+        self.url = broker("rabbitmq")
+        self.prefix = f"t{token_hex(4)}"
         self.queue = RabbitMQ(self.url, prefix=self.prefix, deadline=TIMEOUT_SECONDS)
 
     @asynccontextmanager
@@ -255,7 +262,8 @@ class RabbitHarness(QueueHarness):
 class KafkaHarness(QueueHarness):
     def __init__(self, env: MemoryEnv, clock: OffsetClock) -> None:
         super().__init__(env, clock)
-        self.url, self.prefix = broker("kafka"), f"t{token_hex(4)}"
+        self.url = broker("kafka")
+        self.prefix = f"t{token_hex(4)}"
         self.hosts = self.url.partition("://")[2]
         self.queue = Kafka(self.url, prefix=self.prefix, partitions=3, deadline=TIMEOUT_SECONDS)
 

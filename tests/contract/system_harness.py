@@ -83,7 +83,8 @@ class SystemHarness:
 
     def adapter(self, known: KnownRecords = no_records, **changes: Any) -> Any:
         """Return a new adapter. `changes` overrides settings, and `known` simulates stored records."""
-        keys, clock = self.simulator.credentials, MachineClock()
+        keys = self.simulator.credentials
+        clock = MachineClock()
         shared = (
             {"base_url": self.address, "environment": "stand", "in_flight": 16}
             | {"collections": COLLECTIONS}

@@ -27,7 +27,8 @@ async def together(system, *writes):
 
 
 async def test_each_write_in_bulk_request_has_own_result(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     invalid, _ = remote.invalid_document(remote.copy_of(policy, 502))
     invalid_writes = [
         msgspec.structs.replace(creation(remote, policy, 502, key=key), doc=invalid) for key in ("c2", "c3")
@@ -63,7 +64,8 @@ async def test_single_write_is_not_sent_in_bulk(remote: SystemHarness) -> None:
 
 
 async def test_creates_retried_after_lost_bulk_response_are_not_duplicated(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     writes = [creation(remote, policy, number, key=f"c{number}") for number in (501, 502, 503)]
     await remote.faults({"method": "POST", "effect": "answer-lost", "count": 1})
     lost = await together(system, *writes)
@@ -74,7 +76,8 @@ async def test_creates_retried_after_lost_bulk_response_are_not_duplicated(remot
 
 
 async def test_unfinished_bulk_writes_count_as_possibly_arrived(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await remote.faults({"effect": "bulk-partial", "done": 0.5})
     writes = [creation(remote, policy, number, key=f"c{number}") for number in range(501, 505)]
     results = await together(system, *writes)
@@ -84,7 +87,8 @@ async def test_unfinished_bulk_writes_count_as_possibly_arrived(remote: SystemHa
 
 
 async def test_writes_are_sent_individually_if_bulk_is_unsupported(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await remote.faults({"path": BULK[remote.side], "effect": "status", "code": 404})
     for first in (501, 601):
         writes = [creation(remote, policy, number, key=f"c{number}") for number in (first, first + 1)]
@@ -96,7 +100,8 @@ async def test_writes_are_sent_individually_if_bulk_is_unsupported(remote: Syste
 
 async def test_writes_are_sent_individually_after_bulk_failure(remote: SystemHarness) -> None:
     """A single record may have caused the entire request to fail."""
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await remote.faults({"path": BULK[remote.side], "effect": "status", "code": 500})
     lost = await together(system, creation(remote, policy, 501), creation(remote, policy, 502, key="c2"))
     assert all(isinstance(outcome, Transient) for outcome in lost)
@@ -107,7 +112,8 @@ async def test_writes_are_sent_individually_after_bulk_failure(remote: SystemHar
 
 
 async def test_bulk_failure_after_all_writers_timed_out_logs_no_traceback(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await remote.faults({"path": BULK[remote.side], "effect": "status", "code": 500})
     unhandled: list[str] = []
     asyncio.get_running_loop().set_exception_handler(lambda _, context: unhandled.append(context["message"]))

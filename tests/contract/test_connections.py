@@ -35,7 +35,8 @@ from medmost.systems.signing.signer import make_signer
 from medmost_stand.auth.credentials import ecdsa_pair
 
 NOW = datetime.now(UTC)
-PEM, PLAIN = serialization.Encoding.PEM, serialization.NoEncryption()
+PEM = serialization.Encoding.PEM
+PLAIN = serialization.NoEncryption()
 
 
 def x509_name(name: str) -> x509.Name:
@@ -46,7 +47,8 @@ class Authority:
     """A certificate authority that is not in the system trust store, like the ministry's."""
 
     def __init__(self, folder: Path) -> None:
-        self.folder, self.key = folder, ec.generate_private_key(ec.SECP256R1())
+        self.folder = folder
+        self.key = ec.generate_private_key(ec.SECP256R1())
         builder = self._builder(x509_name("Centre"), self.key.public_key(), NOW + timedelta(days=30))
         self.certificate = builder.add_extension(x509.BasicConstraints(True, None), True).sign(
             self.key, hashes.SHA256()

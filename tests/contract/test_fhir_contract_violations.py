@@ -25,7 +25,8 @@ from medmost.systems.settings import EmiasSettings
 from medmost_demo.fhir_clinic import FHIR_KINDS
 from support.memory.fhir import BASE, FhirServer
 
-FHIR, KINDS = shipped("fhir-r4"), load_mappings(FHIR_KINDS)
+FHIR = shipped("fhir-r4")
+KINDS = load_mappings(FHIR_KINDS)
 OMS = "https://fhir.ru/ig/core/systems/oms"
 PATIENT = {"resourceType": "Patient", "identifier": [{"system": OMS, "value": "7756410834123459"}]}
 
@@ -73,7 +74,8 @@ async def test_records_with_same_timestamp_are_all_read(page_size: int) -> None:
 async def test_repeated_create_makes_one_record_that_keeps_origin_id() -> None:
     server = FhirServer()
     system = connect(server)
-    first, second = await system.write(creation()), await system.write(creation())
+    first = await system.write(creation())
+    second = await system.write(creation())
     assert isinstance(first, Observation)
     assert first == second
     changed = await system.write(change(first, gender="male"))
@@ -268,7 +270,8 @@ async def test_trial_reports_guarantee_that_server_ignores(
     ignored: str | None, expected_text: str | None
 ) -> None:
     server = FhirServer()
-    now, server.now = server.now, server.now - timedelta(days=1)
+    now = server.now
+    server.now = server.now - timedelta(days=1)
     for number in range(PAGE_SIZE + 2):
         server.put({**PATIENT, "identifier": [{"system": OMS, "value": str(number)}]})
     server.now = now

@@ -39,7 +39,8 @@ class Gateway:
         self.requests.append(f"{request.method} {request.path}")
         if (own_response := self.page(request)) is not None:
             return own_response
-        url, body = self.remote.address + request.raw_path, await request.read()
+        url = self.remote.address + request.raw_path
+        body = await request.read()
         async with self.remote.session.request(
             request.method, URL(url, encoded=True), headers=request.headers, data=body
         ) as response:
@@ -87,7 +88,8 @@ async def test_missing_token_endpoint_does_not_reject_the_record(gateway) -> Non
 @pytest.mark.parametrize("page", ["<h1>No</h1>", ""])
 async def test_failure_of_a_single_route_is_retried(gateway, page: str) -> None:
     policy = await gateway.remote.some_policy()
-    system, write = gateway.remote.adapter(base_url=gateway.url), change(gateway.remote, policy, 3333333)
+    system = gateway.remote.adapter(base_url=gateway.url)
+    write = change(gateway.remote, policy, 3333333)
     for status in (400, 404, 405, 410, 413, *([403] if page else [])):
         gateway.page = lambda r, status=status: (
             web.Response(status=status, text=page) if r.method == "PUT" else None

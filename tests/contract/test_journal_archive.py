@@ -49,7 +49,8 @@ async def write_months(app: App, clock: ManualClock) -> None:
 
 @pytest.fixture(params=["sqlite", "postgresql"])
 async def app(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[App]:
-    on_server, clock = request.param == "postgresql", ManualClock()
+    on_server = request.param == "postgresql"
+    clock = ManualClock()
     database = (
         await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open() if on_server else None
     )
@@ -114,7 +115,8 @@ async def test_each_month_gets_a_partition_until_retention_empties_it(
     url = fresh_postgresql()
     with psycopg.connect(url, autocommit=True) as connection:
         async with memory_env(tmp_path, database=await PostgresqlDatabase(url).open()) as env:
-            database, cipher = env.database, env.context.cipher
+            database = env.database
+            cipher = env.context.cipher
             assert exists(Month.containing(database.now()).next())
             postgresql_partitions.maintain(connection, MONTHS[0].start)
             for month in MONTHS:

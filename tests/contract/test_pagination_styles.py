@@ -80,7 +80,8 @@ async def test_delete_during_unsorted_listing_skips_no_row() -> None:
     class ShiftingServer(ListServer):
         async def __call__(self, request: HttpRequest) -> HttpResponse:
             query = parse_qs(urlsplit(request.url).query)
-            start, size = int(query["at"][0]), int(query["size"][0])
+            start = int(query["at"][0])
+            size = int(query["size"][0])
             if start == 2 and len(present) == len(RECORDS):
                 del present[0]
             rows = present[start : start + size]
@@ -137,7 +138,8 @@ async def test_times_are_requested_in_system_format(form: str, zone: str, fracti
     class FilteringServer(ListServer):
         async def __call__(self, request: HttpRequest) -> HttpResponse:
             query = parse_qs(urlsplit(request.url).query)
-            start, size = int(query["at"][0]), int(query["size"][0])
+            start = int(query["at"][0])
+            size = int(query["size"][0])
             matching = [row for row in rows if row["updatedAt"] >= query.get("since", [""])[0]]
             headers = {"Content-Type": "application/json", "Date": DATE}
             return HttpResponse(200, headers, orjson.dumps({"rows": matching[start : start + size]}))

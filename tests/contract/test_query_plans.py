@@ -48,10 +48,12 @@ class LargeInstallation(NamedTuple):
 
 @pytest.fixture(params=["sqlite", "postgresql"])
 async def large(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[LargeInstallation]:
-    database, find = None, partial(query_plans.sqlite_scans, tmp_path / "state.db")
+    database = None
+    find = partial(query_plans.sqlite_scans, tmp_path / "state.db")
     if request.param == "postgresql":
         url = request.getfixturevalue("fresh_postgresql")()
-        database, find = await PostgresqlDatabase(url).open(), partial(query_plans.postgresql_scans, url)
+        database = await PostgresqlDatabase(url).open()
+        find = partial(query_plans.postgresql_scans, url)
     async with memory_env(tmp_path, patient_keys=True, database=database) as here:
         await populate_patients(here)
         leader = here.engine.leaders.leader_for("schedule")
@@ -94,7 +96,8 @@ async def run_background_jobs(large: LargeInstallation) -> None:
 
 
 async def scans_of_pruning(large: LargeInstallation) -> dict[str, str]:
-    context, database = large.backend.context, large.backend.database
+    context = large.backend.context
+    database = large.backend.database
     context = replace(context, horizons=horizons_of({"result": 30}, context.mappings))
     query = "SELECT id FROM pair WHERE kind = 'result' AND state = 'level' AND id > 0"
     ids = await database.read(lambda tx: [id_ for (id_,) in tx.execute(query)])
@@ -181,7 +184,8 @@ async def test_key_rotation_scans_nothing_under_the_exclusive_lock(
     large: LargeInstallation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(reindex, "BATCH_SIZE", 20)
-    cipher, database = large.backend.context.cipher, large.backend.database
+    cipher = large.backend.context.cipher
+    database = large.backend.database
     author = rotation.RotationAuthor("officer", "main", time.time())
     await database.write(
         lambda tx: rotation.start_rotation(tx, cipher, ["policy"], [cipher.master_key], author)

@@ -218,7 +218,8 @@ async def test_channel_that_rejected_a_message_is_not_used_again() -> None:
 
 async def test_mismatched_topology_is_rejected_with_queue_name() -> None:
     prefix = f"t{secrets.token_hex(4)}"
-    first, other = make_queue("rabbitmq", prefix), make_queue("rabbitmq", prefix, 5)
+    first = make_queue("rabbitmq", prefix)
+    other = make_queue("rabbitmq", prefix, 5)
     try:
         await first.prepare()
         with pytest.raises(Fatal, match="MM-QUEUE-TOPOLOGY") as exc_info:
@@ -235,7 +236,8 @@ async def test_mismatched_topology_is_rejected_with_queue_name() -> None:
 async def test_an_existing_topic_is_used_with_the_partitions_that_it_has() -> None:
     """Adding partitions would need the `Alter` permission."""
     prefix = f"t{secrets.token_hex(4)}"
-    one_partition, six_partitions = make_queue("kafka", prefix, 1), make_queue("kafka", prefix, 6)
+    one_partition = make_queue("kafka", prefix, 1)
+    six_partitions = make_queue("kafka", prefix, 6)
     try:
         await one_partition.prepare()
         for _ in range(20):  # until the client sees the new topic

@@ -198,7 +198,8 @@ async def test_postgresql_stores_full_bodies_for_previous_release(state: Databas
 
 async def test_unchanged_body_is_not_rewritten(state: Database) -> None:
     saved = row(1, b"a", patient_index=b"patient")
-    saved.pair.gosuslugi.current, saved.pair.emias.current = {"f": "a"}, {"f": "a"}
+    saved.pair.gosuslugi.current = {"f": "a"}
+    saved.pair.emias.current = {"f": "a"}
     await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))
 
     async def change(value: str, patient: bytes) -> set[str]:
@@ -206,7 +207,8 @@ async def test_unchanged_body_is_not_rewritten(state: Database) -> None:
 
         def update(tx: Transaction) -> None:
             loaded = pairs.by_ids(tx, CIPHER, [1])[1]
-            loaded.pair.emias.current, loaded.patient_index = {"f": value}, patient
+            loaded.pair.emias.current = {"f": value}
+            loaded.patient_index = patient
             pairs.save(tx, CIPHER, [loaded])
 
         before = await state.read(_bodies)
@@ -797,7 +799,8 @@ class RecordingTransaction:
     """A transaction wrapper that records its queries."""
 
     def __init__(self, tx: Transaction) -> None:
-        self._tx, self.queries = tx, []
+        self._tx = tx
+        self.queries = []
 
     def execute(self, query: str, values: Sequence[object] = ()) -> Rows:
         self.queries.append((query, values))

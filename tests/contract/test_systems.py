@@ -43,8 +43,10 @@ async def remote(request: pytest.FixtureRequest) -> AsyncIterator[AnyHarness]:
 
 
 async def test_pagination_during_inserts_misses_nothing(remote: AnyHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter(page_size=7)
-    known, inserted = [ref for ref in await remote.versions() if ref != policy.ref], 0
+    policy = await remote.some_policy()
+    system = remote.adapter(page_size=7)
+    known = [ref for ref in await remote.versions() if ref != policy.ref]
+    inserted = 0
     latest_versions: dict[str, int] = {}
     cursor = None
     async for page in system.changes("policy", None):
@@ -66,7 +68,9 @@ async def test_poll_resumes_from_stored_cursor(remote: AnyHarness) -> None:
         await remote.spread_in_time()
     await remote.wait_out_overlap()  # changes in the second that a poll starts belong to the next poll
     received: set[str] = set()
-    cursor, own = None, set(await remote.versions())  # a shared server can have records of other tests
+    # a shared server can have records of other tests
+    cursor = None
+    own = set(await remote.versions())
     async for page in remote.adapter(page_size=4).changes("policy", None):
         received |= {observation.ref for observation in page.observations} & own
         cursor = orjson.loads(orjson.dumps(page.cursor))
@@ -89,7 +93,8 @@ async def test_idle_poll_makes_minimum_number_of_requests(remote: AnyHarness) ->
 
 
 async def test_next_poll_returns_changes(remote: AnyHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter(overlap=1)
+    policy = await remote.some_policy()
+    system = remote.adapter(overlap=1)
     await remote.wait_out_overlap()
     _, last = await read_all(system.changes("policy", None))
     changed = await system.write(change(remote, policy, 1234567))
@@ -117,7 +122,8 @@ async def test_invalid_cursor_restarts_from_beginning(remote: AnyHarness) -> Non
 
 
 async def test_write_updates_current_version(remote: AnyHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     updated = await system.write(change(remote, policy, 7654321))
     reread = await system.read("policy", policy.ref)
     assert updated == reread
@@ -129,7 +135,8 @@ async def test_write_updates_current_version(remote: AnyHarness) -> None:
 
 
 async def test_write_to_outdated_version_is_stale(remote: AnyHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await system.write(change(remote, policy, 1111111))
     with pytest.raises(Stale):
         await system.write(change(remote, policy, 2222222, key="k2"))
@@ -139,7 +146,8 @@ async def test_write_to_outdated_version_is_stale(remote: AnyHarness) -> None:
 
 
 async def test_rejection_includes_system_code_and_reason(remote: AnyHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     write = change(remote, policy, 1)
     invalid_doc, field = remote.invalid_document(write.doc)
     with pytest.raises(Refused) as caught:
@@ -150,7 +158,8 @@ async def test_rejection_includes_system_code_and_reason(remote: AnyHarness) -> 
 
 
 async def test_repeated_create_makes_one_record(remote: AnyHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     first = await system.write(creation(remote, policy, 500))
     second = await system.write(creation(remote, policy, 500))
     assert first == second
@@ -160,7 +169,8 @@ async def test_repeated_create_makes_one_record(remote: AnyHarness) -> None:
 
 async def test_duplicate_policy_number_is_rejected(remote: AnyHarness) -> None:
     """If the system accepts it, medmost still avoids a duplicate by searching for the key first."""
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     first = await system.write(creation(remote, policy, 500))
     second = msgspec.structs.replace(creation(remote, policy, 500, key="c2"), origin="mm-501")
     if "a second policy with the same number is rejected" in remote.unsupported:
@@ -175,7 +185,8 @@ async def test_duplicate_policy_number_is_rejected(remote: AnyHarness) -> None:
 
 async def test_key_reused_with_different_body_is_rejected(remote: AnyHarness) -> None:
     """A system that accepts it must return the first record and create no other."""
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     first = await system.write(creation(remote, policy, 500))
     second = msgspec.structs.replace(creation(remote, policy, 501), origin="mm-500")
     if "a key that is reused for another record is rejected" in remote.unsupported:
@@ -187,7 +198,8 @@ async def test_key_reused_with_different_body_is_rejected(remote: AnyHarness) ->
 
 
 async def test_create_with_lost_response_is_found_by_origin(remote: AnyHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await remote.drop_response("POST")
     with pytest.raises(Transient) as caught:
         await system.write(creation(remote, policy, 600))
@@ -198,7 +210,8 @@ async def test_create_with_lost_response_is_found_by_origin(remote: AnyHarness) 
 
 
 async def test_update_with_lost_response_is_applied_once(remote: AnyHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await remote.drop_response("PUT")
     with pytest.raises(Transient) as caught:
         await system.write(change(remote, policy, 3333333))
@@ -214,7 +227,8 @@ async def test_unknown_ref_reads_as_none_and_cannot_be_deleted(remote: AnyHarnes
 
 
 async def test_deleted_record_leaves_a_tombstone(remote: AnyHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     _, last = await read_all(system.changes("policy", None))
     created = await system.write(creation(remote, policy, 700))
     tombstone = await system.delete("policy", created.ref, created.version, "d1")
@@ -232,7 +246,8 @@ async def test_deleted_record_leaves_a_tombstone(remote: AnyHarness) -> None:
 
 
 async def test_record_is_found_by_origin_and_key(remote: AnyHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     created = await system.write(creation(remote, policy, 800))
     unknown = remote.copy_of(policy, 801)
     assert await system.find("policy", origin="mm-800") == [created]

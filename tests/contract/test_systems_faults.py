@@ -65,7 +65,8 @@ async def test_first_release_cursor_within_poll_is_honored(remote: SystemHarness
 
 
 async def test_server_clock_set_back_loses_nothing(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter(overlap=1)
+    policy = await remote.some_policy()
+    system = remote.adapter(overlap=1)
     _, last = await read_all(system.changes("policy", None))
     await remote.shift_clock(-3600)
     changed = await system.write(change(remote, policy, 1234567))
@@ -74,7 +75,8 @@ async def test_server_clock_set_back_loses_nothing(remote: SystemHarness) -> Non
 
 
 async def test_lost_request_has_no_effect(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await remote.faults({"method": "PUT", "effect": "request-lost", "count": 1})
     with pytest.raises(Transient):
         await system.write(change(remote, policy, 3333333))
@@ -84,7 +86,8 @@ async def test_lost_request_has_no_effect(remote: SystemHarness) -> None:
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 async def test_error_with_status_200_is_not_success(remote: SystemHarness, method: str) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await remote.faults({"method": method, "effect": "status", "code": 200})
     if method == "PUT":
         pending_write = system.write(change(remote, policy, 3333333))
@@ -97,7 +100,8 @@ async def test_error_with_status_200_is_not_success(remote: SystemHarness, metho
 
 
 async def test_slow_response_times_out_at_deadline(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter(deadline=1.5)
+    policy = await remote.some_policy()
+    system = remote.adapter(deadline=1.5)
     await remote.adapter().read("policy", policy.ref)  # stores a token for both adapters
     await remote.faults({"method": "PUT", "effect": "latency", "ms": 5000})
     started = asyncio.get_running_loop().time()
@@ -108,7 +112,8 @@ async def test_slow_response_times_out_at_deadline(remote: SystemHarness) -> Non
 
 
 async def test_token_revoked_in_mid_batch_is_renewed_once(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await system.read("policy", policy.ref)
     before = len(await remote.tokens())
     await remote.faults({"path": "/api/*", "effect": "token-expired", "count": 1})
@@ -121,8 +126,11 @@ async def test_short_token_lifetime_causes_no_failures(remote: SystemHarness) ->
     policy = await remote.some_policy()
     await remote.tokens(lifetime=2)
     remote.vault.secrets.clear()
-    system, loop = remote.adapter(), asyncio.get_running_loop()
-    tokens_before, started_at, reads = len(await remote.tokens()), loop.time(), 0
+    system = remote.adapter()
+    loop = asyncio.get_running_loop()
+    tokens_before = len(await remote.tokens())
+    started_at = loop.time()
+    reads = 0
     while loop.time() - started_at < 5 or reads <= 100 or len(await remote.tokens()) - tokens_before < 4:
         await asyncio.gather(*(system.read("policy", policy.ref) for _ in range(4)))
         reads += 4
@@ -136,7 +144,8 @@ async def test_short_token_lifetime_causes_no_failures(remote: SystemHarness) ->
 async def test_first_calls_share_one_renewal(remote: SystemHarness) -> None:
     policy = await remote.some_policy()
     remote.vault.secrets.clear()
-    tokens_before, system = len(await remote.tokens()), remote.adapter()
+    tokens_before = len(await remote.tokens())
+    system = remote.adapter()
     await asyncio.gather(*(system.read("policy", policy.ref) for _ in range(30)))
     assert len(await remote.tokens()) - tokens_before == 1
 
@@ -164,7 +173,8 @@ async def test_malformed_page_does_not_advance_cursor(remote: SystemHarness, eff
 
 
 async def test_rate_limit_error_includes_retry_after(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await remote.faults({"method": "GET", "effect": "status", "code": 429, "retry_after": 2, "count": 1})
     with pytest.raises(Transient) as caught:
         await system.read("policy", policy.ref)
@@ -172,7 +182,8 @@ async def test_rate_limit_error_includes_retry_after(remote: SystemHarness) -> N
 
 
 async def test_failing_system_is_an_outage(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await remote.faults({"effect": "status", "code": 503})
     with pytest.raises(Transient):
         await system.read("policy", policy.ref)
@@ -182,7 +193,8 @@ async def test_failing_system_is_an_outage(remote: SystemHarness) -> None:
 
 
 async def test_refused_connection_did_not_arrive(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     await remote.simulator.servers[remote.side.value]._runner.cleanup()
     with pytest.raises(Transient) as caught:
         await remote.adapter().write(change(remote, policy, 1))
@@ -223,7 +235,8 @@ async def test_subscribing_twice_is_harmless(remote: SystemHarness) -> None:
 
 
 async def test_webhook_record_is_an_observation(remote: SystemHarness) -> None:
-    policy, system = await remote.some_policy(), remote.adapter()
+    policy = await remote.some_policy()
+    system = remote.adapter()
     assert system.from_webhook("policy", policy.doc) == policy
     for malformed in (None, [], {}, {"id": 5}, "x"):
         assert system.from_webhook("policy", malformed) is None

@@ -44,7 +44,9 @@ async def test_more_than_page_of_changes_in_one_second_is_read_completely() -> N
 
 async def test_deletes_while_paging_through_one_second_lose_nothing() -> None:
     async with running(Side.GOSUSLUGI, bulk_world) as remote:
-        system, latest_versions, cursor = remote.adapter(page_size=6), {}, None
+        system = remote.adapter(page_size=6)
+        latest_versions = {}
+        cursor = None
         known = sorted(await remote.export())
         async for page in system.changes("policy", None):
             latest_versions |= {observation.ref: observation.version for observation in page.observations}
@@ -99,7 +101,8 @@ def with_rows(request: Observation, *rows: tuple[int, str, str]) -> Write:
     )
 
 
-LATE, LATER = "2026-11-29T10:00:00.000+0300", "2026-11-30T10:00:00.000+0300"
+LATE = "2026-11-29T10:00:00.000+0300"
+LATER = "2026-11-30T10:00:00.000+0300"
 
 
 async def test_requests_come_with_their_orders(remote: SystemHarness) -> None:
@@ -115,7 +118,8 @@ async def test_error_body_is_not_stored_as_order(
     remote: SystemHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """If it were stored, it would hide the order until the request changes."""
-    request, call = await a_request(remote), HttpClient.call
+    request = await a_request(remote)
+    call = HttpClient.call
 
     async def corrupted_call(self: HttpClient, sent_call: Call) -> SystemResponse:
         response = await call(self, sent_call)
@@ -145,7 +149,8 @@ async def test_error_body_is_not_stored_as_order(
 
 
 async def test_status_rows_are_written_oldest_first(remote: SystemHarness) -> None:
-    request, system = await a_request(remote), remote.adapter()
+    request = await a_request(remote)
+    system = remote.adapter()
     updated = await system.write(with_rows(request, (4, LATER, "e-2"), (2, LATE, "e-1")))
     rows = updated.doc["order"]["statuses"]
     assert [row.get("originRowId") for row in rows[-2:]] == ["e-1", "e-2"]
@@ -157,7 +162,8 @@ async def test_status_rows_are_written_oldest_first(remote: SystemHarness) -> No
 
 
 async def test_repeated_rows_are_written_once(remote: SystemHarness) -> None:
-    request, system = await a_request(remote), remote.adapter()
+    request = await a_request(remote)
+    system = remote.adapter()
     write = with_rows(request, (2, LATE, "e-1"), (4, LATER, "e-2"))
     await remote.faults(
         {"method": "POST", "path": "/api/gusmev/order/*", "effect": "answer-lost", "count": 1}
@@ -170,7 +176,8 @@ async def test_repeated_rows_are_written_once(remote: SystemHarness) -> None:
 
 
 async def test_row_for_outdated_request_is_stale(remote: SystemHarness) -> None:
-    request, system = await a_request(remote), remote.adapter()
+    request = await a_request(remote)
+    system = remote.adapter()
     await system.write(with_rows(request, (2, LATE, "e-1")))
     with pytest.raises(Stale):
         await system.write(with_rows(request, (4, LATER, "e-2")))
@@ -178,7 +185,8 @@ async def test_row_for_outdated_request_is_stale(remote: SystemHarness) -> None:
 
 
 async def test_request_is_never_created_or_deleted(remote: SystemHarness) -> None:
-    request, system = await a_request(remote), remote.adapter()
+    request = await a_request(remote)
+    system = remote.adapter()
     create = Write(kind="request", ref=None, doc=request.doc, base=None, expected=-1, key="k", origin="o")
     with pytest.raises(Refused):
         await system.write(create)
@@ -188,7 +196,8 @@ async def test_request_is_never_created_or_deleted(remote: SystemHarness) -> Non
 
 
 async def test_request_is_found_by_its_order_id(remote: SystemHarness) -> None:
-    request, system = await a_request(remote), remote.adapter()
+    request = await a_request(remote)
+    system = remote.adapter()
     assert await system.find("request", natural={"order": {"id": request.doc["order"]["id"]}}) == [request]
     assert await system.find("request", natural={"order": {"id": 1}}) == []
     assert await system.find("request", natural={}) == []
@@ -227,7 +236,8 @@ async def test_order_is_fetched_only_for_new_version(remote: SystemHarness) -> N
 
 
 async def test_failed_details_are_fetched_by_next_poll(remote: SystemHarness) -> None:
-    exported, system = await remote.export("requests"), remote.adapter(page_size=6)
+    exported = await remote.export("requests")
+    system = remote.adapter(page_size=6)
     pages = system.changes("request", None)
     first = await anext(pages)
     await remote.faults({"path": "/api/gusmev/order/*", "effect": "status", "code": 503})
@@ -239,7 +249,8 @@ async def test_failed_details_are_fetched_by_next_poll(remote: SystemHarness) ->
 
 
 async def test_webhook_for_request_is_incomplete(remote: SystemHarness) -> None:
-    request, system = await a_request(remote), remote.adapter()
+    request = await a_request(remote)
+    system = remote.adapter()
     row = {name: value for name, value in request.doc.items() if name != "order"}
     assert system.from_webhook("request", row) is None
 

@@ -133,7 +133,8 @@ async def test_server_error_is_transient(side, status) -> None:
 
 
 async def test_rate_limit_delays_next_request(side) -> None:
-    clock, script = ManualSystemClock(), Script(make_response(429, Retry_After="30"), make_response())
+    clock = ManualSystemClock()
+    script = Script(make_response(429, Retry_After="30"), make_response())
     http = system(side, script, clock)
     error = await capture_error(http)
     assert isinstance(error, Transient)
@@ -280,7 +281,8 @@ async def test_lost_token_response_is_not_lost_write(side) -> None:
 
 
 async def test_breaker_pauses_a_dead_system(side) -> None:
-    clock, script = ManualSystemClock(), Script(NoResponse("x", arrived=False))
+    clock = ManualSystemClock()
+    script = Script(NoResponse("x", arrived=False))
     http = system(side, script, clock, rules=BreakerRules())
     for _ in range(10):
         assert (await capture_error(http)).code == "MM-SYS-UNREACHABLE"
@@ -292,7 +294,8 @@ async def test_breaker_pauses_a_dead_system(side) -> None:
 
 
 async def test_recovered_reads_let_writes_probe_immediately(side) -> None:
-    clock, script = ManualSystemClock(), Script(NoResponse("x", arrived=False))
+    clock = ManualSystemClock()
+    script = Script(NoResponse("x", arrived=False))
     http = system(side, script, clock)
     for operation in ("read", "write"):
         for _ in range(10):
@@ -315,7 +318,8 @@ async def test_rejections_leave_breaker_closed(side) -> None:
 
 
 async def test_limit_waits_within_the_deadline(side) -> None:
-    clock, script = ManualSystemClock(), Script(make_response())
+    clock = ManualSystemClock()
+    script = Script(make_response())
     http = system(side, script, clock, per_minute=4)
     for _ in range(3):  # the fourth is reserved for interactive requests
         await http.call(call())
@@ -332,7 +336,8 @@ async def test_request_waiting_for_operation_limit_does_not_block_others(side) -
             await minute_over.wait()
             await super().sleep(seconds)
 
-    minute_over, clock = asyncio.Event(), BlockingClock()
+    minute_over = asyncio.Event()
+    clock = BlockingClock()
     http = system(side, Script(make_response()), clock, in_flight=1, per_operation={"orders": 1})
     await http.call(call(operation="orders"))
     waiting = asyncio.create_task(http.call(call(operation="orders", until=90)))
@@ -344,7 +349,8 @@ async def test_request_waiting_for_operation_limit_does_not_block_others(side) -
 
 
 async def test_order_list_longer_than_rate_limit_completes() -> None:
-    clock, script = ManualSystemClock(), Script(make_response(body={"order": "{}"}))
+    clock = ManualSystemClock()
+    script = Script(make_response(body={"order": "{}"}))
     http = system(Side.GOSUSLUGI, script, clock, per_operation={"orders": 2})
     settings = GosuslugiSettings(
         base_url="http://127.0.0.1:1", webhook_secret="", api_key="", certificate="", orders_in_flight=1
@@ -365,7 +371,8 @@ async def test_interactive_request_passes_when_sync_quota_is_exhausted(side) -> 
 
 
 async def test_nothing_is_sent_after_caller_deadline(side) -> None:
-    clock, script = ManualSystemClock(), Script(make_response())
+    clock = ManualSystemClock()
+    script = Script(make_response())
     http = system(side, script, clock)
     with request_deadline(clock.seconds + 5):
         await http.call(call(until=clock.seconds + 20))
@@ -377,7 +384,8 @@ async def test_nothing_is_sent_after_caller_deadline(side) -> None:
 
 
 async def test_retries_stay_within_budget_during_failures(side) -> None:
-    clock, script = ManualSystemClock(), Script(*[make_response(500), make_response(), make_response()] * 200)
+    clock = ManualSystemClock()
+    script = Script(*[make_response(500), make_response(), make_response()] * 200)
     http = system(side, script, clock, per_minute=60_000)
     sent = {"sync": 0, "retry": 0}
     for _ in range(300):
@@ -429,9 +437,9 @@ async def test_queued_request_honors_new_retry_after(side) -> None:
 
 
 async def test_a_shorter_wait_does_not_cut_a_longer_one(side) -> None:
-    clock, script = (
-        ManualSystemClock(),
-        Script(make_response(429, Retry_After="30"), make_response(429, Retry_After="1"), make_response()),
+    clock = ManualSystemClock()
+    script = Script(
+        make_response(429, Retry_After="30"), make_response(429, Retry_After="1"), make_response()
     )
     http = system(side, script, clock)
     await asyncio.gather(capture_error(http, until=90.0), capture_error(http, until=90.0))
@@ -491,7 +499,8 @@ async def test_oversized_response_error_names_the_limit(monkeypatch: pytest.Monk
     await runner.setup()
     port = free_port()
     await aiohttp.web.TCPSite(runner, "127.0.0.1", port).start()
-    transport, clock = AiohttpTransport(connections=1, connect=3), ManualSystemClock()
+    transport = AiohttpTransport(connections=1, connect=3)
+    clock = ManualSystemClock()
     gate = CallLimits(Side.EMIAS, clock, per_minute=10, in_flight=1)
     http = HttpClient(
         Side.EMIAS,
@@ -521,7 +530,8 @@ async def test_only_a_body_has_a_content_type(body: bytes | None, expected: str 
     await runner.setup()
     port = free_port()
     await aiohttp.web.TCPSite(runner, "127.0.0.1", port).start()
-    transport, clock = AiohttpTransport(connections=1, connect=3), ManualSystemClock()
+    transport = AiohttpTransport(connections=1, connect=3)
+    clock = ManualSystemClock()
     gate = CallLimits(Side.EMIAS, clock, per_minute=10, in_flight=1)
     http = HttpClient(
         Side.EMIAS,

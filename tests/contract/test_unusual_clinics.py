@@ -154,7 +154,8 @@ async def changed_name(system: DeclarativeSystem, name: str) -> Observation:
     observation = await system.read("policy", "1001")
     assert observation is not None
     assert observation.doc is not None
-    doc, version = {**observation.doc, "lastName": name}, observation.version
+    doc = {**observation.doc, "lastName": name}
+    version = observation.version
     write = Write(
         kind="policy", ref="1001", doc=doc, base=observation.doc, expected=version, key=name, origin=None
     )

@@ -41,7 +41,8 @@ from support.memory.records import TickingClock
 from support.memory.systems import MemorySystem
 
 MODES = {"none": 0, "full": 1, "ioerr": 2, "lost": 3, "torn": 4}
-STOPPED, CRASHED = 3, 4
+STOPPED = 3
+CRASHED = 4
 IGNORED_TABLES = {"alembic_version"}
 POLICY = {"policy": load_mappings()["policy"]}
 
@@ -152,7 +153,8 @@ async def open_test_app(folder: Path, database_class: type[SqliteDatabase] = Sql
     """Open the application with persistent systems."""
     from support.memory import app as app_module
 
-    PersistentSystem.folder, AcknowledgedDatabase.log_path = folder, folder / "acknowledged"
+    PersistentSystem.folder = folder
+    AcknowledgedDatabase.log_path = folder / "acknowledged"
     app_module.MemorySystem, app_module.SqliteDatabase = PersistentSystem, database_class  # type: ignore[misc]
     app_module.load_mappings = lambda: POLICY  # type: ignore[assignment]
     async with memory_env(folder) as app:

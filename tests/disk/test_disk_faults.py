@@ -24,7 +24,8 @@ from medmost.store.schema import upgrade
 
 HERE = Path(__file__).parent
 STRIDE = 1 if os.environ.get("MEDMOST_FULL") else 50
-STOPPED, POWER_FAILED = 3, 86
+STOPPED = 3
+POWER_FAILED = 86
 POWER_LOSS_MODES = ("lost", "torn")
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
@@ -34,7 +35,8 @@ class Disk:
     """The child process that runs the workload on a faulty disk."""
 
     def __init__(self, folder: Path, shim: Path) -> None:
-        self.folder, self.template = folder, folder / "template.db"
+        self.folder = folder
+        self.template = folder / "template.db"
         upgrade.upgrade(self.template)
         self.log = (folder / "child.log").open("w", encoding="utf-8")
         paths = [str(HERE.parents[1] / "src"), str(HERE.parent), str(HERE.parent / "simulation")]

@@ -74,7 +74,9 @@ async def race(
     workers: Workers, monkeypatch: pytest.MonkeyPatch, *works: Callable[[Transaction], bool]
 ) -> list[bool]:
     """Run two units of work so that both have finished their lookups before either writes."""
-    barrier, arrived, commit = threading.Barrier(2, timeout=30), set(), UnitOfWork.save
+    barrier = threading.Barrier(2, timeout=30)
+    arrived = set()
+    commit = UnitOfWork.save
 
     def commit_together(work: UnitOfWork, **entry: object) -> None:
         if work.context.writer not in arrived:
@@ -156,7 +158,8 @@ async def test_exclusive_lock_restarts_work_that_missed_a_commit(workers: Worker
 
 
 async def test_ids_are_not_reused_after_an_earlier_release_or_a_rollback(workers: Workers) -> None:
-    database, cipher = workers[0].database, workers[0].context.cipher
+    database = workers[0].database
+    cipher = workers[0].context.cipher
 
     def create(tx: Transaction, id_: int | None = None) -> int:
         id_ = id_ or next(pairs.new_ids(tx))
@@ -194,7 +197,8 @@ async def test_old_release_can_share_the_database_until_it_is_excluded(url: str,
             assert not await database.write(
                 ingest(worker, "slot", Side.EMIAS, "1", sample("slot", Side.EMIAS, schedule_id="1"))
             )
-            cipher, author = worker.context.cipher, rotation.RotationAuthor("officer", "main", 1.0)
+            cipher = worker.context.cipher
+            author = rotation.RotationAuthor("officer", "main", 1.0)
             with pytest.raises(Fatal, match="earlier release"):
                 await database.write(
                     lambda tx: rotation.start_rotation(tx, cipher, [], [cipher.master_key], author)

@@ -93,7 +93,8 @@ async def test_a_promoted_standby_loses_and_duplicates_no_write(servers: Cluster
 
 
 async def test_a_switchover_keeps_the_cursors_and_continues_sending(servers: Cluster, tmp_path: Path) -> None:
-    systems, query = both_systems(), "SELECT count(*) FROM cursor"
+    systems = both_systems()
+    query = "SELECT count(*) FROM cursor"
     async with process(servers.url, tmp_path, systems) as here:
         await register_patients(here)
         cursors = servers.sql(PRIMARY, query)
@@ -161,7 +162,8 @@ async def test_stamps_overwritten_by_an_old_copy_prove_nothing(servers: Cluster,
 
 
 async def test_a_stopped_synchronous_standby_is_reported_until_it_returns(servers: Cluster) -> None:
-    database, causes = await PostgresqlDatabase(servers.url).open(), asyncio.Queue()
+    database = await PostgresqlDatabase(servers.url).open()
+    causes = asyncio.Queue()
     servers.configure(PRIMARY, "synchronous_standby_names", "*")
     servers.stop(STANDBY)
     probe = asyncio.create_task(CommitWatch(database, stall_seconds=0.1).probe(causes.put_nowait))
@@ -201,7 +203,8 @@ async def test_a_withdrawal_waits_for_the_standby(servers: Cluster, tmp_path: Pa
 async def test_a_running_process_detects_lost_commits_on_the_same_timeline(
     fresh_postgresql: FreshDatabase, tmp_path: Path
 ) -> None:
-    url, systems = fresh_postgresql(), both_systems()
+    url = fresh_postgresql()
+    systems = both_systems()
     async with process(url, tmp_path, systems) as here:
         await here.database.write(lambda tx: journal.append(tx, "main", 1.0, {"act": "backup"}, []))
         for file in tmp_path.glob("medmost.recovery.*"):

@@ -31,7 +31,8 @@ class RowCounter:
     """A counter of the rows and index entries that the server reads."""
 
     def __init__(self, connection: psycopg.Connection, database: PostgresqlDatabase) -> None:
-        self._connection, self._database = connection, database
+        self._connection = connection
+        self._database = database
         self.by_table: dict[str, int] = {}
 
     async def measure(self, work: Callable[[], Awaitable[Any]]) -> int:

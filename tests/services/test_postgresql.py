@@ -70,7 +70,8 @@ def url(fresh_postgresql: FreshDatabase) -> str:
 
 @pytest.fixture
 async def database_pair(url: str) -> AsyncIterator[tuple[PostgresqlDatabase, PostgresqlDatabase]]:
-    first, second = await PostgresqlDatabase(url).open(), await PostgresqlDatabase(url).open()
+    first = await PostgresqlDatabase(url).open()
+    second = await PostgresqlDatabase(url).open()
     yield first, second
     await first.close()
     await second.close()
@@ -88,7 +89,8 @@ def due(pair: int) -> Delivery:
 
 # ---------------------------------------------------------------- several writers
 async def test_each_process_gets_a_unique_writer_name(url: str) -> None:
-    first, second = await PostgresqlDatabase(url).open(), await PostgresqlDatabase(url).open()
+    first = await PostgresqlDatabase(url).open()
+    second = await PostgresqlDatabase(url).open()
     assert [first.writer, second.writer] == ["main", "main-2"]
     await first.close()
     third = await PostgresqlDatabase(url).open()
@@ -160,7 +162,8 @@ async def test_claim_skips_locked_pairs(database_pair: tuple[PostgresqlDatabase,
         deliveries.save(tx, [due(1), due(2)])
 
     await database_pair[0].write(fill)
-    held, done = threading.Event(), threading.Event()
+    held = threading.Event()
+    done = threading.Event()
 
     def work_on_first(tx: Transaction) -> None:
         pairs.by_ids(tx, CIPHER, [1])
@@ -223,7 +226,8 @@ async def test_migration_shares_the_rate_limit_with_workers(
 async def test_run_is_marked_lost_after_its_process_exits(
     database_pair: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
-    clock, audit = ManualClock(), AuditNow()
+    clock = ManualClock()
+    audit = AuditNow()
     apps = idle_apps(database_pair, clock)
 
     async def state_seen_by_second_process() -> str:
@@ -412,7 +416,8 @@ class _DisconnectsAtCommit(PostgresqlDatabase):
 @pytest.mark.parametrize("committed", [True, False], ids=["committed", "not committed"])
 async def test_unacknowledged_commit_is_applied_once(url: str, committed: bool) -> None:
     database = await _DisconnectsAtCommit(url).open()
-    database.commit_arrives, attempts = committed, []
+    database.commit_arrives = committed
+    attempts = []
 
     def count(tx: Transaction) -> None:
         attempts.append(tx)
@@ -498,10 +503,8 @@ def next_release(tmp_path: Path) -> Path:
     """Return the migrations of a future release: one adds a column, and one drops an obsolete column."""
     migrations = tmp_path / "migrations"
     shutil.copytree(upgrade.MIGRATIONS, migrations)
-    add_column, drop_column = (
-        "add_column('stage', sa.Column('note', sa.String))",
-        "drop_column('stage', 'paused')",
-    )
+    add_column = "add_column('stage', sa.Column('note', sa.String))"
+    drop_column = "drop_column('stage', 'paused')"
     (migrations / "versions" / "9001_note.py").write_text(
         MIGRATION_TEMPLATE.format("9001", upgrade.newest(), add_column)
     )

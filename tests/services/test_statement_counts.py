@@ -24,7 +24,8 @@ from support.memory.patients import result, results
 async def cost(work: Awaitable[object]) -> Counter[str]:
     """Count the statements that the driver sends during `work`, and the rows that they write."""
     sent: list[tuple[str, int, psycopg.Cursor]] = []
-    execute, executemany = psycopg.Cursor.execute, psycopg.Cursor.executemany
+    execute = psycopg.Cursor.execute
+    executemany = psycopg.Cursor.executemany
 
     def record_one(cursor: psycopg.Cursor, query: Any, *args: Any, **options: Any) -> Any:
         sent.append((str(query), 1, cursor))
@@ -47,7 +48,8 @@ async def test_cost_per_link_and_per_result(
     tmp_path: Path, fresh_postgresql: Callable[[], str], count: int
 ) -> None:
     """Another patient's policy has been renumbered. The fixed cost of a polling cycle is subtracted."""
-    clock, database = ManualClock(), await PostgresqlDatabase(fresh_postgresql()).open()
+    clock = ManualClock()
+    database = await PostgresqlDatabase(fresh_postgresql()).open()
     async with memory_env(tmp_path, clock=clock, database=database) as env:
         clinic = Clinic(env, clock)
         numbers = await register_many(clinic, count)

@@ -90,7 +90,10 @@ def _run_seed(seed: int) -> RunResult:
 
 def _run_campaign(first_seed: int, seconds: float) -> int:
     """Run consecutive seeds in two processes, and print each violation with its seed."""
-    deadline, seed, run_count, failing = time.monotonic() + seconds, first_seed, 0, []
+    deadline = time.monotonic() + seconds
+    seed = first_seed
+    run_count = 0
+    failing = []
     synced: Counter[str] = Counter()
     faults: Counter[str] = Counter()
     coverage: Counter[tuple[str, str]] = Counter()

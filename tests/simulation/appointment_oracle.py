@@ -16,7 +16,8 @@ def check_clinic_write(history: RecordHistory, effect: Effect) -> Iterator[str]:
     """Check an update by medmost of a visit in EMIAS."""
     if (effect.by, effect.side, effect.collection, effect.op) != ("medmost", "emias", "visits", "put"):
         return
-    before, after = effect.before or {}, effect.after or {}
+    before = effect.before or {}
+    after = effect.after or {}
     if status_of("emias", before) in TOOK_PLACE:
         yield f"history: visits {effect.ref} was changed at emias after the patient's attendance"
     if (slot := slot_of("emias", after)[1:]) != slot_of("emias", before)[1:]:

@@ -112,7 +112,8 @@ class CardSimulation(IdentitySimulation):
 
     def _roll_back_database(self):
         yield from range(self.workload_rng.randrange(15, 60))
-        self.backup, backed_up_at = self.path.read_bytes(), self.loop.now
+        self.backup = self.path.read_bytes()
+        backed_up_at = self.loop.now
         identified = {person: person.identified_at for person in self.everyone}
         yield from range(4)
         self._kill(HISTORY_ROLLBACK)

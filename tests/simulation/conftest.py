@@ -8,7 +8,8 @@ import pytest
 import structlog
 from standardwebhooks import webhooks
 
-CLOCK, LOG_CONFIG = webhooks.datetime, structlog.get_config()
+CLOCK = webhooks.datetime
+LOG_CONFIG = structlog.get_config()
 """The original values. They are read at import because module-scoped fixtures run before the fixture below.
 """
 

@@ -199,7 +199,8 @@ def natural_key(side: str, collection: str, doc: Doc) -> Any:
         return str(doc["order"]["id"] if is_gosuslugi else doc["orderId"])
     if collection == "vaccinations":
         if is_gosuslugi:
-            day, dose = "-".join(reversed(doc["Дата вакцинации"].split("."))), doc["Доза"]
+            day = "-".join(reversed(doc["Дата вакцинации"].split(".")))
+            dose = doc["Доза"]
             return (doc["Номер полиса"], doc["Инфекция"], day, int(dose)) if dose.isdigit() else None
         key = (doc["policyNumber"], doc.get("infectionName"), doc["dateVaccination"], doc.get("doseNumber"))
         return None if None in key else key

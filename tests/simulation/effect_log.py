@@ -142,7 +142,8 @@ class EffectLog:
 
     def record_entry(self, token: str, at: float, ref: str, replaces: str | None) -> None:
         entry = self.tokens[token]
-        entry.at, entry.ref = at, ref
+        entry.at = at
+        entry.ref = ref
         if (
             replaces is not None
             and replaces in self.tokens
@@ -208,7 +209,10 @@ class EffectLog:
     # ------------------------------------------------------------ effects
     def record_effect(self, system: SystemModel, effect: Effect, stored: StoredRecord) -> None:
         """Record an accepted write, and check it if it came from medmost."""
-        side, collection, after, before = effect.side, effect.collection, effect.after, effect.before
+        side = effect.side
+        collection = effect.collection
+        after = effect.after
+        before = effect.before
         by_medmost = effect.by == "medmost"
         self.writes += by_medmost
         self.history.record(effect)
@@ -264,7 +268,8 @@ class EffectLog:
 
         See rule: linked-only, rule: patient-stays and rule: held-field.
         """
-        side, collection = effect.side, effect.collection
+        side = effect.side
+        collection = effect.collection
         doc = effect.after if effect.after is not None else effect.before or {}
         patient = patient_of(side, collection, doc)
         is_reassigned = (
@@ -302,10 +307,8 @@ class EffectLog:
         duplicate = system.find_duplicate(effect.collection, effect.after or {}, excluding=effect.ref)
         if duplicate is None:
             return
-        where, other = (
-            f"{effect.collection} {effect.ref} at {effect.side}",
-            system.records_in(effect.collection)[duplicate],
-        )
+        where = f"{effect.collection} {effect.ref} at {effect.side}"
+        other = system.records_in(effect.collection)[duplicate]
         if (other.origin or "").startswith("mm-"):
             self.problems.append(f"duplicate: {where} was created although medmost had created {duplicate}")
         age = effect.at - self.touched.get((effect.side, effect.collection, duplicate), effect.at)
@@ -336,7 +339,9 @@ class EffectLog:
         self, effect: Effect, tracked: TrackedField, previous: str | None, current: str | None
     ) -> None:
         """Check the patient, order and uniqueness of a value that medmost wrote to a tracked field."""
-        side, ref, field_key = effect.side, effect.ref, (effect.side, effect.ref, tracked.name)
+        side = effect.side
+        ref = effect.ref
+        field_key = (effect.side, effect.ref, tracked.name)
         entry = self.tokens.get(current or "")
         is_undone = self.history.undoes_move(effect, tracked.at(side))
         if is_undone:  # the earlier details return with the earlier time
@@ -387,7 +392,8 @@ class EffectLog:
                 self.synced["edit"] += 1
 
     def _check_record_write(self, effect: Effect) -> None:
-        side, collection = effect.side, effect.collection
+        side = effect.side
+        collection = effect.collection
         if (
             collection == "policies"
             and (effect.before or {}).get(RARE_FIELD[side])
@@ -409,7 +415,8 @@ class EffectLog:
             self.synced["delete"] += 1
             self._check_delete(effect)
         if collection == "visits" and effect.op == "put":
-            previous, current = status_of(side, effect.before or {}), status_of(side, effect.after or {})
+            previous = status_of(side, effect.before or {})
+            current = status_of(side, effect.after or {})
             if previous != current:
                 self.synced["status"] += 1
         if collection == "requests" and effect.after is not None:
@@ -423,7 +430,8 @@ class EffectLog:
 
     def _check_delete(self, effect: Effect) -> None:
         """Check that a user deleted or superseded the counterpart, and that no new edit is lost."""
-        side, collection = effect.side, effect.collection
+        side = effect.side
+        collection = effect.collection
         keys = self.keys[side, collection, effect.ref]
         propagated = any(OTHER[side] in self.deleted.get((collection, key), ()) for key in keys)
         # The portal's attendance of a visit that the clinic has deleted cannot be canceled.
@@ -476,7 +484,8 @@ class EffectLog:
     def _may_be_blocked(self, effect: Effect) -> bool:
         """Return whether the scenario gave a cause to hold this record or to suspend its patient's link."""
         record = (effect.side, effect.collection, effect.ref)
-        patient, history = patient_of(effect.side, effect.collection, effect.before or {}), self.history
+        patient = patient_of(effect.side, effect.collection, effect.before or {})
+        history = self.history
         known = {*self.links, *self.renamed, *self.renamed.values(), patient}
         numbers = [n for n in known if self.current_number(n) == self.current_number(patient)]
         related = history.related(record)

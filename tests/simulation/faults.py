@@ -93,11 +93,9 @@ USER_FAULTS = (
 )
 ON_REQUEST = ("patient corrected", "schedule shortened", "history removed")
 """Faults that are enabled only through `Plan.forced_faults`."""
-TOKEN_EXPIRED, ROWS_SHIFTED, RENAMED_DURING_WRITE = (
-    "page token expired",
-    "rows shift between pages",
-    "field renamed during a write",
-)
+TOKEN_EXPIRED = "page token expired"
+ROWS_SHIFTED = "rows shift between pages"
+RENAMED_DURING_WRITE = "field renamed during a write"
 """Changes in a system just before it handles a request. They occur only if a plan forces them."""
 CORRECTED, REUSED, NAMESAKE, TWIN_BIRTH, OVERWRITTEN, BIRTHDAY = IDENTITY_EVENTS = (
     "mistyped number corrected",

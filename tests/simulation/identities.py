@@ -35,8 +35,10 @@ from simulation.system_model import EPOCH, Doc
 
 MIDNIGHT = 86_400 - (EPOCH + 3 * 3600) % 86_400
 """The loop time at which 19 November 2026 starts in Moscow."""
-TURNS_EIGHTEEN, NEWBORN = "2008-11-19", "2026-11-01"
-PAUSE_PROBABILITY, PAUSE_SECONDS = 0.3, 150.0
+TURNS_EIGHTEEN = "2008-11-19"
+NEWBORN = "2026-11-01"
+PAUSE_PROBABILITY = 0.3
+PAUSE_SECONDS = 150.0
 """How often, and for how long, an operator has paused policies when a clinic makes a mistake."""
 VISIT_PROBABILITY = 0.5
 """How often an action is accompanied by a booking or a cancellation."""
@@ -149,7 +151,8 @@ class IdentitySimulation(Simulation):
         self.events = [name for name in IDENTITY_EVENTS if name in plan.forced_faults]
         self.faults.rates = {name: share for name, share in self.faults.rates.items() if name in FAULTS}
         self.users = self  # type: ignore[assignment]  # this class also generates the workload
-        self.invalid_records, self.typos = (), ()
+        self.invalid_records = ()
+        self.typos = ()
         self.workload_rng = random.Random(f"identities {plan.seed}")
         self.emias = self.systems["emias"]
         self.emias.rules.async_writes = False
@@ -173,7 +176,8 @@ class IdentitySimulation(Simulation):
         return number
 
     def _new_person(self, **attributes: Any) -> TruePerson:
-        number, digits = self._new_number(), f"{200_000_000 + self.count}"
+        number = self._new_number()
+        digits = f"{200_000_000 + self.count}"
         check = sum(int(digit) * (9 - position) for position, digit in enumerate(digits)) % 101 % 100
         unique = {
             "last_name": f"Зна{letters(self.count)}",
@@ -246,11 +250,13 @@ class IdentitySimulation(Simulation):
     def _book(self, side: str, person: TruePerson, number: str) -> None:
         index = len(self.log.owners)
         self.log.owners[label := f"метка {index}"] = person
-        slot, values = (1 + index // 12, 8 + index % 12, 0, DOCTORS[0]), {"comment": "1", "room": "1"}
+        slot = (1 + index // 12, 8 + index % 12, 0, DOCTORS[0])
+        values = {"comment": "1", "room": "1"}
         visit = new_document(side, "visits", number, slot, values | {"doctor_name": label})
         ref = self.systems[side].user_create("visits", visit)
         if side == "gosuslugi":
-            self.unread_bookings[ref], self.log.bookings_read_at[label] = label, math.inf
+            self.unread_bookings[ref] = label
+            self.log.bookings_read_at[label] = math.inf
 
     def _book_at_clinic(self) -> None:
         person = self.visit_rng.choice(self.patients_now[-12:])
@@ -276,7 +282,8 @@ class IdentitySimulation(Simulation):
             if status_of(side, system.doc("visits", ref)) == "booked"
         ]
         if refs:
-            ref, cancelled = self.visit_rng.choice(refs), {STATUS[side]: STATES["cancelled"][side == "emias"]}
+            ref = self.visit_rng.choice(refs)
+            cancelled = {STATUS[side]: STATES["cancelled"][side == "emias"]}
             system.user_update("visits", ref, system.doc("visits", ref) | cancelled)
 
     def _mix_up(self, person: TruePerson) -> None:
@@ -302,7 +309,8 @@ class IdentitySimulation(Simulation):
 
     def _correct_number(self, person: TruePerson) -> None:
         """The number was mistyped, and its real owner is registered later."""
-        mistyped, person.number = person.number, self._new_number()
+        mistyped = person.number
+        person.number = self._new_number()
         self._edit(person, policyNumber=person.number)
         self.follow_ups.append(lambda: self._reuse(mistyped))
 
@@ -402,7 +410,8 @@ class IdentitySimulation(Simulation):
     def _missing_records(self) -> list[str]:
         """Report linked people's records that are not shown, unless they are listed because of a mix-up."""
         assert self.process is not None
-        snapshot, problems = dump_state(self.process.database), []
+        snapshot = dump_state(self.process.database)
+        problems = []
         pairs = listed_pairs(snapshot)
         listed = {ref for _, side, ref, pair in snapshot["aliases"] if side == "emias" and pair in pairs}
         for ref, label in not_shown(self.systems).items():

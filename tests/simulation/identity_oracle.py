@@ -57,7 +57,8 @@ class IdentityLog(EffectLog):
                 self._check_booking(system, effect, effect.after)
             return
         self.synced[effect.op if effect.op != "put" else "edit"] += 1
-        number, since = effect.after["Номер полиса"], effect.requested_at - IN_FLIGHT_SECONDS
+        number = effect.after["Номер полиса"]
+        since = effect.requested_at - IN_FLIGHT_SECONDS
         if effect.collection in LABEL:
             label = effect.after[LABEL[effect.collection]["gosuslugi"]]
             owner = self.owners[label]
@@ -82,7 +83,8 @@ class IdentityLog(EffectLog):
 
     def _check_booking(self, emias: SystemModel, effect: Effect, visit: Doc) -> None:
         """Check a portal booking or cancellation that medmost has written to EMIAS."""
-        label, since = visit[LABEL["visits"]["emias"]], effect.requested_at - IN_FLIGHT_SECONDS
+        label = visit[LABEL["visits"]["emias"]]
+        since = effect.requested_at - IN_FLIGHT_SECONDS
         owner = self.owners[label]
         self.synced["booking"] += 1
         if owner.identified_at < since and not owner.has_consented(since, effect.requested_at):

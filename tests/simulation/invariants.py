@@ -96,7 +96,9 @@ def check_final_state(
 
 class _Checker:
     def __init__(self, log: EffectLog, systems: dict[str, SystemModel], snapshot: StateDump) -> None:
-        self.log, self.systems, self.snapshot = log, systems, snapshot
+        self.log = log
+        self.systems = systems
+        self.snapshot = snapshot
         self.pair_of = {
             (COLLECTION[kind], side, ref): pair
             for kind, side, ref, pair in snapshot["aliases"]
@@ -135,7 +137,8 @@ class _Checker:
         id_, kind, state, _, g_ref, g_version, g_presence, e_ref, e_version, e_presence = row
         collection = COLLECTION[kind]
         name = f"{collection} pair {id_} ({g_ref}, {e_ref})"
-        g, e = self.doc(collection, "gosuslugi", g_ref), self.doc(collection, "emias", e_ref)
+        g = self.doc(collection, "gosuslugi", g_ref)
+        e = self.doc(collection, "emias", e_ref)
         if state == "closed":
             return (
                 [f"lost: closed although a record exists: {name}"] if g is not None or e is not None else []
@@ -277,10 +280,8 @@ class _Checker:
         for tracked in TRACKED_FIELDS[collection]:
             if tracked.name in self.open_conflicts[id_]:
                 continue
-            g_value, e_value = (
-                normalize_value(tracked.value_type, get(g, tracked.gosuslugi)),
-                normalize_value(tracked.value_type, get(e, tracked.emias)),
-            )
+            g_value = normalize_value(tracked.value_type, get(g, tracked.gosuslugi))
+            e_value = normalize_value(tracked.value_type, get(e, tracked.emias))
             if g_value != e_value:
                 problems.append(
                     f"out-of-sync: {name}.{tracked.name} is {g_value!r} at gosuslugi and {e_value!r} at emias"
@@ -295,10 +296,8 @@ class _Checker:
     def _check_untracked_fields(self, collection: str, id_: int, name: str, g: Doc, e: Doc) -> list[str]:
         """Compare all other mapped fields, using a field table that is independent of medmost."""
         try:
-            g_value, e_value = (
-                field_tables.read("gosuslugi", collection, g),
-                field_tables.read("emias", collection, e),
-            )
+            g_value = field_tables.read("gosuslugi", collection, g)
+            e_value = field_tables.read("emias", collection, e)
         except (ValueError, TypeError, KeyError) as error:
             return [f"out-of-sync: {name} is marked as in sync but cannot be parsed: {error!r}"]
         skipped = {tracked.name for tracked in TRACKED_FIELDS[collection]} | {"observations"}

@@ -83,8 +83,10 @@ class ForkingSimulation(Simulation):
 
     def __init__(self, unit: Unit, directory: Path, every: int, every_effect: int, only: str = "") -> None:
         super().__init__(plan_of(unit), directory)
-        self.unit, self.only = unit, only
-        self.every, self.every_effect = every, every_effect
+        self.unit = unit
+        self.only = only
+        self.every = every
+        self.every_effect = every_effect
         self.crash_points: Counter[str] = Counter()
         self.child_problems: list[str] = []
         self.child = self.slowed = False
@@ -150,7 +152,8 @@ class ForkingSimulation(Simulation):
             return False
         os.close(reading)
         gc.disable()  # the child is short-lived, so garbage collection would only waste time
-        self.child, self.pipe = True, writing
+        self.child = True
+        self.pipe = writing
         self.plan = replace(self.plan, fault_free=False)  # the kill loses any response in transit
         asyncio._set_running_loop(self.loop)  # asyncio tracks the running loop by process ID
         turn, left_out = divmod(number // PARTS, 4)
@@ -256,7 +259,8 @@ def main(progress: Path, seconds: float, report: Callable[[str], None]) -> int:
         if progress.exists()
         else []
     )
-    known, end = {unit_result.unit for unit_result in done}, time.monotonic() + seconds
+    known = {unit_result.unit for unit_result in done}
+    end = time.monotonic() + seconds
     remaining = iter([unit for unit in units() if unit not in known])
     with ProcessPoolExecutor(2) as pool, progress.open("ab") as progress_file:
         running: set[Future[UnitResult]] = set()

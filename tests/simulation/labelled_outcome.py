@@ -50,7 +50,8 @@ def check_copies(systems: dict[str, SystemModel], *, destroyed: Container[str] =
         records = records_by_label(systems, collection)
         for ref in portal.live_refs(collection):
             doc = portal.doc(collection, ref)
-            label, shown = doc[names["gosuslugi"]], content_of(collection, "gosuslugi", doc)
+            label = doc[names["gosuslugi"]]
+            shown = content_of(collection, "gosuslugi", doc)
             if any(shown == content_of(collection, "emias", source) for source in records[label]["emias"]):
                 continue
             if collection == "results" and label not in destroyed:
@@ -61,7 +62,8 @@ def check_copies(systems: dict[str, SystemModel], *, destroyed: Container[str] =
 
 def not_shown(systems: dict[str, SystemModel]) -> dict[str, str]:
     """Return the labels of the clinic's records that the portal does not have, by their ID in EMIAS."""
-    emias, missing = systems["emias"], {}
+    emias = systems["emias"]
+    missing = {}
     for collection, names in LABEL.items():
         records = records_by_label(systems, collection)
         for ref in emias.live_refs(collection):

@@ -42,7 +42,8 @@ class SimLoop(asyncio.BaseEventLoop):
 
     def __init__(self, rng: random.Random, *, shuffles: bool = True) -> None:
         super().__init__()
-        self.rng, self.shuffles = rng, shuffles
+        self.rng = rng
+        self.shuffles = shuffles
         self._ready: list[Any] = []  # type: ignore[assignment]  # a list allows random selection
         # A heap. The counter breaks ties, because handles cannot be compared.
         self._timers: list[tuple[float, int, Any]] = []
@@ -80,14 +81,16 @@ class SimLoop(asyncio.BaseEventLoop):
 
     # ------------------------------------------------------------ steps
     def _run_once(self) -> None:
-        ready, timers = self._ready, self._timers
+        ready = self._ready
+        timers = self._timers
         while timers and timers[0][2]._cancelled:
             heapq.heappop(timers)[2]._scheduled = False
         if not ready and not self._stopping:  # type: ignore[attr-defined]  # set by stop()
             if not timers:
                 raise NoProgress("deadlock: no callback is ready or scheduled")
             if timers[0][0] > self.now:
-                self.now, self._steps_at_current_time = timers[0][0], 0
+                self.now = timers[0][0]
+                self._steps_at_current_time = 0
         while timers and timers[0][0] <= self.now:
             handle = heapq.heappop(timers)[2]
             handle._scheduled = False
@@ -146,7 +149,8 @@ class SimLoop(asyncio.BaseEventLoop):
     def _run_job(
         self, future: asyncio.Future[Any], executor: Any, func: Callable[..., Any], args: tuple[Any, ...]
     ) -> None:
-        owner, writes = OWNER.get(), getattr(executor, "writes", False)
+        owner = OWNER.get()
+        writes = getattr(executor, "writes", False)
         if owner and self.on_work is not None and self.on_work(owner, writes, True):
             return
         try:
@@ -188,7 +192,8 @@ class SimLoop(asyncio.BaseEventLoop):
         """Close all remaining coroutines and discard pending callbacks."""
         self.kill_owner(ENVIRONMENT)
         # Ignore errors from killed coroutines.
-        previous_hook, sys.unraisablehook = sys.unraisablehook, lambda _: None
+        previous_hook = sys.unraisablehook
+        sys.unraisablehook = lambda _: None
         try:
             self._close_killed_tasks()
         finally:

@@ -158,7 +158,9 @@ class Process:
     """The equivalent of one `medmost run` process, from startup until it exits or is killed."""
 
     def __init__(self, simulation: Simulation, owner: int, path: Path) -> None:
-        self.simulation, self.owner, self.path = simulation, owner, path
+        self.simulation = simulation
+        self.owner = owner
+        self.path = path
         self.stop: asyncio.Event | None = None
         self.ready = False
         self.task_context = simulation.loop.environment.copy()
@@ -268,7 +270,8 @@ class Process:
             side: SimTransport(self.simulation, self.simulation.systems[side.value], self.owner)
             for side in BOTH
         }
-        vault, clock = TokenStore(self.database, CIPHER), AdapterClock(self.simulation)
+        vault = TokenStore(self.database, CIPHER)
+        clock = AdapterClock(self.simulation)
         return await connect(gosuslugi, emias, vault, clock=clock, transports=transports)
 
     async def _subscribe(self, system: System) -> None:
@@ -515,7 +518,8 @@ class Process:
 
 def create_patient_keys(directory: Path) -> None:
     """Create an empty patient key file and reset the cipher, which all runs share."""
-    CIPHER.patient_key_file, CIPHER.erased = PatientKeyFile.create(directory / "medmost.people"), frozenset()
+    CIPHER.patient_key_file = PatientKeyFile.create(directory / "medmost.people")
+    CIPHER.erased = frozenset()
     CIPHER.use_keys(CIPHER.keys, 0)
 
 

@@ -40,13 +40,15 @@ class Outcome:
     """The final records of both systems, matched by patient and natural key."""
 
     def __init__(self, log: EffectLog, systems: dict[str, SystemModel], collections: tuple[str, ...]) -> None:
-        self.log, self.systems = log, systems
+        self.log = log
+        self.systems = systems
         self.records: dict[Any, dict[str, dict[str, Doc]]] = defaultdict(lambda: {side: {} for side in BOTH})
         for side, system in systems.items():
             for collection in (name for name in PERSONAL if name in collections):
                 for ref in system.live_refs(collection):
                     doc = system.doc(collection, ref)
-                    key, patient = identity(side, collection, doc), patient_of(side, collection, doc)
+                    key = identity(side, collection, doc)
+                    patient = patient_of(side, collection, doc)
                     key = key[1:] if isinstance(key, tuple) else key
                     self.records[collection, log.current_number(patient), key][side][ref] = doc
 
@@ -69,7 +71,8 @@ class Outcome:
 
     def _is_current(self, collection: str, copy: Doc, source: Doc) -> bool:
         """Return whether every value that the copy has from the clinic is the clinic's latest."""
-        shown, latest = content("gosuslugi", collection, copy), content("emias", collection, source)
+        shown = content("gosuslugi", collection, copy)
+        latest = content("emias", collection, source)
         if collection == "results" and source["status"] == "CANCELLED":
             return bool(copy["Статус"] == "Отменён")
         return all(

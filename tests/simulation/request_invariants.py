@@ -21,7 +21,8 @@ class RequestChecker:
     """A checker for the requests from one process to one system. It appends violations to `problems`."""
 
     def __init__(self, side: str, problems: list[str]) -> None:
-        self.side, self.problems = side, problems
+        self.side = side
+        self.problems = problems
         self._retry_at: dict[tuple[str, str], float] = {}  # (API, call type) -> end of Retry-After
         self._writing: dict[tuple[str, str], float] = {}  # record -> timeout of its current write
         self._accepted: dict[tuple[str, str], tuple[str, float]] = {}
@@ -95,7 +96,8 @@ def _parse_retry_after(headers: dict[str, str]) -> float:
     if header.lstrip("-").isdigit():
         return float(header)
     try:
-        until, sent = parsedate_to_datetime(header), parsedate_to_datetime(headers["Date"])
+        until = parsedate_to_datetime(header)
+        sent = parsedate_to_datetime(headers["Date"])
     except (ValueError, TypeError, KeyError):
         return 0.0
     return (until - sent).total_seconds() - DATE_RESOLUTION_SECONDS

@@ -12,7 +12,8 @@ from simulation.system_model import Effect, SystemModel
 
 def check_rescheduled_visits(log: EffectLog, systems: dict[str, SystemModel]) -> list[str]:
     """Report Gosuslugi visits that medmost cancelled although EMIAS had only rescheduled them."""
-    problems, cancelled_slots = [], _cancelled_slots(systems["emias"])
+    problems = []
+    cancelled_slots = _cancelled_slots(systems["emias"])
     for ref, old in log.moved.items():
         effects = [
             effect

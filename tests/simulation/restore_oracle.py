@@ -34,9 +34,11 @@ class RestoreLog(EffectLog):
         self.history.record(effect)
         if effect.collection not in LABEL:
             return
-        side, collection = effect.side, effect.collection
+        side = effect.side
+        collection = effect.collection
         doc = effect.after or effect.before or {}
-        label, patient = doc[LABEL[collection][side]], patient_of(side, collection, doc)
+        label = doc[LABEL[collection][side]]
+        patient = patient_of(side, collection, doc)
         where = f"{effect.op} of {collection} {effect.ref} at {side}"
         self.owners.setdefault(label, patient)
         self._track_reused_id(effect, label)
@@ -95,7 +97,8 @@ class RestoreLog(EffectLog):
 
     def system_restored(self, systems: dict[str, SystemModel], side: str) -> None:
         """Stop expecting the records and cancellations that neither system has any more."""
-        visits, results = records_by_label(systems, "visits"), records_by_label(systems, "results")
+        visits = records_by_label(systems, "visits")
+        results = records_by_label(systems, "results")
         self.revived |= self.deleted_copies
         # Results are never written to EMIAS.
         self.lost |= (

@@ -55,7 +55,8 @@ class RecoveringProcess(Process):
 
     def __init__(self, simulation: Simulation, owner: int, path: Path) -> None:
         super().__init__(simulation, owner, path)
-        database, files = self.database, RecoveryFiles(path)
+        database = self.database
+        files = RecoveryFiles(path)
         open_file = database.open
 
         async def open_and_check() -> Any:
@@ -135,14 +136,16 @@ class RestoreSimulation(Simulation):
         self.events = [name for name in RESTORE_EVENTS if name in plan.forced_faults]
         self.faults.rates = {name: share for name, share in self.faults.rates.items() if name in FAULTS}
         self.users = self  # type: ignore[assignment]  # this class also generates the workload
-        self.invalid_records, self.typos = (), ()
+        self.invalid_records = ()
+        self.typos = ()
         self.workload_rng = random.Random(f"restores {plan.seed}")
         self.count = 0
         self.first_valid_webhook = dict.fromkeys(BOTH, 0)
         self.pending: Callable[[], None] | None = None
         self.needs_repair = False
         for system in self.systems.values():
-            system.rules.async_writes, system.rules.unique = False, True
+            system.rules.async_writes = False
+            system.rules.unique = True
         self._reject_taken_slots(self.systems["gosuslugi"])
 
     def _reject_taken_slots(self, system: SystemModel) -> None:
@@ -248,7 +251,8 @@ class RestoreSimulation(Simulation):
         """Take a backup, or restore the one that was taken before."""
         disasters = [name for name in self.events if name != SWAP]
         if self.pending is not None:
-            restore, self.pending = self.pending, None
+            restore = self.pending
+            self.pending = None
             restore()
         elif disasters and self.process is not None and self.process.ready and not self.needs_repair:
             restores_system = self.workload_rng.choice(disasters) == SYSTEM_RESTORE
@@ -261,7 +265,8 @@ class RestoreSimulation(Simulation):
         def restore() -> None:
             self.outages[system.side, ""] = self.loop.now + OUTAGE_SECONDS
             self.loop.schedule(OUTAGE_SECONDS - 30, finish)
-            self.needs_repair, self.restoring = True, True
+            self.needs_repair = True
+            self.restoring = True
 
         def finish() -> None:
             system.records, system._order, system.keys, system._ids = backup
@@ -284,7 +289,8 @@ class RestoreSimulation(Simulation):
 
     def _back_up_database(self) -> Callable[[], None]:
         assert self.process is not None
-        backup, copied = self.path.read_bytes(), set(self.log.copied)
+        backup = self.path.read_bytes()
+        copied = set(self.log.copied)
         patient = self.workload_rng.choice(self.patients[:2])
         if len(self.log.links) == len(self.patients) - 1:
             self.log.withdrawing.add(patient)

@@ -113,10 +113,12 @@ class RecordHistory:
 
 def _supersedes(source: list[Effect], copy: Doc) -> bool:
     """Return whether the clinic deleted a record, or changed it to a value that the copy does not have."""
-    collection, current = source[-1].collection, source[-1].after
+    collection = source[-1].collection
+    current = source[-1].after
     if current is None:
         return source[-1].by == "person"
-    shown, latest = content("gosuslugi", collection, copy), content("emias", collection, current)
+    shown = content("gosuslugi", collection, copy)
+    latest = content("emias", collection, current)
     earlier = [content("emias", collection, effect.before) for effect in source if effect.before]
     return any(shown[name] != value != version[name] for name, value in latest.items() for version in earlier)
 
@@ -140,7 +142,8 @@ def _is_reassignment(effect: Effect) -> bool:
 
 def _ends_visit(side: str, before: Doc, after: Doc, sources: list[list[Effect]]) -> bool:
     """Return whether an update only reports a cancellation or a removed booking, or rejects a booking."""
-    changed, status = _changed_fields(before, after), status_of(side, after)
+    changed = _changed_fields(before, after)
+    status = status_of(side, after)
     if changed - {REASON["gosuslugi"]} == {STATUS[side]} and status == "cancelled":
         return any(
             status_of(e.side, e.after) in ENDED or _is_reassignment(e) if e.after else e.by == "person"
@@ -156,7 +159,8 @@ def _ends_visit(side: str, before: Doc, after: Doc, sources: list[list[Effect]])
 def _restores_slot(copy: list[Effect], sources: list[list[Effect]]) -> bool:
     """Return whether the last write returns a visit to the clinic's slot, using only its earlier values."""
     *earlier, write = copy
-    before, after = write.before or {}, write.after or {}
+    before = write.before or {}
+    after = write.after or {}
     slots = {slot_of(e.side, e.after) for source in sources for e in source if e.after}
     return (
         write.side == "gosuslugi"

@@ -187,11 +187,14 @@ class _Stopped(Exception):
 class Simulation:
     """The systems, users and medmost process of one run, on a shared event loop."""
 
-    process_class, log_class = Process, EffectLog
+    process_class = Process
+    log_class = EffectLog
     stop_when: StopCondition | None = None
 
     def __init__(self, plan: Plan, directory: Path, kill_at: dict[str, int] | None = None) -> None:
-        self.plan, self.seed, self.directory = plan, plan.seed, directory
+        self.plan = plan
+        self.seed = plan.seed
+        self.directory = directory
         self.rng = random.Random(f"town {plan.seed}")
         self.loop = SimLoop(random.Random(f"loop {plan.seed}"), shuffles=plan.seed % 4 != 0)
         self.faults = (
@@ -205,7 +208,8 @@ class Simulation:
         if not plan.fault_free and random.Random(f"release {plan.seed}").random() < 0.25:
             self.faults.rates.setdefault(RELEASE, 1.0)
         self.log = self.log_class()
-        self.collections, self.poll_interval = plan.collections, plan.poll_interval
+        self.collections = plan.collections
+        self.poll_interval = plan.poll_interval
         self.kinds = [KIND[name] for name in COLLECTIONS if name in plan.collections]
         self.in_flight = self.rng.choice((4, 16, 64))
         self.per_minute = 60_000
@@ -248,7 +252,8 @@ class Simulation:
         return self.directory / "state.sqlite"
 
     def _rules(self, side: str) -> Rules:
-        rng, fault_free = random.Random(f"rules {side} {self.seed}"), self.plan.fault_free
+        rng = random.Random(f"rules {side} {self.seed}")
+        fault_free = self.plan.fault_free
         async_probability = 0.02 if self.plan.busy else 0.1  # a missing result costs two simulated hours
         rules = Rules(
             uppercases=side == "emias" and rng.random() < 0.25,
@@ -403,7 +408,8 @@ class Simulation:
         """Return whether synchronization is blocked. Users then slow down, or they would overwrite most
         edits.
         """
-        process, now = self.process, self.loop.now
+        process = self.process
+        now = self.loop.now
         if process is None or not process.ready or self.loop.frozen.get(process.owner, 0.0) > now:
             return True
         if self.log.paused:
@@ -414,7 +420,8 @@ class Simulation:
         if not self._workload_running:
             return
         if self.process is not None and self.process.ready:
-            draw, side = self.rng.random(), self.rng.choice(BOTH)
+            draw = self.rng.random()
+            side = self.rng.choice(BOTH)
             self.process.review_safety_stops()
             self.process.resolve_conflict(draw, side)
             if self.faults.triggers("two operators decide", 0.5):
@@ -449,7 +456,8 @@ class Simulation:
         """Run until all invariants hold. If the timeout expires first, return the violations of the last
         check.
         """
-        started, problems = self.loop.now, ["out-of-sync: the invariants were never checked"]
+        started = self.loop.now
+        problems = ["out-of-sync: the invariants were never checked"]
         timeout = self.plan.convergence_timeout + (
             ASYNC_WRITE_TIMEOUT if any(system.rules.async_writes for system in self.systems.values()) else 0.0
         )
@@ -551,7 +559,8 @@ class Simulation:
         That is the case if one of the two policies is held, or if they have different last names.
         """
         assert self.process is not None
-        snapshot, emias = medmost_process.dump_state(self.process.database), self.systems["emias"]
+        snapshot = medmost_process.dump_state(self.process.database)
+        emias = self.systems["emias"]
         held = {row[7] for row in snapshot["pairs"] if row[2] in ("quarantined", "ambiguous")}
         policies = {ref: emias.doc("policies", ref) for ref in emias.live_refs("policies")}
         numbers = []
@@ -648,7 +657,9 @@ class Simulation:
         self.loop.schedule(10.0, self._next_fault)
 
     def _inject_fault(self, name: str) -> None:
-        process, side, rng = self.process, self.rng.choice(BOTH), self.rng
+        process = self.process
+        side = self.rng.choice(BOTH)
+        rng = self.rng
         if process is None or not process.ready:
             return
         if name in ("killed at a commit", "killed at a call", "killed while recovering", "committed late"):
@@ -702,7 +713,8 @@ class Simulation:
         medmost can detect the rename only if it receives a record that previously had the old field. If it
         has not detected it, users save the affected policies again, as they would after an audit.
         """
-        emias, gosuslugi = self.systems["emias"], self.systems["gosuslugi"]
+        emias = self.systems["emias"]
+        gosuslugi = self.systems["gosuslugi"]
         emias.renames_field = False
         if self.process is not None and self.process.detected_drift():
             return
@@ -895,7 +907,8 @@ class Simulation:
             headers["webhook-signature"] = "v1," + base64.b64encode(b"x" * 32).decode()
         if tampering == "corrupted":
             body = body.replace(b'"version":', b'"version":1')
-        owner, responded = process.owner, [False]
+        owner = process.owner
+        responded = [False]
 
         def on_response(result: str) -> None:
             if responded[0]:

@@ -142,7 +142,8 @@ class Emias(SystemModel):
         self._update(collection, ref, body, headers.get("Idempotency-Key"), headers.get("If-Match"))
 
     def _list(self, collection: str, query: dict[str, str]) -> NoReturn:
-        after, since = None, None
+        after = None
+        since = None
         if token := query.get("pageToken"):
             stamp, ref, generation = token.split("~")
             if int(generation) != self.token_generation:
@@ -257,7 +258,8 @@ class Gosuslugi(SystemModel):
         if path.startswith("/api/gusmev/order/"):
             self._order_of(path.rpartition("/")[2])
         segments = parts(path, "/api/exchange/v1")
-        collection, payload = segments[0], orjson.loads(body) if body else None
+        collection = segments[0]
+        payload = orjson.loads(body) if body else None
         if collection == "subscriptions":
             self.subscription = (payload["url"], payload["secret"])
             raise Response(201, {"id": "1"})
@@ -298,7 +300,8 @@ class Gosuslugi(SystemModel):
             if stored is None:
                 raise self.not_found()
             raise Response(200, self.serialize(collection, stored), {"ETag": f'"{stored.version}"'})
-        key, expected = headers.get("X-Request-Id"), headers.get("If-Match")
+        key = headers.get("X-Request-Id")
+        expected = headers.get("If-Match")
         if collection == "requests":
             self._add_row(ref, payload, key, expected)
         self._update(collection, ref, None if method == "DELETE" else payload, key, expected)
@@ -332,7 +335,8 @@ class Gosuslugi(SystemModel):
 
     def _list(self, collection: str, query: dict[str, str]) -> NoReturn:
         since = _changed_after(query)
-        requested_size, page = int(query.get("size", "20")), int(query.get("page", "0"))
+        requested_size = int(query.get("size", "20"))
+        page = int(query.get("page", "0"))
         if page == 0 and requested_size > 1:
             self._record_list_request(collection, since)
         size = min(requested_size, self.rules.max_page_size)

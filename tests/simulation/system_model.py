@@ -30,7 +30,9 @@ class Response(Exception):
 
     def __init__(self, status: int, body: Any = None, headers: dict[str, str] | None = None) -> None:
         super().__init__(status)
-        self.status, self.body, self.headers = status, body, headers or {}
+        self.status = status
+        self.body = body
+        self.headers = headers or {}
 
 
 @dataclass(slots=True)
@@ -104,7 +106,9 @@ class SystemModel:
     paths: tuple[str, ...] = ()
 
     def __init__(self, now: Callable[[], float], rules: Rules, natural_key: NaturalKeyFunction) -> None:
-        self._loop_now, self.rules, self.natural_key = now, rules, natural_key
+        self._loop_now = now
+        self.rules = rules
+        self.natural_key = natural_key
         self.records: dict[str, dict[str, StoredRecord]] = {}
         self._order: dict[str, list[tuple[float, str]]] = {}
         self.effects: list[Effect] = []
@@ -191,7 +195,8 @@ class SystemModel:
         expected: int | None = None,
         requested_at: float | None = None,
     ) -> StoredRecord:
-        records, order = self.records_in(collection), self._order.setdefault(collection, [])
+        records = self.records_in(collection)
+        order = self._order.setdefault(collection, [])
         doc = None if doc is None else self._normalize(doc)
         if ref is None:
             self._ids += 1
@@ -201,10 +206,13 @@ class SystemModel:
             before = None
         else:
             stored = records[ref]
-            op, before = ("delete" if doc is None else "put"), stored.doc
+            op = "delete" if doc is None else "put"
+            before = stored.doc
             order.remove((stored.stamp, ref))
         stored.version += 1
-        stored.stamp, stored.doc, stored.visible_at = self._stamp(), doc, self.now() + self.commit_lag
+        stored.stamp = self._stamp()
+        stored.doc = doc
+        stored.visible_at = self.now() + self.commit_lag
         insort(order, (stored.stamp, ref))
         effect = Effect(
             len(self.effects),
@@ -279,7 +287,8 @@ class SystemModel:
         ]
 
     def _handle_batch_item(self, collection: str, write: Doc, key: str | None, version: object) -> Doc:
-        body, expected = write["record"], None if version is None else f'"{version}"'
+        body = write["record"]
+        expected = None if version is None else f'"{version}"'
         try:
             if write["method"] == "POST":
                 self._create(collection, body, key, body.pop(self.origin_field, None))
@@ -335,7 +344,8 @@ class SystemModel:
         if body is not None:
             self._accept(collection, body, stored)
 
-        version, requested_at = stored.version, self._loop_now()
+        version = stored.version
+        requested_at = self._loop_now()
 
         def apply_update() -> StoredRecord:
             return self._store(
@@ -401,7 +411,9 @@ class SystemModel:
         self, collection: str, since: float | None, after: tuple[float, str] | None = None
     ) -> list[StoredRecord]:
         """Return the records changed at or after a position, in order. Delayed commits are excluded."""
-        order, records, now = self._order.get(collection, []), self.records_in(collection), self.now()
+        order = self._order.get(collection, [])
+        records = self.records_in(collection)
+        now = self.now()
         start = 0
         if after is not None:
             start = bisect_left(order, (after[0], after[1] + "\0"))

@@ -21,7 +21,8 @@ from simulation.database import memory_directory
 from simulation.runner import Plan, Simulation, random_plan
 
 HOUR = 3600.0
-MIN_INTERVAL, MAX_INTERVAL = 300.0, 900.0
+MIN_INTERVAL = 300.0
+MAX_INTERVAL = 900.0
 MAX_DELAY = 30.0
 """The maximum delay of a polling cycle, because the kinds of a system are polled sequentially."""
 PHASE_HOURS = {"normal": 2.5, "throttled": 1.5, "after": 4.0}
@@ -45,7 +46,8 @@ class IdleDaySimulation(Simulation):
         self.faults._by_call.clear()
         for name, hours in PHASE_HOURS.items():
             self.faults.enabled = name == "throttled"
-            started, before = self.loop.now, self.log.writes
+            started = self.loop.now
+            before = self.log.writes
             self.run_for(hours * HOUR)
             self.phases[name] = started, self.loop.now
             if self.log.writes != before:
@@ -61,7 +63,8 @@ class IdleDaySimulation(Simulation):
             self.patch.setattr(module, name, 60.0)
 
     def _record_polls(self) -> None:
-        original, simulation = Poller.poll_once, self
+        original = Poller.poll_once
+        simulation = self
 
         async def recording_poll(poller: Poller, kind: str, *args: Any, **kwargs: Any) -> PollResult:
             simulation.polls[poller.side.value, kind].append(simulation.loop.now)

@@ -20,7 +20,9 @@ from simulation.runner import run_plan
 def test_mass_deletion_is_stopped(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, clinics: int, held: list[str]
 ) -> None:
-    build, suspect_clinics, scopes = documents._BUILDERS["results"], safety_stops.suspect_clinics, []
+    build = documents._BUILDERS["results"]
+    suspect_clinics = safety_stops.suspect_clinics
+    scopes = []
 
     def result_of_a_clinic(is_gosuslugi: bool, patient: str, key: str) -> dict[str, object]:
         clinic = f"{documents.CLINIC}{int(key.removeprefix('d-')) % clinics}"

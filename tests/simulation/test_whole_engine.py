@@ -90,7 +90,8 @@ def test_portal_shows_only_the_clinics_appointments(directory: Path) -> None:
 
 
 def test_same_seed_produces_same_trace(new_policy_run: RunResult, directory: Path) -> None:
-    first, second = new_policy_run, run_plan(new_policy_run.plan, directory)
+    first = new_policy_run
+    second = run_plan(new_policy_run.plan, directory)
     assert first.digest == second.digest
     assert first.steps == second.steps
 

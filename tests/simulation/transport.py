@@ -41,12 +41,15 @@ class SimTransport:
     """The HTTP transport from one process to one system."""
 
     def __init__(self, simulation: Simulation, system: SystemModel, owner: int) -> None:
-        self.simulation, self.system, self.owner = simulation, system, owner
+        self.simulation = simulation
+        self.system = system
+        self.owner = owner
         self.loop = simulation.loop
         self.checker = RequestChecker(system.side, simulation.log.problems)
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
-        simulation, loop = self.simulation, self.loop
+        simulation = self.simulation
+        loop = self.loop
         call, collection, ref = classify_request(request)
         simulation.record_event(
             f"{loop.now:.6f} {self.system.side} {request.method} {call} {collection} {ref}"
@@ -79,12 +82,11 @@ class SimTransport:
         )
         if fault is not None:
             simulation.record_fault(fault, self.system.side, collection, ref, request.body)
-        request_delay, response_delay = simulation.latency(), simulation.latency()
+        request_delay = simulation.latency()
+        response_delay = simulation.latency()
         if fault == "slow":
-            request_delay, response_delay = (
-                request_delay + simulation.rng.random() * 15,
-                response_delay + simulation.rng.random() * 15,
-            )
+            request_delay = request_delay + simulation.rng.random() * 15
+            response_delay = response_delay + simulation.rng.random() * 15
         future: asyncio.Future[Reply | NoResponse] = loop.create_future()
         if fault == "no connection":
             loop.schedule(
@@ -136,10 +138,8 @@ class SimTransport:
     ) -> None:
         reply = self._error_response(request, fault) if fault in REJECTING_FAULTS else None
         if reply is None:
-            path, previous_count = (
-                request.url.partition("://")[2].partition("/")[2],
-                len(self.system.violations),
-            )
+            path = request.url.partition("://")[2].partition("/")[2]
+            previous_count = len(self.system.violations)
             self._change_system_before(request)
             reply = self.system.handle(request.method, "/" + path, request.headers, request.body)
             # A newer request may have reused the key. The system then rejects this late one, which is
@@ -160,7 +160,8 @@ class SimTransport:
 
     def _change_system_before(self, request: HttpRequest) -> None:
         """Inject the faults that matter only if they occur just before a particular request."""
-        system, triggers = self.system, self.simulation.faults.triggers
+        system = self.system
+        triggers = self.simulation.faults.triggers
         query = dict(parse_qsl(request.url.partition("?")[2]))
         if isinstance(system, Gosuslugi):
             if query.get("page", "0") != "0" and query["size"] != "1" and triggers(ROWS_SHIFTED, 0.5):

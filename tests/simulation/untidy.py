@@ -38,7 +38,8 @@ class UntidySimulation(IdentitySimulation):
     def perform_action(self) -> None:
         self._observe()
         rng = self.workload_rng
-        person, collection = rng.choice(self.untouched), rng.choice(self.enabled_collections)
+        person = rng.choice(self.untouched)
+        collection = rng.choice(self.enabled_collections)
         # The labels identify the records.
         flaw = {
             name: value

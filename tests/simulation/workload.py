@@ -121,7 +121,9 @@ class Users:
     """All users of both systems. Each call of `perform_action` chooses an action by its weight."""
 
     def __init__(self, simulation: Simulation, rng: random.Random) -> None:
-        self.simulation, self.rng, self.log = simulation, rng, simulation.log
+        self.simulation = simulation
+        self.rng = rng
+        self.log = simulation.log
         weights = dict(WEIGHTS)
         for name, (action, weight) in FAULT_ACTIONS.items():
             if name in simulation.faults.rates:
@@ -135,7 +137,8 @@ class Users:
                 if collection not in simulation.collections
             }
         self.fault_of = {action: name for name, (action, _) in FAULT_ACTIONS.items()}
-        self.action_names, self.weights = list(weights), list(weights.values())
+        self.action_names = list(weights)
+        self.weights = list(weights.values())
         self.slot_count = 0
         self.numbers = 0
         self.vaccination_counts: Counter[str] = Counter()
@@ -228,7 +231,9 @@ class Users:
     def _create_document(
         self, system: SystemModel, collection: str, patient: str, key: Any, surname: str | None = None
     ) -> str | None:
-        side, values, tokens = system.side, {}, {}
+        side = system.side
+        values = {}
+        tokens = {}
         surname = surname or (self._surname(system, patient) if collection == "policies" else None)
         for tracked in TRACKED_FIELDS[collection]:
             if surname is not None and tracked.name == "last_name":
@@ -237,10 +242,8 @@ class Users:
             formatted, token = self.log.new_value(
                 tracked, "gosuslugi", collection, patient if collection != "organizations" else None
             )
-            values[tracked.name], tokens[tracked.name] = (
-                token if tracked.value_type == "phone" else formatted,
-                token,
-            )
+            values[tracked.name] = token if tracked.value_type == "phone" else formatted
+            tokens[tracked.name] = token
             self.log.tokens[token].side = side
         doc = new_document(side, collection, patient, key, values)
         if system.find_duplicate(collection, doc) is not None or (
@@ -257,7 +260,8 @@ class Users:
 
         Later records use the new number.
         """
-        emias, patient = self.simulation.systems["emias"], self.rng.choice(self.simulation.patients)
+        emias = self.simulation.systems["emias"]
+        patient = self.rng.choice(self.simulation.patients)
         refs = [
             ref
             for ref in emias.live_refs("policies")
@@ -269,11 +273,9 @@ class Users:
             or self.simulation.faults.rates.get("shared policy number")
         ):
             return
-        old, number, snils = (
-            emias.doc("policies", refs[0]),
-            f"{patient[:10]}2{patient[11:]}",
-            snils_of(patient),
-        )
+        old = emias.doc("policies", refs[0])
+        number = f"{patient[:10]}2{patient[11:]}"
+        snils = snils_of(patient)
         self.log.identifiers |= {number, snils}
         self.log.renamed[patient] = number
         # A different last name requires an operator's review.
@@ -299,7 +301,8 @@ class Users:
 
     def copy_policy(self, system: SystemModel, ref: str) -> None:
         """Create an identical policy in the other system."""
-        doc, other = system.doc("policies", ref), self.simulation.systems[OTHER[system.side]]
+        doc = system.doc("policies", ref)
+        other = self.simulation.systems[OTHER[system.side]]
         values = {
             tracked.name: normalize_value(tracked.value_type, get(doc, tracked.at(system.side))) or ""
             for tracked in TRACKED_FIELDS["policies"]
@@ -313,7 +316,8 @@ class Users:
         Their data must never be mixed (rule: patient-stays).
         """
         self.log.shared_numbers.add(patient)
-        values, tokens = {}, []
+        values = {}
+        tokens = []
         for tracked in TRACKED_FIELDS["policies"]:
             formatted, token = self.log.new_value(tracked, "gosuslugi", "policies", f"another {patient}")
             values[tracked.name] = token if tracked.value_type == "phone" else formatted
@@ -337,7 +341,8 @@ class Users:
                 return
             target = (system, "visits", booked)
         system, collection, ref = target
-        doc, other = system.doc(collection, ref), self.simulation.systems[OTHER[system.side]]
+        doc = system.doc(collection, ref)
+        other = self.simulation.systems[OTHER[system.side]]
         patient = patient_of(system.side, collection, doc) or ""
         key = _slot_key(natural_key(system.side, collection, doc)) if collection == "visits" else None
         if collection == "visits" and (key is None or key[1] == CLOSED_HOUR):
@@ -387,10 +392,8 @@ class Users:
         ):
             return
         system, collection, ref = target
-        key, patient = (
-            _slot_key(natural_key(system.side, collection, system.doc(collection, ref))),
-            self.rng.choice(self.simulation.patients),
-        )
+        key = _slot_key(natural_key(system.side, collection, system.doc(collection, ref)))
+        patient = self.rng.choice(self.simulation.patients)
         self.set_status(system, collection, ref, "cancelled")
         self.create("visits", patient, system.side, key)
 
@@ -400,7 +403,8 @@ class Users:
         counterpart = self.counterpart(*target) if target else None
         if target is None or counterpart is None:
             return
-        (portal, collection, ref), (emias, source) = target, counterpart
+        (portal, collection, ref) = target
+        (emias, source) = counterpart
         if not (self._is_editable(*target) and self._is_editable(emias, collection, source)):
             return
         for system, record, changes in (
@@ -425,11 +429,10 @@ class Users:
 
     def enter_with_typo(self) -> None:
         """Enter a visit in both systems, once with a wrong time, and schedule the correction."""
-        patient, (first_side, second_side) = (
-            self.rng.choice(self.simulation.patients),
-            self.rng.sample(BOTH, 2),
-        )
-        correct, wrong = self._key("visits"), self._key("visits")
+        patient = self.rng.choice(self.simulation.patients)
+        (first_side, second_side) = self.rng.sample(BOTH, 2)
+        correct = self._key("visits")
+        wrong = self._key("visits")
         if self.create("visits", patient, first_side, correct) is None:
             return
         ref = self.create("visits", patient, second_side, (*wrong[:3], correct[3]))
@@ -466,7 +469,8 @@ class Users:
         self, system: SystemModel, collection: str, ref: str, name: str | None = None, suffix: str = ""
     ) -> None:
         """Enter a new token in one tracked field."""
-        side, doc = system.side, system.doc(collection, ref)
+        side = system.side
+        doc = system.doc(collection, ref)
         tracked = next(
             (candidate for candidate in TRACKED_FIELDS[collection] if candidate.name == name), None
         ) or self.rng.choice(TRACKED_FIELDS[collection])
@@ -561,12 +565,14 @@ class Users:
         if target is None:
             return
         system, collection, ref = target
-        side, doc = system.side, system.doc(collection, ref)
+        side = system.side
+        doc = system.doc(collection, ref)
         next_statuses = [state for state in NEXT_STATUSES[status_of(side, doc)] if state != "rejected"]
         self.set_status(system, collection, ref, self.rng.choice(next_statuses))
 
     def set_status(self, system: SystemModel, collection: str, ref: str, wanted: str) -> None:
-        side, doc = system.side, system.doc(collection, ref)
+        side = system.side
+        doc = system.doc(collection, ref)
         doc = {**doc, STATUS[side]: STATES[wanted][side == "emias"]}
         if wanted == "cancelled":
             doc[REASON[side]] = f"причина {self.log.count}"
@@ -602,7 +608,8 @@ class Users:
         if target is None:
             return
         system, collection, ref = target
-        side, doc = system.side, system.doc(collection, ref)
+        side = system.side
+        doc = system.doc(collection, ref)
         if collection == "policies":
             return  # policy number changes are covered by identities.py
         updated = {**doc, **slot_fields(side == "gosuslugi", self._key("visits"))}
@@ -700,7 +707,8 @@ class Users:
         """Delete most records of a collection in one operation (rule: stops-count-others)."""
         collection = self.rng.choice([c for c in self.simulation.collections if c in REMOVABLE] or [""])
         side = SOURCE_SYSTEM.get(collection) or self.rng.choice(BOTH)
-        system, other = self.simulation.systems[side], self.simulation.systems[OTHER[side]]
+        system = self.simulation.systems[side]
+        other = self.simulation.systems[OTHER[side]]
         keys = {
             natural_key(side, collection, system.doc(collection, ref)): ref
             for ref in system.live_refs(collection)

@@ -30,7 +30,8 @@ class ParsedPage:
 class _PageParser(HTMLParser):
     def __init__(self, page: ParsedPage) -> None:
         super().__init__()
-        self.page, self.text_parts = page, list[str]()
+        self.page = page
+        self.text_parts = list[str]()
         self._select = ""
 
     def handle_data(self, data: str) -> None:

@@ -13,7 +13,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs7
 from cryptography.x509.oid import NameOID
 
-NAME, OGRN, INN = "ГБУЗ «Городская поликлиника № 5»", "1027700132195", "7707083893"
+NAME = "ГБУЗ «Городская поликлиника № 5»"
+OGRN = "1027700132195"
+INN = "7707083893"
 ORGANIZATION = {"name": NAME, "ogrn": OGRN, "inn": INN}
 
 

@@ -101,10 +101,8 @@ async def test_certificate_can_be_verified_without_signing_in(client: Client, vi
     page = (await client.call("GET", link, headers={})).raw.decode()
     assert "Действителен" in page
     assert "Мостова" not in page
-    (unrz, _, query), check = (
-        link.removeprefix("/covid-cert/verify/").partition("?"),
-        "/api/covid-cert/v4/cert/check/",
-    )
+    (unrz, _, query) = link.removeprefix("/covid-cert/verify/").partition("?")
+    check = "/api/covid-cert/v4/cert/check/"
     (item,) = (await client.call("GET", f"{check}{unrz}?{query}", headers={})).json["items"]
     assert (item["unrz"], item["status"], len(unrz)) == (unrz, "1", 16)
     assert {attr["type"] for attr in item["attrs"]} == {"fio", "birthDate", "passport", "date"}

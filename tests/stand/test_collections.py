@@ -146,14 +146,16 @@ def world() -> World:
 def test_seeded_prescriptions_differ_as_planted(world: World) -> None:
     emias_seeds = {seed.body["prescriptionNumber"]: seed for seed in world.emias["prescriptions"]}
     portal_seeds = {seed.body["Номер рецепта"]: seed for seed in world.gosuslugi["prescriptions"]}
-    clinic, portal = world.planted["emias"]["prescriptions"], world.planted["gosuslugi"]["prescriptions"]
+    clinic = world.planted["emias"]["prescriptions"]
+    portal = world.planted["gosuslugi"]["prescriptions"]
     invalid = {number for number, seed in emias_seeds.items() if seed.id in clinic["invalid"]}
     assert len(emias_seeds.keys() - portal_seeds.keys() - invalid) == clinic["one_sided"] + clinic["unlinked"]
     assert len(portal_seeds.keys() - emias_seeds.keys()) == portal["one_sided"]
     pairs = (("dosageInstruction", "Способ применения"), ("patientComment", "Комментарий пациента"))
     differing = 0
     for number in emias_seeds.keys() & portal_seeds.keys():
-        emias_body, portal_body = emias_seeds[number].body, portal_seeds[number].body
+        emias_body = emias_seeds[number].body
+        portal_body = portal_seeds[number].body
         fields = [
             emias_name
             for emias_name, portal_name in pairs

@@ -70,7 +70,8 @@ async def test_login_issues_tokens(system: System) -> None:
     assert response.status == 200
     tokens = response.json
     assert (tokens["state"], tokens["token_type"], tokens["expires_in"]) == (form["state"], "Bearer", 3600)
-    access, identity = unread(tokens["access_token"]), unread(tokens["id_token"])
+    access = unread(tokens["access_token"])
+    identity = unread(tokens["id_token"])
     assert access["scope"] == f"openid fullname?oid={ANNA_OID}"
     assert (access["urn:esia:sbj_id"], access["client_id"]) == (ANNA_OID, "CLINIC")
     assert access["exp"] - access["nbf"] == 3600
@@ -219,7 +220,8 @@ async def test_every_base64_variant_is_accepted(second: System) -> None:
         params.get(name, "") for name in ("client_id", "scope", "timestamp", "state", "redirect_uri")
     )
     signature = raw(second.pair, text, gost=True)
-    plain, safe = base64.b64encode(signature).decode(), base64.urlsafe_b64encode(signature).decode()
+    plain = base64.b64encode(signature).decode()
+    safe = base64.urlsafe_b64encode(signature).decode()
     for variant in (plain, safe, safe.rstrip("="), safe.removesuffix("="), plain.replace("+", " ")):
         response = await second.authorize(params | {"client_secret": variant})
         assert "/idp/login" in response.headers["Location"]
@@ -277,7 +279,8 @@ async def test_tokens_survive_a_restart(tmp_path: Any) -> None:
                 await system.register()
                 tokens = await system.tokens()
                 continue
-            system.client, system.browser = simulator["gosuslugi"], browser
+            system.client = simulator["gosuslugi"]
+            system.browser = browser
             assert (await system.read(f"/rs/prns/{ANNA_OID}", tokens["access_token"])).status == 200
             form = {"grant_type": "refresh_token", "refresh_token": tokens["refresh_token"]}
             assert (await system.token(system.exchange("", **form))).status == 200

@@ -86,7 +86,8 @@ async def test_parent_reads_the_policy_of_a_child(system: System) -> None:
     token = (await system.token(system.exchange(callback["code"], scope=scope))).json["access_token"]
     kids = (await system.read(f"/rs/prns/{oid}/kids?embed=(elements)", token)).json
     assert [kid["id"] for kid in kids["elements"]] == [child["oid"] for child in family]
-    kid, child = kids["elements"][0], family[0]
+    kid = kids["elements"][0]
+    child = family[0]
     assert (kid["firstName"], kid["birthDate"]) == (
         child["first_name"],
         persons.russian_date(child["birth_date"]),
@@ -102,7 +103,8 @@ async def test_users_log_in_by_phone_email_or_snils(system: System) -> None:
     citizen = next(
         citizen for citizen in citizens if citizen["phone"] and citizen["email"] and citizen["snils"]
     )
-    phone, snils = citizen["phone"], citizen["snils"]
+    phone = citizen["phone"]
+    snils = citizen["snils"]
     for login in (
         citizen["login"],
         citizen["email"],
@@ -190,7 +192,8 @@ async def test_organization_scopes_grant_access_to_it(system: System) -> None:
     oid = employers.oid_of(employer)
     await system.client.call("PUT", "/stand/esia", {"auto_login": employed["login"]})
     scopes = " ".join(f"http://esia.gosuslugi.ru/{name}?org_oid={oid}" for name in ("org_ogrn", "org_addrs"))
-    in_scope, in_scope_org = {"scope": f"openid {scopes}"}, {"scope": "openid", "scope_org": scopes}
+    in_scope = {"scope": f"openid {scopes}"}
+    in_scope_org = {"scope": "openid", "scope_org": scopes}
     tokens = []
     for params in (in_scope, in_scope_org):
         code = back(await system.authorize(system.authorization_parameters(**params)))["code"]

@@ -56,7 +56,8 @@ async def export_records(client: Client) -> dict[str, Body]:
 async def test_renamed_field_appears_in_reads_and_webhooks(client: Client, receiver: WebhookReceiver) -> None:  # noqa: F811  # a fixture
     await subscribe(client, receiver.url)
     await client.faults(rename_rule(client))
-    old, new = NUMBER[client.name], RENAMED[client.name]
+    old = NUMBER[client.name]
+    new = RENAMED[client.name]
     fetched = (await client.get("policies", first_policy_id(client))).json
     assert (fetched[new], old in fetched) == (ANNA, False)
     assert {row[new] for row in (await rows(client)).values()} == {ANNA, BORIS}

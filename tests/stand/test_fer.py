@@ -10,7 +10,8 @@ from lxml import etree
 
 from stand.harness import Body, Client, running_simulator
 
-V1, V2 = "http://www.rt-eu.ru/med/er/", "http://www.rt-eu.ru/med/er/v2_0"
+V1 = "http://www.rt-eu.ru/med/er/"
+V2 = "http://www.rt-eu.ru/med/er/v2_0"
 SESSION = "3f1c6c0e-93a1-4f3f-8f9f-3a8d3f1f0a11"
 
 
@@ -18,7 +19,9 @@ class Fer:
     """A SOAP client that calls the service for one patient."""
 
     def __init__(self, client: Client, person: Body, policy: Body) -> None:
-        self.client, self.person, self.policy = client, person, policy
+        self.client = client
+        self.person = person
+        self.policy = policy
 
     async def raw(self, body: str, action: str = "") -> tuple[int, etree._Element]:
         headers = {"Content-Type": "text/xml", "SOAPAction": action}

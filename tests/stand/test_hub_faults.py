@@ -18,7 +18,8 @@ from medmost_stand.gosuslugi.fer.envelope import V1, V2, build_response, parse
 from medmost_stand.gosuslugi.fer.faults import HubFaultInjector
 from stand.harness import Client, running_simulator
 
-ANNA, BORIS = "7756410834100001", "7756410834100019"
+ANNA = "7756410834100001"
+BORIS = "7756410834100019"
 
 
 class FakeClinic:
@@ -41,7 +42,8 @@ class FakeClinic:
 
     @asynccontextmanager
     async def serve(self) -> AsyncIterator[str]:
-        app, port = web.Application(), free_port()
+        app = web.Application()
+        port = free_port()
         app.router.add_post("/fer", self.handle)
         runner = web.AppRunner(app)
         await runner.setup()
@@ -67,7 +69,8 @@ async def book(faults: HubFaultInjector, url: str, slot: str, patient: str = ANN
 
 
 async def test_hub_repeats_requests_sends_them_concurrently_and_switches_version() -> None:
-    clinic, faults = FakeClinic(), HubFaultInjector()
+    clinic = FakeClinic()
+    faults = HubFaultInjector()
     async with clinic.serve() as url:
         await book(faults, url, "t-1")
         assert clinic.requests == [(V2, "t-1")]
@@ -83,7 +86,8 @@ async def test_hub_repeats_requests_sends_them_concurrently_and_switches_version
 
 
 async def test_hub_requests_a_slot_that_another_citizen_has_booked() -> None:
-    clinic, faults = FakeClinic(), HubFaultInjector()
+    clinic = FakeClinic()
+    faults = HubFaultInjector()
     async with clinic.serve() as url:
         for patient in (ANNA, BORIS):
             await faults.configure(FakeRequest({"gone": True}))
@@ -93,7 +97,8 @@ async def test_hub_requests_a_slot_that_another_citizen_has_booked() -> None:
 
 
 async def test_hub_disconnects_before_the_response() -> None:
-    clinic, faults = FakeClinic(), HubFaultInjector()
+    clinic = FakeClinic()
+    faults = HubFaultInjector()
     clinic.delay_seconds = 5
     async with clinic.serve() as url:
         await faults.configure(FakeRequest({"hang_up": 0.1}))

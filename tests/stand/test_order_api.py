@@ -75,7 +75,8 @@ async def test_processing_passes_through_each_stage(anna: Applicant) -> None:
     order_id = (await anna.push(FILES)).json["orderId"]
     first = (await anna.call("POST", f"/api/gusmev/order/{order_id}")).json
     assert (first["code"], first["order"]) == ("NEW", None)
-    codes, deadline = ["NEW"], time.monotonic() + 30
+    codes = ["NEW"]
+    deadline = time.monotonic() + 30
     while codes[-1] != "OK":
         assert time.monotonic() < deadline, codes
         code = (await anna.call("POST", f"/api/gusmev/order/{order_id}")).json["code"]
@@ -127,7 +128,9 @@ async def test_updated_after_accepts_a_time_zone(anna: Applicant, after: str, ex
 
 
 async def test_processing_resumes_after_a_restart(tmp_path: Any) -> None:
-    pair, order_id, token = ecdsa_pair(), 0, {}
+    pair = ecdsa_pair()
+    order_id = 0
+    token = {}
     for run in range(2):
         async with (
             running_simulator(only="gosuslugi", state=tmp_path) as simulator,
@@ -138,9 +141,11 @@ async def test_processing_resumes_after_a_restart(tmp_path: Any) -> None:
             anna = await applicant(system)
             if run == 0:
                 await anna.switch(delay=1.0)
-                order_id, token = (await anna.push(FILES)).json["orderId"], anna.headers
+                order_id = (await anna.push(FILES)).json["orderId"]
+                token = anna.headers
                 continue
-            anna.headers, deadline = token, time.monotonic() + 30
+            anna.headers = token
+            deadline = time.monotonic() + 30
             while (await anna.call("POST", f"/api/gusmev/order/{order_id}")).json["code"] != "OK":
                 assert time.monotonic() < deadline
                 await asyncio.sleep(0.05)
@@ -237,7 +242,8 @@ async def test_failed_order_can_be_resubmitted(anna: Applicant) -> None:
 @pytest.mark.parametrize("base", [0, 1])
 async def test_chunks_are_joined_into_one_archive(anna: Applicant, base: int) -> None:
     await anna.switch(chunk_least=10)
-    order_id, data = await anna.draft(), archive(FILES)
+    order_id = await anna.draft()
+    data = archive(FILES)
     third = len(data) // 3
     parts = [data[:third], data[third : 2 * third], data[2 * third :]]
     for index, part in enumerate(parts):
@@ -374,7 +380,8 @@ async def test_department_is_notified_only_of_submitted_orders(anna: Applicant) 
         secret = "whsec_" + "QUJD" * 8
         body = {"url": url, "secret": secret, "collections": ["requests"]}
         assert (await anna.client.call("POST", "/api/exchange/v1/subscriptions", body)).status == 201
-        draft, other = await anna.draft(DEPARTMENTAL), (await anna.push(FILES)).json["orderId"]
+        draft = await anna.draft(DEPARTMENTAL)
+        other = (await anna.push(FILES)).json["orderId"]
         sent = (await anna.push(FILES, DEPARTMENTAL)).json["orderId"]
         deadline = time.monotonic() + 30
         while str(sent) not in {webhook["id"] for webhook in webhooks}:

@@ -19,7 +19,8 @@ class Portal:
     """A patient's client for the simulated EMIAS portal."""
 
     def __init__(self, client: Client, person: Body) -> None:
-        self.client, self.person = client, person
+        self.client = client
+        self.person = person
         self.patient = {"omsNumber": person["policy_number"], "birthDate": person["birth_date"]}
         self.token = ""
 
@@ -278,7 +279,8 @@ async def test_slot_is_matched_in_any_time_zone(portal: Portal) -> None:
 
 async def test_reset_invalidates_old_passwords_and_tokens(portal: Portal) -> None:
     """Prevent access to another citizen's account, because every data set uses the same logins."""
-    client, previous = portal.client, portal.person
+    client = portal.client
+    previous = portal.person
     tokens = await portal.log_in()
     assert (await client.call("POST", "/stand/reset", {"people": 60, "seed": 77}, {})).status == 200
     assert (await portal.rest(7, "getSpecialitiesInfo"))[0] == 401

@@ -14,9 +14,12 @@ from stand.harness import Client, Reply, running_simulator
 from stand.http_browser import Visitor, new_session
 from stand.registration import INN, OGRN, ORGANIZATION, Applicant, basic
 
-GOSUSLUGI_API, EMIAS_API = "/api/partners/v1", "/api/integration/v1/points"
-ANNA, BORIS = basic("anna", "Demo-1"), basic("boris", "Demo-1")
-ADMIN, CLERK = basic("integrator", "Demo-1"), basic("registrar", "Demo-1")
+GOSUSLUGI_API = "/api/partners/v1"
+EMIAS_API = "/api/integration/v1/points"
+ANNA = basic("anna", "Demo-1")
+BORIS = basic("boris", "Demo-1")
+ADMIN = basic("integrator", "Demo-1")
+CLERK = basic("registrar", "Demo-1")
 POINT = {"name": "Обмен", "organization": ORGANIZATION}
 HOOK = {"url": "http://127.0.0.1:9/hooks/emias", "secret": "whsec_" + "QUJD" * 8}
 
@@ -175,7 +178,8 @@ async def test_invalid_integration_point_is_rejected_with_a_reason(
 
 
 async def test_registration_survives_a_restart(tmp_path: Path) -> None:
-    applicant, state = Applicant(tmp_path, gost=False), tmp_path / "stand.db"
+    applicant = Applicant(tmp_path, gost=False)
+    state = tmp_path / "stand.db"
     async with running_simulator(empty=True, state=state) as simulator:
         certificate, key = await register_system(simulator["gosuslugi"], applicant)
         created = (await simulator["emias"].call("PUT", f"{EMIAS_API}/our-mis", POINT, ADMIN)).json

@@ -43,7 +43,8 @@ async def run_activity(client: Client) -> None:
 
 
 async def test_simulated_activity_skips_a_signed_in_citizen(simulator: RunningSimulator) -> None:
-    portal, emias = simulator["gosuslugi"], simulator["emias"]
+    portal = simulator["gosuslugi"]
+    emias = simulator["emias"]
     citizens = [
         citizen
         for citizen in portal.simulator.servers["gosuslugi"].state.population.citizens

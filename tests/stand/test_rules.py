@@ -219,7 +219,8 @@ async def test_moved_visit_is_a_new_record(emias: Client) -> None:
     response = await emias.call(
         "POST", f"/api/v1/visits/{old['id']}:move", {"startTime": "2027-03-10T10:15:00+03:00"}
     )
-    new, original = response.json, (await emias.get("visits", old["id"])).json
+    new = response.json
+    original = (await emias.get("visits", old["id"])).json
     assert (response.status, new["movedFrom"], new["status"], new["startTime"][11:16]) == (
         201,
         old["id"],

@@ -111,7 +111,8 @@ async def client() -> AsyncIterator[Client]:
 
 
 def base64_variants(signature: bytes) -> list[str]:
-    plain, url = base64.b64encode(signature).decode(), base64.urlsafe_b64encode(signature).decode()
+    plain = base64.b64encode(signature).decode()
+    url = base64.urlsafe_b64encode(signature).decode()
     lines = "\n".join(plain[offset : offset + 64] for offset in range(0, len(plain), 64))
     return [plain, url, plain.rstrip("="), url.rstrip("="), lines]
 

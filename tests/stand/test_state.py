@@ -46,7 +46,8 @@ async def test_state_is_fully_restored_after_a_restart(tmp_path: Path, name: Sys
         created = await client.create("policies", POLICY[name](NEW) | {client.names.origin: "o-1"}, "key-1")
         await client.as_user("DELETE", f"policies/{name[0]}-policies-1")
         page = await client.list("policies", **({"pageSize": 1} if name == "emias" else {}))
-        before, headers = await snapshot(client), client.headers
+        before = await snapshot(client)
+        headers = client.headers
         credentials = simulator.simulator.credentials
     assert [path.name for path in tmp_path.glob("*.db")] == [f"stand.{name}.db"]
     async with running_simulator(only=name, state=state) as simulator:

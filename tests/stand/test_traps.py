@@ -117,7 +117,8 @@ def test_second_account_has_the_same_documents(world: World) -> None:
     (person,) = labeled(world, "second-account")
     assert person.second_account is not None
     population = Population(0, 0, [_citizen_to_dict(citizen) for citizen in world.citizens], {})
-    first, second = population.by_login(person.login), population.by_login(person.second_account.login)
+    first = population.by_login(person.login)
+    second = population.by_login(person.second_account.login)
     assert first is not None
     assert second is not None
     assert first["oid"] != second["oid"]

@@ -24,7 +24,8 @@ def _parse_records(
     world: World, system: str, collection: str
 ) -> tuple[dict[tuple[Any, ...], tuple[str, Fields]], set[str]]:
     """Return the valid records by natural key, and the IDs of the invalid ones."""
-    readable, unreadable = {}, set()
+    readable = {}
+    unreadable = set()
     for seed in getattr(world, system)[collection]:
         try:
             fields = read(system, collection, seed.body)
@@ -67,7 +68,8 @@ def test_ids_and_citizens_do_not_depend_on_the_date(world: World) -> None:
     later = build_world(1000, 7, TODAY + timedelta(days=9))
     for system in ("gosuslugi", "emias"):
         for collection in COLLECTIONS:
-            before, after = getattr(world, system)[collection], getattr(later, system)[collection]
+            before = getattr(world, system)[collection]
+            after = getattr(later, system)[collection]
             assert [seed.id for seed in before] == [seed.id for seed in after]
     assert [citizen.policy_number for citizen in world.citizens] == [
         citizen.policy_number for citizen in later.citizens
@@ -124,7 +126,8 @@ def test_comparison_finds_exactly_the_planted_differences(any_world: World) -> N
 
 
 def test_every_type_of_difference_is_present(any_world: World) -> None:
-    portal, clinic = any_world.planted["gosuslugi"], any_world.planted["emias"]
+    portal = any_world.planted["gosuslugi"]
+    clinic = any_world.planted["emias"]
     for collection in COLLECTIONS:
         assert clinic[collection]["invalid"]
         assert portal[collection]["differing"]
@@ -141,11 +144,10 @@ def test_every_type_of_difference_is_present(any_world: World) -> None:
 def test_differences_reach_their_minimum_shares(world: World) -> None:
     objects = differences = 0
     for collection in COLLECTIONS:
-        portal, clinic = world.planted["gosuslugi"][collection], world.planted["emias"][collection]
-        emias, gosuslugi = (
-            _parse_records(world, "emias", collection)[0],
-            _parse_records(world, "gosuslugi", collection)[0],
-        )
+        portal = world.planted["gosuslugi"][collection]
+        clinic = world.planted["emias"][collection]
+        emias = _parse_records(world, "emias", collection)[0]
+        gosuslugi = _parse_records(world, "gosuslugi", collection)[0]
         union = len(emias.keys() | gosuslugi.keys())
         one_sided = portal["one_sided"] + clinic["one_sided"]
         assert one_sided >= 0.05 * union, collection
@@ -157,17 +159,16 @@ def test_differences_reach_their_minimum_shares(world: World) -> None:
 
 def test_each_difference_is_one_write_to_one_side(any_world: World) -> None:
     for collection in COLLECTIONS:
-        portal, clinic = any_world.planted["gosuslugi"][collection], any_world.planted["emias"][collection]
+        portal = any_world.planted["gosuslugi"][collection]
+        clinic = any_world.planted["emias"][collection]
         writes = portal["writes"] + clinic["writes"]
         replaced = len(portal["overruled"])  # a delete and a create
         assert writes == portal["one_sided"] + clinic["one_sided"] + portal["differing"] + replaced
         if collection in ONE_WAY:
             assert clinic["writes"] == 0
     owners = {"phone": "gosuslugi", "email": "gosuslugi"}
-    gosuslugi, emias = (
-        _parse_records(any_world, "gosuslugi", "policies")[0],
-        _parse_records(any_world, "emias", "policies")[0],
-    )
+    gosuslugi = _parse_records(any_world, "gosuslugi", "policies")[0]
+    emias = _parse_records(any_world, "emias", "policies")[0]
     identity_fields = {"policy_type", "last_name", "first_name", "patronymic", "birth_date", "sex", "snils"}
     conflicts = set(any_world.planted["emias"]["policies"]["conflict"])
     for key in gosuslugi.keys() & emias.keys():
@@ -182,16 +183,15 @@ def test_each_difference_is_one_write_to_one_side(any_world: World) -> None:
 
 def test_differing_visits_sync_in_one_direction(any_world: World) -> None:
     status_rank = {0: 0, 1: 1, 2: 2, 3: 2, 4: 2, 5: 2}
-    gosuslugi, emias = (
-        _parse_records(any_world, "gosuslugi", "visits")[0],
-        _parse_records(any_world, "emias", "visits")[0],
-    )
+    gosuslugi = _parse_records(any_world, "gosuslugi", "visits")[0]
+    emias = _parse_records(any_world, "emias", "visits")[0]
     changed = {
         system: {seed.id: seed.changed_at for seed in getattr(any_world, system)["visits"]}
         for system in ("gosuslugi", "emias")
     }
     for key in gosuslugi.keys() & emias.keys():
-        emias_fields, portal_fields = emias[key][1], gosuslugi[key][1]
+        emias_fields = emias[key][1]
+        portal_fields = gosuslugi[key][1]
         fields = {name for name in emias_fields if emias_fields[name] != portal_fields[name]}
         if emias[key][0] in any_world.planted["emias"]["visits"]["overruled"]:
             assert fields == {"status"}
@@ -208,12 +208,11 @@ def test_differing_visits_sync_in_one_direction(any_world: World) -> None:
 
 
 def test_differing_requests_are_missing_one_later_row(any_world: World) -> None:
-    gosuslugi, emias = (
-        _parse_records(any_world, "gosuslugi", "requests")[0],
-        _parse_records(any_world, "emias", "requests")[0],
-    )
+    gosuslugi = _parse_records(any_world, "gosuslugi", "requests")[0]
+    emias = _parse_records(any_world, "emias", "requests")[0]
     for key in gosuslugi.keys() & emias.keys():
-        emias_fields, portal_fields = emias[key][1], gosuslugi[key][1]
+        emias_fields = emias[key][1]
+        portal_fields = gosuslugi[key][1]
         if emias_fields != portal_fields:
             assert emias_fields["history"][:-1] == portal_fields["history"]
             assert {name for name in emias_fields if emias_fields[name] != portal_fields[name]} <= {
@@ -232,7 +231,8 @@ def _mod10(digits: str) -> int:
     The digits in odd positions form a number, which is doubled. The digits in even positions are prepended.
     """
     backwards = digits[::-1]
-    odd, even = backwards[0::2], backwards[1::2]
+    odd = backwards[0::2]
+    even = backwards[1::2]
     return -sum(int(digit) for digit in even + str(int(odd) * 2)) % 10
 
 
@@ -283,7 +283,8 @@ def test_snils_inn_ogrn_kpp_are_valid(world: World) -> None:
 def test_oids_contain_the_moscow_code_and_the_parent_oid(world: World) -> None:
     known = {seed.body["oid"] for seed in world.emias["organizations"]}
     for seed in world.emias["organizations"]:
-        oid, parent = seed.body["oid"], seed.body.get("parentOid")
+        oid = seed.body["oid"]
+        parent = seed.body.get("parentOid")
         assert re.fullmatch(r"1\.2\.643\.5\.1\.13\.13\.12\.2\.77\.\d+(\.0\.\d+)?", oid)
         assert (parent is None) == (".0." not in oid)
         assert parent is None or (parent in known and oid.startswith(parent + ".0."))
@@ -372,10 +373,8 @@ def test_slot_is_booked_once_and_marked_busy(any_world: World) -> None:
 
 
 def test_gosuslugi_only_visits_have_no_slot_unless_rejected(any_world: World) -> None:
-    gosuslugi, emias = (
-        _parse_records(any_world, "gosuslugi", "visits")[0],
-        _parse_records(any_world, "emias", "visits")[0],
-    )
+    gosuslugi = _parse_records(any_world, "gosuslugi", "visits")[0]
+    emias = _parse_records(any_world, "emias", "visits")[0]
     slots = _parse_records(any_world, "emias", "slots")[0]
     rejected = set(any_world.planted["gosuslugi"]["visits"]["rejected"])
     for key in gosuslugi.keys() - emias.keys():
@@ -388,7 +387,9 @@ def test_gosuslugi_only_visits_have_no_slot_unless_rejected(any_world: World) ->
 
 
 def test_observation_flags_match_their_reference_ranges(world: World) -> None:
-    decimals, text_values, measured = set(), [], 0
+    decimals = set()
+    text_values = []
+    measured = 0
     for _, fields in _parse_records(world, "emias", "results")[0].values():
         assert 2 <= len(fields["observations"]) <= 6
         assert fields["taken_at"] <= fields["issued_at"]

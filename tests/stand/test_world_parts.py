@@ -85,7 +85,9 @@ def test_small_data_set_is_one_part() -> None:
 
 @pytest.mark.slow
 def test_large_data_set_streams_every_citizen_once() -> None:
-    citizen_count, all_refs, objects = 0, set[str](), 0
+    citizen_count = 0
+    all_refs = set[str]()
+    objects = 0
     for part in stream_world(10_001, 3, TODAY):
         citizen_count += len(part.citizens)
         refs = {seed.id for side in (part.emias, part.gosuslugi) for seeds in side.values() for seed in seeds}
@@ -151,7 +153,8 @@ def test_invalid_arguments_are_rejected(arguments: tuple[str, ...]) -> None:
 
 @given(seed=st.integers(), low=st.integers(-(10**9), 10**9), width=st.integers(1, 10**12))
 def test_dice_matches_the_standard_random_generator(seed: int, low: int, width: int) -> None:
-    dice, reference = FastRandom(seed), Random(seed)
+    dice = FastRandom(seed)
+    reference = Random(seed)
     for _ in range(3):
         assert dice.randrange(low, low + width) == reference.randrange(low, low + width)
         assert dice.randrange(width) == reference.randrange(width)

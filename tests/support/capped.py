@@ -24,7 +24,8 @@ from medmost.systems.http.record_filter import CHUNK_BYTES, StreamingRecordFilte
 from medmost.systems.soap.envelope import InvalidEnvelope, read_message
 from support.paths import ROOT
 
-MAX_MEMORY_BYTES, MAX_CPU_SECONDS = 250 << 20, 40
+MAX_MEMORY_BYTES = 250 << 20
+MAX_CPU_SECONDS = 40
 
 
 def _toml(file: Path) -> None:

@@ -16,7 +16,9 @@ FreshDatabase = Callable[[], str]
 
 def databases(server: str) -> Iterator[FreshDatabase]:
     """Yield a factory that clones a template database with the current schema."""
-    prefix, numbers, created = f"test_{os.getpid()}", itertools.count(), []
+    prefix = f"test_{os.getpid()}"
+    numbers = itertools.count()
+    created = []
     with psycopg.connect(server, autocommit=True) as connection:
 
         def create(name: str, template: str = "template1") -> str:

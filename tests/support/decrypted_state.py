@@ -26,7 +26,8 @@ def decrypted_bodies(path: Path, key_file: Path, master: bytes) -> bytes:
     Raises:
         Fatal: MM-KEY-OTHER, if `master` is not the master key of this database.
     """
-    cipher, bodies = Cipher(master), list[bytes]()
+    cipher = Cipher(master)
+    bodies = list[bytes]()
     with (
         TemporaryDirectory() as folder,
         closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as connection,
@@ -66,7 +67,8 @@ def traces_after_erasure(folder: Path, persons: Iterable[Mapping[str, Any]]) -> 
     Return that person's data that the remaining keys can still decrypt, in the copies from before and after
     the erasure. The result is empty if the database has no patient keys or none of these persons.
     """
-    state, keys = folder / "state.db", folder / "medmost.people"
+    state = folder / "state.db"
+    keys = folder / "medmost.people"
     if not (state.exists() and keys.exists()) or state.stat().st_size > MAX_DATABASE_BYTES:
         return {}
     with TemporaryDirectory() as temporary:

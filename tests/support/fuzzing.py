@@ -50,7 +50,9 @@ def background_loop() -> Iterator[Callable[[Coroutine[Any, Any, Any]], Any]]:
 
 def _cases(operation: Any, mode: GenerationMode) -> st.SearchStrategy[Any]:
     """Return a strategy for the operation, which raises `NoCase` if its first `MAX_ATTEMPTS` draws fail."""
-    strategy, failed_attempts, has_succeeded = operation.as_strategy(generation_mode=mode), 0, False
+    strategy = operation.as_strategy(generation_mode=mode)
+    failed_attempts = 0
+    has_succeeded = False
 
     @st.composite
     def cases(draw: st.DrawFn) -> Any:
@@ -77,7 +79,8 @@ def contract_violations(
         call: A function that sends a case and returns the response.
         left_out: The paths, or `METHOD path` entries, to skip.
     """
-    count, violations = 0, list[str]()
+    count = 0
+    violations = list[str]()
     for result in schemathesis.openapi.from_url(openapi).get_all_operations():
         operation = result.ok()
         if operation.path in left_out or f"{operation.method.upper()} {operation.path}" in left_out:

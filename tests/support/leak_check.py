@@ -66,7 +66,8 @@ class Stream:
     """An incremental search in network traffic."""
 
     def __init__(self, personal_data: PersonalData) -> None:
-        self.personal_data, self.found = personal_data, set[str]()
+        self.personal_data = personal_data
+        self.found = set[str]()
         self._tail = b""
 
     def feed(self, chunk: bytes) -> None:

@@ -68,7 +68,10 @@ def row(number: int, minute: int, origin: int | None = None, status: int = 2) ->
     }
 
 
-FIRST, SECOND, COPY, DUPLICATE = row(1, 1), row(2, 2, status=3), row(9, 30, origin=1), row(8, 2, status=3)
+FIRST = row(1, 1)
+SECOND = row(2, 2, status=3)
+COPY = row(9, 30, origin=1)
+DUPLICATE = row(8, 2, status=3)
 HISTORIES: list[Any] = [
     None,
     [],
@@ -104,7 +107,9 @@ class FieldCases(NamedTuple):
 
     def select(self, indexes: Iterable[int], later: str | None, source: str | None) -> list[FieldCase]:
         """Return the cases for the states with these indexes."""
-        spec, states, results = self.spec, self.states, self.results[later, source]
+        spec = self.spec
+        states = self.states
+        results = self.results[later, source]
         return [(spec.name, spec, states[index], results[index]) for index in indexes]
 
 
@@ -162,7 +167,8 @@ TYPICAL = [
 
 # The harness.
 def field(spec: Spec) -> Field:
-    source, only = spec.source and Side(spec.source), spec.only and Side(spec.only)
+    source = spec.source and Side(spec.source)
+    only = spec.only and Side(spec.only)
     return Field(
         name=spec.name,
         style=Style(spec.style),
@@ -191,7 +197,10 @@ class Bench:
         self.cases = 0
         for side in BOTH:
             state = self.pair.side(side)
-            state.ref, state.version, state.presence, state.doc = "r", 1, "here", {}
+            state.ref = "r"
+            state.version = 1
+            state.presence = "here"
+            state.doc = {}
 
     def kind(self, specs: tuple[Spec, ...], source: str | None, clinical: bool) -> Kind:
         key = (specs, source, clinical)
@@ -219,13 +228,16 @@ class Bench:
         """Compare the merge with the oracle for each record, which has one case of each field in `sorts`."""
         kind = self.kind(tuple(cases.spec for cases in sorts), source, clinical)
         has_marks = any(cases.marks for cases in sorts)
-        pair, g, e = self.pair, self.pair.gosuslugi, self.pair.emias
+        pair = self.pair
+        g = self.pair.gosuslugi
+        e = self.pair.emias
         g.stamp, e.stamp = STAMPS[later]
         self._mark(())
         for record in records:
             g.current, e.current, g.baseline, e.baseline = g_now, e_now, g_before, e_before = {}, {}, {}, {}
             for name, _, state, _ in record:
-                g_now[name], e_now[name] = state.g, state.e
+                g_now[name] = state.g
+                e_now[name] = state.e
                 if state.baseline_g is not UNSET:
                     g_before[name] = state.baseline_g
                 if state.baseline_e is not UNSET:
@@ -246,8 +258,13 @@ class Bench:
             self.check(sorts, itertools.islice(records, 0, None, self.every), later, source, clinical)
 
     def _mark(self, record: Sequence[FieldCase]) -> None:
-        pair, g, e = self.pair, self.pair.gosuslugi, self.pair.emias
-        pair.review_fields, pair.pending_decisions, g.late_values, e.late_values = [], {}, {}, {}
+        pair = self.pair
+        g = self.pair.gosuslugi
+        e = self.pair.emias
+        pair.review_fields = []
+        pair.pending_decisions = {}
+        g.late_values = {}
+        e.late_values = {}
         sent: dict[str, dict[str, Any]] = {G: {}, E: {}}
         for name, _, state, _ in record:
             if state.unsure:

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-GOSUSLUGI, EMIAS = "gosuslugi", "emias"
+GOSUSLUGI = "gosuslugi"
+EMIAS = "emias"
 OTHER = {GOSUSLUGI: EMIAS, EMIAS: GOSUSLUGI}
 UNSET = "<no baseline>"
 WHOLE_RECORD = "*"
@@ -59,7 +60,9 @@ class FieldResult(NamedTuple):
     void: bool = False  # whether a later change invalidated an operator's decision
 
 
-NOTHING, IN_SYNC, CONFLICT = FieldResult(), FieldResult(), FieldResult(conflict=True)
+NOTHING = FieldResult()
+IN_SYNC = FieldResult()
+CONFLICT = FieldResult(conflict=True)
 MOVES = {
     (False, False): "stay",
     (True, False): "g moved",
@@ -102,7 +105,8 @@ def change(
     spec: Spec, state: FieldState, moves: tuple[bool, bool], later: str | None, kind_source: str | None
 ) -> FieldResult:
     if spec.style == "grow":
-        merged, source = union(state.g or [], state.e or []), spec.source or kind_source
+        merged = union(state.g or [], state.e or [])
+        source = spec.source or kind_source
         return FieldResult(
             to_g=UNSET if covers(state.g, merged) or source == GOSUSLUGI else merged,
             to_e=UNSET if covers(state.e, merged) or source == EMIAS else merged,
@@ -265,7 +269,8 @@ class OneSided(NamedTuple):
 
 def merge_one_sided(record: OneSided) -> str | tuple[str, str, dict[str, Any]]:
     """Return `nothing`, `foreign`, `edit/delete`, or a write as (operation, side, fields)."""
-    there, now = OTHER[record.here], {spec.name: value for spec, value, _ in record.fields}
+    there = OTHER[record.here]
+    now = {spec.name: value for spec, value, _ in record.fields}
     unchanged = {
         spec.name: record.has_baseline and not moved(value, baseline)
         for spec, value, baseline in record.fields

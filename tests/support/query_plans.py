@@ -105,7 +105,8 @@ class _Recording:
     """A transaction that records each distinct statement with the parameters of its first execution."""
 
     def __init__(self, tx: Transaction, statements: dict[str, Sequence[Any]]) -> None:
-        self._tx, self._statements = tx, statements
+        self._tx = tx
+        self._statements = statements
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._tx, name)
@@ -145,7 +146,9 @@ def _may_scan(statements: Iterable[Statement]) -> list[Statement]:
 
 def sqlite_scans(path: object, statements: Iterable[Statement]) -> dict[str, str]:
     """Return the statements that scan a growing table on SQLite, each with its plan."""
-    scans, growing, steps = {}, "|".join(growing_tables(0)), list[None]()
+    scans = {}
+    growing = "|".join(growing_tables(0))
+    steps = list[None]()
     with closing(sqlite3.connect(str(path), isolation_level=None)) as connection:
         connection.set_progress_handler(lambda: steps.append(None), 10)
         for query, values in _may_scan(statements):
@@ -161,7 +164,8 @@ def sqlite_scans(path: object, statements: Iterable[Statement]) -> dict[str, str
 
 def postgresql_scans(url: str, statements: Iterable[Statement]) -> dict[str, str]:
     """Return the statements that scan a growing table on PostgreSQL, each with the step of its plan."""
-    scans, growing = {}, growing_tables(0)
+    scans = {}
+    growing = growing_tables(0)
     with psycopg.connect(url) as connection:
         postgresql_arrays.register_dumpers(connection)
         for query, values in _may_scan(statements):

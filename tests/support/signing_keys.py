@@ -30,7 +30,8 @@ def ecdsa_files(
     period = valid or (ALWAYS if snils else (now, now + timedelta(days=30, hours=1)))
     builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), *period)
     certificate = builder.sign(key, hashes.SHA256())
-    key_path, certificate_path = folder / f"ec{snils}.pem", folder / f"ec-cert{snils}.pem"
+    key_path = folder / f"ec{snils}.pem"
+    certificate_path = folder / f"ec-cert{snils}.pem"
     pkcs8 = serialization.PrivateFormat.PKCS8
     plain = serialization.NoEncryption()
     key_path.write_bytes(key.private_bytes(serialization.Encoding.PEM, pkcs8, plain))

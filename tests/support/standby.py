@@ -18,12 +18,15 @@ import psycopg
 import pytest
 from tools.ports import free_port
 
-PRIMARY, STANDBY = "primary", "standby"
+PRIMARY = "primary"
+STANDBY = "standby"
 
 
 class Cluster:
     def __init__(self, programs: Path, home: Path, user: dict[str, Any]) -> None:
-        self._programs, self._home, self._user = programs, home, user
+        self._programs = programs
+        self._home = home
+        self._user = user
         self.ports = {PRIMARY: free_port(), STANDBY: free_port()}
         self.running: set[str] = set()
 

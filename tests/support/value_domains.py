@@ -242,7 +242,8 @@ def coded(wire: list[Any]) -> list[Draw]:
 
 def draws(form: str | None, wire: list[Any], count: int, seed: str) -> Iterator[Any]:
     """Yield `count` wire values, using the generators in rotation so that all of them are covered."""
-    rng, generators = Random(seed), [*(coded(wire) if wire else FORMS[form or ""]), *ALWAYS]
+    rng = Random(seed)
+    generators = [*(coded(wire) if wire else FORMS[form or ""]), *ALWAYS]
     for number in range(count):
         yield generators[number % len(generators)](rng)
 

@@ -42,7 +42,8 @@ def _start_nginx(folder: Path, entry: Entry) -> None:
     """Start nginx with the shipped configuration, in front of a free port that is recorded as `upstream`."""
     run_as = unprivileged()
     home = make_home("nginx", run_as)
-    port, upstream = free_port(), free_port()
+    port = free_port()
+    upstream = free_port()
     entry |= {"home": str(home), "port": port, "url": f"https://127.0.0.1:{port}", "upstream": upstream}
     tls_files = certificates.make(home, run_as.get("user"))
     entry |= {"ca": str(tls_files["ca"]), "staff": STAFF_ADDRESS}
@@ -63,7 +64,8 @@ def _start_nginx(folder: Path, entry: Entry) -> None:
 
 def _start_gateway(folder: Path, entry: Entry) -> None:
     """Start nginx as a system's gateway. The caller writes `routes.conf` in its home and reloads it."""
-    home, port = make_home("gateway", unprivileged()), free_port()
+    home = make_home("gateway", unprivileged())
+    port = free_port()
     entry |= {"home": str(home), "port": port, "url": f"http://127.0.0.1:{port}"}
     (home / "routes.conf").write_text("return 404;\n")
     site = f"access_log off;\nserver {{ listen 127.0.0.1:{port}; include {home}/routes.conf; }}\n"
@@ -71,7 +73,9 @@ def _start_gateway(folder: Path, entry: Entry) -> None:
 
 
 def _serve_nginx(name: str, folder: Path, entry: Entry, site: str) -> None:
-    nginx, home, run_as = program_path("nginx", "nginx", "/usr/sbin"), Path(entry["home"]), unprivileged()
+    nginx = program_path("nginx", "nginx", "/usr/sbin")
+    home = Path(entry["home"])
+    run_as = unprivileged()
     kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     temporary = "".join(f"{kind}_temp_path {home}/{kind};\n" for kind in kinds)
     config = home / "nginx.conf"
@@ -92,7 +96,8 @@ def _start_compose_postgresql(folder: Path, entry: Entry) -> None:
     initdb, postgres, psql = map(_postgresql_program, ("initdb", "postgres", "psql"))
     run_as = unprivileged()
     home = make_home("postgresql", run_as)
-    port, password = free_port(), secrets.token_hex(16)
+    port = free_port()
+    password = secrets.token_hex(16)
     entry |= {
         "home": str(home),
         "port": port,
@@ -116,7 +121,9 @@ def _start_pgbouncer(folder: Path, entry: Entry) -> None:
     """Start PgBouncer in front of its own PostgreSQL server, whose URL is recorded as `direct`."""
     pgbouncer = program_path("pgbouncer", "PgBouncer", "/usr/sbin")
     _start_compose_postgresql(folder, entry)
-    home, port, password = Path(entry["home"]), free_port(), entry["password"]
+    home = Path(entry["home"])
+    port = free_port()
+    password = entry["password"]
     target = f"host=127.0.0.1 port={entry['port']} dbname=medmost"
     databases = "".join(f"{name} = {target} {options}\n" for name, options in POOLS.items())
     (home / "users").write_text(f'"medmost" "{password}"\n')

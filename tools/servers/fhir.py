@@ -33,7 +33,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 BUILT = ROOT / ".services"
-HAPI, MEDPLUM = ROOT / "tools" / "servers" / "hapi", ROOT / "tools" / "servers" / "medplum"
+HAPI = ROOT / "tools" / "servers" / "hapi"
+MEDPLUM = ROOT / "tools" / "servers" / "medplum"
 START_SECONDS = {"hapi": 600.0, "hapi_on_disk": 600.0}
 """HAPI takes 45 seconds to start on an idle core, and longer while tests are running."""
 MIN_NODE_VERSION = 20
@@ -60,7 +61,8 @@ def build_hapi() -> Path:
     source = HAPI / "ServeHapi.java"
     with _build_lock("hapi"):
         libraries = maven_libraries("HAPI FHIR", HAPI / "pom.xml", BUILT / "hapi-libs")
-        jar, compiled = libraries / "serve-hapi.jar", libraries / source.name
+        jar = libraries / "serve-hapi.jar"
+        compiled = libraries / source.name
         if compiled.is_file() and compiled.read_bytes() == source.read_bytes():
             return libraries
         classes = libraries / "classes"
@@ -93,7 +95,8 @@ def _hapi(folder: Path, entry: Entry, name: str = "hapi") -> None:
 # ---------------------------------------------------------------- Medplum
 def build_medplum() -> Path:
     """Install Medplum's locked packages and the server script, and return their directory."""
-    installed, lock = BUILT / "medplum", MEDPLUM / "package-lock.json"
+    installed = BUILT / "medplum"
+    lock = MEDPLUM / "package-lock.json"
     with _build_lock("medplum"):
         marker = installed / "installed.json"
         if not marker.is_file() or marker.read_bytes() != lock.read_bytes():

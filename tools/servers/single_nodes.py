@@ -45,13 +45,15 @@ def _start_postgresql(folder: Path, entry: Entry) -> None:
     )
     run_as = unprivileged()
     home = make_home("postgresql", run_as)
-    port, password = free_port(), secrets.token_hex(16)
+    port = free_port()
+    password = secrets.token_hex(16)
     entry |= {
         "home": str(home),
         "port": port,
         "url": f"postgresql://{USER}:{password}@127.0.0.1:{port}/{USER}",
     }
-    password_file, data = home / "password", home / "data"
+    password_file = home / "password"
+    data = home / "data"
     password_file.write_text(password)
     if run_as:
         os.chown(password_file, run_as["user"], run_as["group"])
@@ -117,9 +119,13 @@ def _start_rabbitmq(folder: Path, entry: Entry) -> None:
     server = program_path("rabbitmq-server", "RabbitMQ", "/usr/lib/rabbitmq/bin")
     run_as = unprivileged()
     home = make_home("rabbitmq", run_as)
-    port, node_port, password = free_port(), free_port(), secrets.token_hex(16)
-    config, plugins = home / "rabbitmq.conf", home / "enabled_plugins"
-    tls_files, tls_port = certificates.make(home, run_as.get("user")), free_port()
+    port = free_port()
+    node_port = free_port()
+    password = secrets.token_hex(16)
+    config = home / "rabbitmq.conf"
+    plugins = home / "enabled_plugins"
+    tls_files = certificates.make(home, run_as.get("user"))
+    tls_port = free_port()
     config.write_text(
         f"listeners.ssl.1 = 127.0.0.1:{tls_port}\nssl_options.cacertfile = {tls_files['ca']}\n"
         f"ssl_options.certfile = {tls_files['certificate']}\nssl_options.keyfile = {tls_files['key']}\n"

@@ -18,7 +18,8 @@ import ports
 from servers.background import is_running, launch
 
 ROOT = Path(__file__).resolve().parents[2]
-START_SECONDS, FETCH_SECONDS = 90.0, 600.0
+START_SECONDS = 90.0
+FETCH_SECONDS = 600.0
 Entry = dict[str, Any]
 """The recorded state of one service: its `url`, `port`, `home` directory and `processes`."""
 

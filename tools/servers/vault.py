@@ -53,7 +53,9 @@ def fetch_vault() -> str:
 
 def start_vault(folder: Path, entry: Entry) -> None:
     """Start Vault, and store its root token (`token`) and unseal key (`unseal`) in `entry`."""
-    program, home, port = fetch_vault(), make_home("vault", {}), free_port()
+    program = fetch_vault()
+    home = make_home("vault", {})
+    port = free_port()
     tls_files = certificates.make(home)
     listener = {
         "address": f"127.0.0.1:{port}",

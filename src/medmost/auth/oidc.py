@@ -74,7 +74,9 @@ class Provider:
     def __init__(
         self, settings: OpenIdSettings, cipher: Cipher, now: Callable[[], float], console_url: str
     ) -> None:
-        self._settings, self._cipher, self._now = settings, cipher, now
+        self._settings = settings
+        self._cipher = cipher
+        self._now = now
         self._redirect_uri = f"{console_url}/sign-in/openid/return"
         self._metadata: dict[str, Any] = {}
         self._keys: KeySet | None = None
@@ -148,7 +150,8 @@ class Provider:
             "client_id": self._settings.client_id,
             "code_verifier": attempt.verifier,
         }
-        secret, headers = self._settings.client_secret, dict[str, str]()
+        secret = self._settings.client_secret
+        headers = dict[str, str]()
         auth_methods = metadata.get("token_endpoint_auth_methods_supported") or ["client_secret_basic"]
         if secret and "client_secret_basic" in auth_methods:
             # RFC 6749 §2.3.1
@@ -161,7 +164,8 @@ class Provider:
         self._logged_failure = ""
         groups = _claim(claims, self._settings.role_claim)
         groups = [groups] if isinstance(groups, str) else groups if isinstance(groups, list) else []
-        auth_time, factors = claims.get("auth_time"), claims.get("amr")
+        auth_time = claims.get("auth_time")
+        factors = claims.get("amr")
         factors = [*factors, claims.get("acr")] if isinstance(factors, list) else [factors, claims.get("acr")]
         return ProviderUser(
             subject=f"{self._settings.issuer} {claims['sub']}",

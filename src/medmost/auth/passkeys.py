@@ -42,7 +42,8 @@ class Passkeys:
 
     def __init__(self, cipher: Cipher, now: Callable[[], float], console_url: str) -> None:
         """Set up the relying party for the console's public URL."""
-        self._cipher, self._now = cipher, now
+        self._cipher = cipher
+        self._now = now
         parts = urlsplit(console_url)
         host = parts.hostname or "localhost"
         self.is_supported = not _is_ip_address(host) and (parts.scheme == "https" or host == "localhost")

@@ -65,9 +65,13 @@ class Auth:
         most_cards: int = 0,
         alarm: Callable[[], Awaitable[object]] | None = None,
     ) -> None:
-        self._database, self._now, self._writer = database, now, writer
-        self._cipher, self._second_factor_roles = cipher, frozenset(with_code)
-        self._view_limiter, self._on_view_limit = RecordViewLimiter(most_cards, now), alarm
+        self._database = database
+        self._now = now
+        self._writer = writer
+        self._cipher = cipher
+        self._second_factor_roles = frozenset(with_code)
+        self._view_limiter = RecordViewLimiter(most_cards, now)
+        self._on_view_limit = alarm
         self.secure = secure
         self.passkeys = Passkeys(cipher, now, address)
         self._throttle = AttemptThrottle(now)
@@ -227,7 +231,8 @@ class Auth:
 
         Pass `person=False` for automatic requests from a page. They do not reset the idle timeout.
         """
-        digest, now = _digest(token), self._now()
+        digest = _digest(token)
+        now = self._now()
         row = await self._database.read(lambda tx: accounts.session(tx, digest))
         if row is None:
             return None
@@ -313,7 +318,8 @@ class Auth:
         Raises:
             Fatal MM-USER-PASSKEY: The browser's response does not contain a valid new passkey.
         """
-        current, recovery_codes = await self.get_second_factor(user), list[str]()
+        current = await self.get_second_factor(user)
+        recovery_codes = list[str]()
         passkey = self.passkeys.verify_registration(response, name)
         if passkey is None:
             raise Fatal("MM-USER-PASSKEY", _("the passkey was not added: try again"))

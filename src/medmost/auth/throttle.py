@@ -33,7 +33,8 @@ class AttemptThrottle:
     def __init__(
         self, now: Callable[[], float], sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
     ) -> None:
-        self._now, self._sleep = now, sleep
+        self._now = now
+        self._sleep = sleep
         self._failures: dict[tuple[str, str], list[float]] = {}  # (name, address) -> failure times
         self._next_slot: dict[str, float] = {}
         self._trusted: set[tuple[str, str]] = set()  # (name, address) of successful sign-ins

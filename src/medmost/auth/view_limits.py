@@ -35,7 +35,8 @@ class RecordViewLimiter:
     """
 
     def __init__(self, max_per_hour: int, now: Callable[[], float]) -> None:
-        self._max_per_hour, self._now = max_per_hour, now
+        self._max_per_hour = max_per_hour
+        self._now = now
         self._viewed: dict[str, dict[str, float]] = {}  # user -> record -> time of last view
         self._explained_at: dict[str, float] = {}
         self._alerted_at: dict[str, float] = {}

@@ -48,7 +48,8 @@ def _command_or_stub(command: CommandInfo, args: Collection[str]) -> CommandInfo
     if name in args:
         return command
     stub = copy.copy(command)
-    stub.name, stub.help = name, command.help or inspect.getdoc(command.callback)
+    stub.name = name
+    stub.help = command.help or inspect.getdoc(command.callback)
     stub.callback = _not_called
     return stub
 

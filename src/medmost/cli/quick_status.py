@@ -55,12 +55,15 @@ def quick_status(args: Sequence[str]) -> int | None:
 def _parse_options(args: Sequence[str]) -> StatusOptions | None:
     """Parse the options of `status`. Return None for other commands and for arguments that need Typer."""
     if args[:1] in (["--lang=ru"], ["--lang=en"]):
-        os.environ["MEDMOST_LANG"], args = args[0][-2:], args[1:]
+        os.environ["MEDMOST_LANG"] = args[0][-2:]
+        args = args[1:]
     elif args[:2] in (["--lang", "ru"], ["--lang", "en"]):
-        os.environ["MEDMOST_LANG"], args = args[1], args[2:]
+        os.environ["MEDMOST_LANG"] = args[1]
+        args = args[2:]
     if args[:1] != ["status"]:
         return None
-    options, remaining = StatusOptions(), iter(args[1:])
+    options = StatusOptions()
+    remaining = iter(args[1:])
     for arg in remaining:
         name, _, value = arg.partition("=")
         if arg == "--json":

@@ -114,7 +114,8 @@ def usage_error(error: TyperException) -> Fatal:
         problem = Message(_("No such option: {typo}").format(typo=typo).ru, error.message)
         suggestions = get_close_matches(typo, getattr(error, "possibilities", None) or (), n=1, cutoff=0.7)
     else:
-        problem, suggestions = Message(_summary(error).ru, error.format_message().rstrip(".")), []
+        problem = Message(_summary(error).ru, error.format_message().rstrip("."))
+        suggestions = []
     if suggestions:
         problem = _("{reason}. Did you mean {suggestion}?").format(reason=problem, suggestion=suggestions[0])
     else:

@@ -19,7 +19,8 @@ from medmost.domain.values.maintenance_windows import Window, parse
 from medmost.translation import Message, english_only
 from medmost.translation import gettext as _
 
-MIN_POLL_SECONDS, MAX_POLL_SECONDS = 300, 900
+MIN_POLL_SECONDS = 300
+MAX_POLL_SECONDS = 900
 """Bounds of the polling interval in seconds. The files may exceed them, for example for the simulator."""
 MIN_REQUESTS_PER_MINUTE: Final = 60
 MAX_WINDOWS: Final = 20
@@ -84,7 +85,8 @@ def validate_limits(config: Config, group: str, values: Mapping[str, Any]) -> ms
 
 def _check_poll(poll: PollLimits) -> None:
     if not MIN_POLL_SECONDS <= poll.min <= poll.max <= MAX_POLL_SECONDS:
-        minimum, maximum = MIN_POLL_SECONDS // 60, MAX_POLL_SECONDS // 60
+        minimum = MIN_POLL_SECONDS // 60
+        maximum = MAX_POLL_SECONDS // 60
         raise _invalid_limit(
             _("the polling interval must be {minimum} to {maximum} minutes").format(
                 minimum=minimum, maximum=maximum

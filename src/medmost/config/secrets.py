@@ -105,7 +105,8 @@ class ReferenceResolver:
                 continue  # a URL without a password may be written in the file directly
             if key in KEYS and value.partition(":")[0] in KEY_SERVICE_SCHEMES:
                 self._check_key_service(value, key)
-                self.read[dotted(key)], table[name] = value, b"" if key == STATE_KEY else ""
+                self.read[dotted(key)] = value
+                table[name] = b"" if key == STATE_KEY else ""
                 continue
             resolved = (
                 self._resolve_path(value, key) if _is_path_setting(key) else self._read_text(value, key)

@@ -181,7 +181,8 @@ def _kind_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Iterat
 
 def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Iterator[Message]:
     """Yield errors for personal data in a URL and for fields that read an unknown computed member."""
-    key, kind = system.find.key, mapping.rule.kind
+    key = system.find.key
+    kind = mapping.rule.kind
     query = key.fields.get(kind, {}) if key is not None and key.method == "GET" else {}
     is_allowed = key is not None and key.personal_data_in_url
     paths_in_url = {path for text in query.values() for path in names_in(text) if not is_allowed}

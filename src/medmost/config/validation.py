@@ -211,7 +211,8 @@ class ConfigValidator:
 
     def _check_channels(self) -> None:
         """Validate the channel of each kind, and check that the canary record can still be read."""
-        settings, kinds = self.config.systems.gosuslugi, known_kinds(self.config.folder)
+        settings = self.config.systems.gosuslugi
+        kinds = known_kinds(self.config.folder)
         for kind, channel in settings.channels.items():
             if kind not in kinds:
                 names = ", ".join(kinds)
@@ -280,7 +281,8 @@ class ConfigValidator:
 
     def _check_fer(self) -> None:
         """Validate the settings for booking through КУ ФЭР."""
-        channels, fer = self.config.systems.gosuslugi.channels, self.config.systems.gosuslugi.fer
+        channels = self.config.systems.gosuslugi.channels
+        fer = self.config.systems.gosuslugi.fer
         key: Key = ("systems", "gosuslugi", "fer")
         for kind, channel in channels.items():
             if channel == "fer" and kind not in FER_KINDS:
@@ -411,7 +413,8 @@ class ConfigValidator:
                         "mailtos://name:password@host?to={to}"
                     ),
                 )
-        night, heartbeat = self.config.notices.night, self.config.notices.heartbeat
+        night = self.config.notices.night
+        heartbeat = self.config.notices.heartbeat
         if night and parse(night) is None:
             self._report(("notices", "night"), _("expected a time window like `daily 23:00-07:00`"))
         for host in self.config.notices.hosts or ():

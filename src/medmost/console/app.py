@@ -67,7 +67,8 @@ def ports_for(user: SignedInUser | None, ports: ConsolePorts) -> ConsolePorts:
 
     async def run(request: Request[ResponseT]) -> ResponseT:
         if user is not None and isinstance(request, WriteOperation):
-            request.actor, request.from_cli = user.name, False
+            request.actor = user.name
+            request.from_cli = False
         return await ports.run(request)
 
     return replace(ports, run=run)
@@ -95,7 +96,8 @@ async def _before_request(request: WebRequest) -> None:
     """Check the origin, and refresh the data for the banners and the menu before a page is rendered."""
     await check_origin(request)
     await _check_depth(request)
-    handler, state = request.route_handler, request.app.state
+    handler = request.route_handler
+    state = request.app.state
     if optional_user(request) and not handler.include_in_schema and not handler.opt.get("automatic"):
         state.conditions = await state.ports.conditions()
 

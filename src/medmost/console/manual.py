@@ -17,7 +17,9 @@ from markdown_it import MarkdownIt
 from medmost.i18n.names import Lang
 from medmost.translation import gettext as _
 
-MAX_SEARCH_TERMS, MAX_SEARCH_RESULTS, EXCERPT_CHARS = 8, 30, 220
+MAX_SEARCH_TERMS = 8
+MAX_SEARCH_RESULTS = 30
+EXCERPT_CHARS = 220
 MIN_STEM_CHARS: Final = 3
 SECTIONS: Final = (
     (_("Start").as_dict(), "index quick-start rehearsal"),
@@ -111,7 +113,8 @@ def html(text: str) -> str:
     scrolling. Empty header cells become data cells.
     """
     parser = _markdown()
-    tokens, env = parser.parse(text), dict[str, Any]()
+    tokens = parser.parse(text)
+    env = dict[str, Any]()
     for index, token in enumerate(tokens):
         if token.type == "heading_open":
             token.attrSet("id", slug(tokens[index + 1].content))

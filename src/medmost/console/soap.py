@@ -36,7 +36,8 @@ def soap_routes(path: str) -> list[HTTPRouteHandler]:
     @post(path, opt=OPEN, request_max_body_size=MAX_MESSAGE_BYTES, status_code=200, include_in_schema=False)
     async def soap(request: Request[Any, Any, Any]) -> Response[bytes]:
         headers = {name.lower(): value for name, value in request.headers.items()}
-        body, disconnected = await request.body(), asyncio.Event()
+        body = await request.body()
+        disconnected = asyncio.Event()
         watcher = asyncio.create_task(_watch_for_disconnect(request, disconnected))
         try:
             response = await handle(

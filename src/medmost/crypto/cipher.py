@@ -34,7 +34,8 @@ from medmost.crypto.patient_keys import PatientKeys, key_path_of
 from medmost.domain.errors import Fatal
 from medmost.translation import gettext as _
 
-FORMAT_DATA_KEY, FORMAT_PATIENT_KEY = b"\x01", b"\x02"
+FORMAT_DATA_KEY = b"\x01"
+FORMAT_PATIENT_KEY = b"\x02"
 """The format byte of a body that is encrypted with the data key only, or also with its patient's key."""
 LEGACY_UNBOUND_TABLES = frozenset(("conflict",))
 """Tables whose bodies are not bound to a patient if they are in the first format."""
@@ -74,7 +75,9 @@ class _Keys:
     """Data keys with their derived keys, cipher objects and caches."""
 
     def __init__(self, keys: DataKeys, version: int, converted_until: bytes = b"") -> None:
-        self.data, self.version, self.kid = keys, version, keys.kid
+        self.data = keys
+        self.version = version
+        self.kid = keys.kid
         self.converted_until = converted_until
         self.secrets = {self.kid: derive(keys.root, "body"), **keys.leaving}
         self.bodies = {kid: AESGCM(secret) for kid, secret in self.secrets.items()}
@@ -186,7 +189,8 @@ class Cipher:
     # ---------------------------------------------------------------- bodies
     def encrypt(self, table: str, row: object, patient: bytes | None, body: bytes) -> bytes:
         """Encrypt a body, and bind it to its table, row and patient."""
-        keys, nonce = self._keys, self.nonce(12)
+        keys = self._keys
+        nonce = self.nonce(12)
         if patient is None or self.patient_key_file is None:
             aad = _associated_data(
                 keys, keys.kid, table, row, None if table in LEGACY_UNBOUND_TABLES else patient
@@ -202,10 +206,13 @@ class Cipher:
         Raises:
             Fatal: The blob was encrypted with another key, is corrupt, or belongs to another row or patient.
         """
-        keys, kid, start = self._keys, blob[1:5], 5
+        keys = self._keys
+        kid = blob[1:5]
+        start = 5
         key = keys.bodies.get(kid)
         if blob[:1] == FORMAT_PATIENT_KEY and patient is not None and key is not None:
-            key, start = self._patient_cipher(keys, patient, blob), 6
+            key = self._patient_cipher(keys, patient, blob)
+            start = 6
         elif blob[:1] == FORMAT_DATA_KEY and table in LEGACY_UNBOUND_TABLES:
             patient = None
         if blob[:1] not in (FORMAT_DATA_KEY, FORMAT_PATIENT_KEY) or key is None:
@@ -214,7 +221,8 @@ class Cipher:
                 _("a record in the state database is encrypted with another key: check state.key"),
             )
         try:
-            nonce, ciphertext = blob[start : start + 12], blob[start + 12 :]
+            nonce = blob[start : start + 12]
+            ciphertext = blob[start + 12 :]
             return key.decrypt(nonce, ciphertext, _associated_data(keys, kid, table, row, patient))
         except (InvalidTag, ValueError) as error:  # ValueError: the blob is too short to contain a nonce
             raise Fatal(
@@ -302,7 +310,8 @@ class Cipher:
         if len(parts) != 4 or parts[0] != "mm":
             return None
         try:
-            pair, incarnation = int(parts[1], 16), int(parts[2], 16)
+            pair = int(parts[1], 16)
+            incarnation = int(parts[2], 16)
         except ValueError:
             return None
         received = (origin or "").encode()

@@ -115,11 +115,13 @@ class KeyTree:
         size = self._file.seek(0, os.SEEK_END)
         if padding := -size % _SLOT_BYTES:
             self._write(size, bytes(padding))
-        start, nodes = size + padding, b""
+        start = size + padding
+        nodes = b""
         for level in range(depth, DEPTH):
             children = {char: derive(secret, char) for char in ALPHABET}
             following = _DESTROYED if level == DEPTH - 1 else _pointer(start + len(nodes) + _NODE_BYTES)
-            secret, children[path[level]] = children[path[level]], following
+            secret = children[path[level]]
+            children[path[level]] = following
             nodes += b"".join(children.values())
         self._write_header(self._header._replace(slot=position, start=start, end=start + len(nodes)))
         self._write(start, nodes)
@@ -140,7 +142,8 @@ class KeyTree:
 
     def _find(self, path: str) -> tuple[int, int, bytes]:
         """Return the depth, position and contents of the last stored slot on the way to `path`."""
-        depth, position = 0, _ROOT_SLOT
+        depth = 0
+        position = _ROOT_SLOT
         while (slot := self._read(position, _SLOT_BYTES)).startswith(_NO_SECRET) and depth < len(path):
             position = int.from_bytes(slot[-8:], "big") + ALPHABET.index(path[depth]) * _SLOT_BYTES
             depth += 1

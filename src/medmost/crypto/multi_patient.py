@@ -44,7 +44,8 @@ def encrypt(cipher: Cipher, patients: Iterable[bytes], values: dict[str, Any]) -
         return SharedText([], text.decode())
     patient_keys = cipher.patient_key_file.keys
     key_paths = [key_path_of(index, patient_keys.current_generation(index)) for index in indexes]
-    key, nonce = patient_keys.common_key(tuple(key_paths)), cipher.nonce(12)
+    key = patient_keys.common_key(tuple(key_paths))
+    nonce = cipher.nonce(12)
     assert key is not None  # the current generation of each key exists
     return SharedText(key_paths, b64encode(nonce + AESGCM(key).encrypt(nonce, text, None)).decode())
 

@@ -38,7 +38,10 @@ class PatientKeys:
     def __init__(
         self, name: str, open_tree: OpenTree, root: bytes | None, destroyed: frozenset[str] = frozenset()
     ) -> None:
-        self.name, self.destroyed, self._open_tree, self._root = name, destroyed, open_tree, root
+        self.name = name
+        self.destroyed = destroyed
+        self._open_tree = open_tree
+        self._root = root
         self._branches: dict[str, tuple[bytes | None, bytes]] = {}
         self._common_keys: dict[tuple[str, ...], bytes | None] = {}
 

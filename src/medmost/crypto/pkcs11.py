@@ -19,7 +19,8 @@ from medmost.crypto.signing_key import PublicKey
 from medmost.translation import gettext as _
 from medmost.translation import verbatim
 
-NONCE_BYTES, TAG_BITS = 12, 128
+NONCE_BYTES = 12
+TAG_BITS = 128
 _UNAVAILABLE_ERRORS: Final = (
     pkcs11.NoSuchToken,
     pkcs11.TokenNotPresent,
@@ -44,7 +45,8 @@ class TokenKey(ServiceKey):
 
     def __init__(self, address: TokenAddress, pin: Callable[[], str]) -> None:
         super().__init__(f"pkcs11 {address.token} {address.key}")
-        self.address, self._pin = address, pin
+        self.address = address
+        self._pin = pin
         self._lock = threading.Lock()
 
     def _encrypt_remotely(self, plaintext: bytes) -> bytes:
@@ -57,7 +59,8 @@ class TokenKey(ServiceKey):
 
     def _decrypt_remotely(self, ciphertext: bytes) -> bytes:
         with self.key() as key:
-            nonce, payload = ciphertext[:NONCE_BYTES], ciphertext[NONCE_BYTES:]
+            nonce = ciphertext[:NONCE_BYTES]
+            payload = ciphertext[NONCE_BYTES:]
             try:
                 return bytes(
                     key.decrypt(payload, mechanism=Mechanism.AES_GCM, mechanism_param=self._params(nonce))
@@ -77,7 +80,8 @@ class TokenKey(ServiceKey):
         Raises:
             KeyUnavailable: The token or the key is missing, the PIN is rejected, or the device fails.
         """
-        address, pin = self.address, self._pin()
+        address = self.address
+        pin = self._pin()
         if (address.token, pin) in _rejected_pins:
             raise _wrong_pin(address)
         with self._lock:

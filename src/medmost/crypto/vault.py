@@ -43,7 +43,8 @@ class VaultKey(ServiceKey):
 
     def __init__(self, address: VaultAddress, token: Callable[[], str]) -> None:
         super().__init__(f"vault {address.namespace} {address.mount} {address.key}")
-        self.address, self._token = address, token
+        self.address = address
+        self._token = token
 
     def _encrypt_remotely(self, plaintext: bytes) -> bytes:
         encoded = base64.b64encode(plaintext).decode()

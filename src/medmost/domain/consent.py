@@ -11,7 +11,8 @@ from medmost.domain.states import DescribedEnum
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.translation import gettext as _
 
-SIGNING_DAY, LAST_DAY = "signing_day", "last_day"
+SIGNING_DAY = "signing_day"
+LAST_DAY = "last_day"
 """The keys under which a paper consent stores its dates, as YYYY-MM-DD."""
 
 
@@ -76,7 +77,8 @@ def has_expired(consent: dict[str, Any], now: float) -> bool:
 
 def age(birth_date: str, at: float) -> int:
     """Return the completed years at a Unix timestamp, by the date in Moscow."""
-    born, day = date.fromisoformat(birth_date), moscow_date(at)
+    born = date.fromisoformat(birth_date)
+    day = moscow_date(at)
     return day.year - born.year - ((day.month, day.day) < (born.month, born.day))
 
 

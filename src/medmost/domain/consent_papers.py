@@ -61,9 +61,11 @@ def stated_dates(text: str) -> PaperDates:
     for match in _DATE.finditer(text):
         if (day := parse.document_date(match[0])) is None:
             continue
-        before, position = text[position : match.start()], match.end()
+        before = text[position : match.start()]
+        position = match.end()
         if previous is not None and _RANGE_DASH.fullmatch(before):
-            first_day, last_day = previous, min(day, last_day or day)
+            first_day = previous
+            last_day = min(day, last_day or day)
         elif _BEFORE_END.search(before):
             last_day = min(day, last_day or day)
         elif _BEFORE_START.search(before):

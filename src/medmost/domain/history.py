@@ -41,7 +41,8 @@ def missing_rows(rows: Sequence[Row], expected: Iterable[Row]) -> list[Row]:
 
 def in_sync(a: Sequence[Row] | None, b: Sequence[Row] | None) -> bool:
     """Return whether every row of each history has a match in the other."""
-    a, b = a or (), b or ()
+    a = a or ()
+    b = b or ()
     return not missing_rows(a, b) and not missing_rows(b, a)
 
 

@@ -83,7 +83,8 @@ def person_of(fields: Fields, former: Collection[str] = ()) -> Person:
 
 def same_person(a: Person, b: Person) -> IdentityVerdict:
     """Determine whether two records describe the same patient. The comparison is symmetric."""
-    number, snils = _compare_policy_numbers(a, b), _compare_values(a.snils, b.snils)
+    number = _compare_policy_numbers(a, b)
+    snils = _compare_values(a.snils, b.snils)
     birth = _compare_values(a.birth_date, b.birth_date)
     contradictions = _contradictions(a, b, snils, birth)
     if number == "agree":
@@ -134,7 +135,8 @@ def same_holder(a: Person, b: Person) -> IdentityVerdict:
     a partial name is too common. If the SNILS matches but another attribute differs, the result is
     `ambiguous`. The last name may have changed after a marriage, or the SNILS may be another patient's.
     """
-    snils, birth = _compare_values(a.snils, b.snils), _compare_values(a.birth_date, b.birth_date)
+    snils = _compare_values(a.snils, b.snils)
+    birth = _compare_values(a.birth_date, b.birth_date)
     mismatches = dict.fromkeys(_contradictions(a, b, snils, birth))
     if birth != "agree":
         mismatches["birth_date"] = None
@@ -213,7 +215,8 @@ def _has_swapped_names(a: Person, b: Person) -> bool:
 
 def _is_date_typo(x: str, y: str) -> bool:
     """Return whether two dates differ in one part, or have the day and the month swapped."""
-    first, second = x.split("-"), y.split("-")
+    first = x.split("-")
+    second = y.split("-")
     return sorted(first) == sorted(second) or sum(map(str.__ne__, first, second)) == 1
 
 
@@ -274,7 +277,8 @@ def _is_enp(number: str) -> bool:
 
 
 def _compare_names(a: Person, b: Person, name: str) -> Agreement:
-    x, y = getattr(a, name), getattr(b, name)
+    x = getattr(a, name)
+    y = getattr(b, name)
     if x is None or y is None:
         return "unknown"
     if name_key(x) == name_key(y):
@@ -315,7 +319,8 @@ def may_be_different_patients(is_policy: bool, known: Fields | None, incoming: F
     """
     if not is_policy or known is None or incoming is None:
         return False
-    a, b = person_of(known), person_of(incoming)
+    a = person_of(known)
+    b = person_of(incoming)
     reasons = same_person(a, b).reasons
     # If there are several reasons, ignoring the first still leaves the others to prevent a match.
     return bool(reasons) and not _matches_except(reasons[0], a, b)

@@ -68,7 +68,8 @@ def compare_policy(policy: Fields, person: RegisteredPerson) -> Comparison:
 
     A reissued policy retains its number, so the register may list several entries for one number.
     """
-    number, valid = policy.get("policy_number"), policy.get("status") != "closed"
+    number = policy.get("policy_number")
+    valid = policy.get("status") != "closed"
     if not person.policies:
         return Comparison(RegisterFinding.NOBODY)
     statuses = {entry.in_force for entry in person.policies if entry.number == number}

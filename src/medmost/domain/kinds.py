@@ -212,7 +212,8 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
 
         In the built-in mapping, the owner of the organization and the doctor is `person`.
         """
-        owner, is_place = self.field(name).owner, name in self.slot_key and name != self.start_field
+        owner = self.field(name).owner
+        is_place = name in self.slot_key and name != self.start_field
         is_default = owner is Owner.EMIAS or (owner is Owner.PERSON and is_place)
         return name in self.decisive_fields and not is_default
 

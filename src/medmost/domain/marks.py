@@ -18,7 +18,9 @@ from medmost.domain.states import Presence
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.domain.values.normalize import amount
 
-RESULT, CONCLUSION, ROWS = "result", "conclusion", "observations"
+RESULT = "result"
+CONCLUSION = "conclusion"
+ROWS = "observations"
 CRITICAL: Final = "критическ"
 """The start of every remark about a critical value."""
 HEADLINE: Final = "Внимание, критическое значение: "
@@ -92,7 +94,8 @@ def with_previous_marks(kind: Kind, previous: Fields | None, fields: Fields) -> 
 
 def with_marks(kind: Kind, pair: Pair, doc: Doc, fields: Fields, changed_at: datetime) -> Fields:
     """Return the fields of a new version from EMIAS, marked as corrected if a final result has changed."""
-    source, copy = pair.emias, pair.gosuslugi
+    source = pair.emias
+    copy = pair.gosuslugi
     if kind.name != RESULT or CONCLUSION not in fields:
         return fields
     previous = source.current or source.baseline
@@ -131,9 +134,11 @@ def keeps_wording(kind: Kind, pair: Pair) -> bool:
 def _change(old: Fields, new: Fields, old_doc: Doc | None, new_doc: Doc) -> str:
     """Return the word for the change of a result's findings, or an empty string if there is none."""
     if _findings(new_doc) is None:
-        before, after = _statements(old), _statements(new)
+        before = _statements(old)
+        after = _statements(new)
     elif _findings(old_doc) is None:  # the previous version may be worded by an earlier release
-        before, after = _values(old), _values(new)
+        before = _values(old)
+        after = _values(new)
     elif _findings(old_doc) == _findings(new_doc):
         return ""
     else:

@@ -83,7 +83,8 @@ def merge(pair: Pair, kind: Kind, now: float = inf) -> MergeResult:
     `now` is the Unix time that separates past appointments from upcoming ones. By default, all are past.
     """
     result = MergeResult()
-    gosuslugi, emias = pair.gosuslugi, pair.emias
+    gosuslugi = pair.gosuslugi
+    emias = pair.emias
     # The record was reassigned to another patient. Deleting the previous patient's copy takes priority.
     if (target := side_to_delete(pair, kind)) is not None:
         result.writes[target] = PlannedWrite("delete", {})
@@ -134,7 +135,8 @@ def update_baselines(pair: Pair, merged: MergeResult) -> None:
     """
     if merged.in_sync:
         for state in (pair.gosuslugi, pair.emias):
-            current, baseline = state.current or {}, state.baseline or {}
+            current = state.current or {}
+            baseline = state.baseline or {}
             baseline.update(zip(merged.in_sync, map(current.get, merged.in_sync), strict=True))
             state.baseline = baseline
         if pair.review_fields or pair.pending_decisions:
@@ -171,7 +173,8 @@ def _is_copy_misleading(pair: Pair, kind: Kind) -> bool:
 
     Such a copy cannot wait for an operator to resolve a conflict (rule: retractions-pass).
     """
-    copy, source = pair.gosuslugi.current or {}, pair.emias.current or {}
+    copy = pair.gosuslugi.current or {}
+    source = pair.emias.current or {}
     delivered = pair.emias.baseline if kind.clinical and kind.source is Side.EMIAS else None
     return any(source.get(name) not in (value, copy.get(name)) for name, value in (delivered or {}).items())
 
@@ -188,9 +191,11 @@ def _prefer_clinic(kind: Kind, result: MergeResult) -> None:
 # ---------------------------------------------------------------- records that exist on one side
 def _merge_presence(pair: Pair, kind: Kind, result: MergeResult, now: float) -> None:
     """Merge a pair that is missing a record by planning a create or propagating the delete."""
-    gosuslugi, emias = pair.gosuslugi, pair.emias
+    gosuslugi = pair.gosuslugi
+    emias = pair.emias
     for target in BOTH:
-        target_state, source_state = pair.side(target), pair.side(target.other)
+        target_state = pair.side(target)
+        source_state = pair.side(target.other)
         if source_state.presence != Presence.HERE:
             continue
         if target_state.presence == Presence.NEVER:
@@ -238,7 +243,8 @@ def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult, now
     Report a conflict instead if the mapping requires a review, or if neither side is authoritative and the
     record on `target` has changed since it was last in sync (rule: delete-only-untouched).
     """
-    deleted, remaining = pair.side(target.other), pair.side(target)
+    deleted = pair.side(target.other)
+    remaining = pair.side(target)
     if kind.source is target:
         return  # the authoritative side still has the record, so it is restored (see `recreate_side`)
     if awaits_delete_review(pair, kind, target.other, now):
@@ -280,7 +286,8 @@ def _delete_needs_review(kind: Kind, side: Side, remaining: Fields, now: float) 
 # ---------------------------------------------------------------- fields of records on both sides
 def merge_fields(pair: Pair, kind: Kind, result: MergeResult, skip: Collection[str] = ()) -> None:
     """Merge the fields of a record that exists on both sides, except `skip` and any unconfirmed ones."""
-    g_fields, e_fields = pair.gosuslugi.current, pair.emias.current
+    g_fields = pair.gosuslugi.current
+    e_fields = pair.emias.current
     assert g_fields is not None
     assert e_fields is not None
     # Fast path: the records are identical after most successful writes.
@@ -298,7 +305,8 @@ def merge_fields(pair: Pair, kind: Kind, result: MergeResult, skip: Collection[s
         if field.style is Style.FOLLOWS:
             followers.append(field)
         elif name not in unconfirmed:
-            g_value, e_value = g_fields.get(name), e_fields.get(name)
+            g_value = g_fields.get(name)
+            e_value = e_fields.get(name)
             if g_value == e_value:  # the common case, handled inline to avoid a function call
                 if pair.pending_decisions and _is_pending_on_both_sides(pair, name):
                     _merge_wanted(pair, name, result)
@@ -341,7 +349,8 @@ def _merge_gap(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> boo
     """
     name = field.name
     for side in BOTH:
-        gap, other = pair.side(side).gap_in(name), pair.side(side.other)
+        gap = pair.side(side).gap_in(name)
+        other = pair.side(side.other)
         if gap is None or (gap.reason == "missing" and side is (field.source or kind.source or Side.EMIAS)):
             continue
         value = (other.current or {}).get(name)
@@ -383,20 +392,25 @@ def _merge_wanted(pair: Pair, name: str, result: MergeResult) -> bool:
 
 def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> None:
     """Merge a field based on which sides have changed it since the baseline (rule: change-per-field)."""
-    name, gosuslugi, emias = field.name, pair.gosuslugi, pair.emias
-    g_value, e_value = (gosuslugi.current or {}).get(name), (emias.current or {}).get(name)
+    name = field.name
+    gosuslugi = pair.gosuslugi
+    emias = pair.emias
+    g_value = (gosuslugi.current or {}).get(name)
+    e_value = (emias.current or {}).get(name)
     authority = field.source or kind.source
     if field.style is Style.GROW:  # histories are merged by row and need no baseline
         _merge_history(name, g_value, e_value, authority, result)
         return
-    g_changed, e_changed = changed(gosuslugi, name), changed(emias, name)
+    g_changed = changed(gosuslugi, name)
+    e_changed = changed(emias, name)
     if g_changed and e_changed:
         g_late = g_value in gosuslugi.late_values.get(name, ())
         e_late = e_value in emias.late_values.get(name, ())
         # A delayed write by medmost does not count as a change. If both sides have such a value, both count
         # as changed, because they would otherwise never converge.
         if g_late != e_late:
-            g_changed, e_changed = e_late, g_late
+            g_changed = e_late
+            e_changed = g_late
     if not (g_changed or e_changed):
         return  # the values differ but neither has changed; the audit reports this
     # Two policies with different names may describe two patients, so not even a source overwrites the other.
@@ -446,7 +460,8 @@ def _reversed_by_owner(pair: Pair, field: Field, changes: tuple[bool, bool]) -> 
     if all(changes) or field.owner.value == side.other.value:
         return False
     state = pair.side(side)
-    baseline, value = (state.baseline or {}).get(field.name), (state.current or {}).get(field.name)
+    baseline = (state.baseline or {}).get(field.name)
+    value = (state.current or {}).get(field.name)
     return None not in (baseline, value) and baseline in field.order.get(str(value), ())
 
 
@@ -455,9 +470,13 @@ def _merge_state(
 ) -> None:
     """Propagate the more advanced status, or report a conflict if neither can follow the other."""
     if g_value is None or e_value in field.order.get(str(g_value), ()):
-        winner, losing_value, loser_changed = Side.EMIAS, g_value, changes[0]
+        winner = Side.EMIAS
+        losing_value = g_value
+        loser_changed = changes[0]
     elif e_value is None or g_value in field.order.get(str(e_value), ()):
-        winner, losing_value, loser_changed = Side.GOSUSLUGI, e_value, changes[1]
+        winner = Side.GOSUSLUGI
+        losing_value = e_value
+        loser_changed = changes[1]
     else:
         result.conflicts[field.name] = (g_value, e_value)
         return
@@ -522,7 +541,8 @@ def owner_of(pair: Pair, field: Field) -> Side | None:
     if field.owner is Owner.PERSON:
         return None
     if field.owner is Owner.LATEST:
-        g_stamp, e_stamp = pair.gosuslugi.stamp, pair.emias.stamp
+        g_stamp = pair.gosuslugi.stamp
+        e_stamp = pair.emias.stamp
         if (
             g_stamp is not None
             and e_stamp is not None
@@ -539,14 +559,17 @@ def _merge_follower(pair: Pair, kind: Kind, field: Field, unconfirmed: bool, res
     If the leading field is propagated, this field is propagated in the same direction. If the leading field
     is in conflict, this field is skipped. Otherwise, it is merged like any other field.
     """
-    name, leader = field.name, field.leader or ""
+    name = field.name
+    leader = field.leader or ""
     if unconfirmed or leader in result.conflicts:
         return
     target = next(
         (side for side in BOTH if side in result.writes and leader in result.writes[side].fields), None
     )
-    g_fields, e_fields = pair.gosuslugi.current or {}, pair.emias.current or {}
-    g_value, e_value = g_fields.get(name), e_fields.get(name)
+    g_fields = pair.gosuslugi.current or {}
+    e_fields = pair.emias.current or {}
+    g_value = g_fields.get(name)
+    e_value = e_fields.get(name)
     if g_value == e_value:
         result.in_sync.append(name)
     elif target is not None and name not in pair.pending_decisions:

@@ -46,7 +46,9 @@ def apply_version(
         return False
     state.version = observation.version
     state.presence = Presence.GONE if observation.gone else Presence.HERE
-    state.stamp, state.skew_ms, state.author = observation.stamp, observation.skew_ms, observation.author
+    state.stamp = observation.stamp
+    state.skew_ms = observation.skew_ms
+    state.author = observation.author
     state.must_recreate = state.must_recreate and observation.gone
     state.delete_approved = state.delete_approved and observation.gone
     state.origin = observation.origin or state.origin
@@ -146,7 +148,8 @@ def _finish_by_summary(pair: Pair, kind: Kind, target: Side, sent: Sent, *, in_f
     """Clear a write whose result is not stored. If it was applied, it must not look like a user's change."""
     if in_flight or not (sent.for_retraction or kind.is_appointment):
         return
-    state, other = pair.side(target), pair.side(target.other)
+    state = pair.side(target)
+    other = pair.side(target.other)
     state.sent = None
     record_late_values(state, sent.fields)
     if (summary := summary_of(kind, state)) is None:
@@ -174,10 +177,12 @@ def _finish_unconfirmed(pair: Pair, kind: Kind, target: Side, sent: Sent) -> Non
 
 def _confirm_applied_fields(pair: Pair, kind: Kind, target: Side, sent: Sent) -> None:
     """Update the baseline of each field for which the target returns the value that was sent."""
-    state, other = pair.side(target), pair.side(target.other)
+    state = pair.side(target)
+    other = pair.side(target.other)
     assert state.current is not None
     for name in list(sent.fields):
-        remote_value, value = state.current.get(name), sent.fields[name]
+        remote_value = state.current.get(name)
+        value = sent.fields[name]
         if _is_applied(kind.field(name), value, remote_value):
             set_baseline(state, name, remote_value)
             set_baseline(other, name, sent.source.get(name))
@@ -202,9 +207,11 @@ def _resolve_unconfirmed_field(pair: Pair, kind: Kind, target: Side, sent: Sent,
     If the target still has the old value, the write was not applied. For any other value, the next merge
     decides if the ownership rule is safe to apply. If it is not, the field is marked for manual review.
     """
-    state, other = pair.side(target), pair.side(target.other)
+    state = pair.side(target)
+    other = pair.side(target.other)
     assert state.current is not None
-    sent_value, remote_value = sent.fields[name], state.current.get(name)
+    sent_value = sent.fields[name]
+    remote_value = state.current.get(name)
     old_values = [fields[name] for fields in (state.baseline or {}, sent.before) if name in fields]
     if remote_value in old_values:
         record_late_values(state, {name: sent_value})  # not applied, so the target is still out of date
@@ -293,7 +300,8 @@ def record_pending_write(
 
     The caller must commit the pair before sending the request (rule: recorded-before-sent).
     """
-    state, other = pair.side(target), pair.side(target.other)
+    state = pair.side(target)
+    other = pair.side(target.other)
     source = {name: (other.current or {}).get(name) for name in fields}
     state.sent = Sent(
         op=op,
@@ -319,12 +327,14 @@ def apply_write_response(
     confirm the write, because a user may have changed the record in the meantime
     (rule: unanswered-until-seen).
     """
-    state, other = pair.side(target), pair.side(target.other)
+    state = pair.side(target)
+    other = pair.side(target.other)
     sent = state.sent
     assert sent is not None
     if sent.op == "create":
         if state.ref != response.ref:  # the previous record's version does not apply to the new one
-            state.ref, state.version = response.ref, -1
+            state.ref = response.ref
+            state.version = -1
         state.incarnation += 1
     # The write succeeded but the response is invalid, so process it like any other incoming version.
     if reading.problems:
@@ -332,12 +342,15 @@ def apply_write_response(
         apply_version(pair, kind, response, reading)
         return
     if response.version > state.version:
-        state.version, state.presence = response.version, Presence.HERE
+        state.version = response.version
+        state.presence = Presence.HERE
         state.doc = response.doc
         state.current = reading.fields
         state.stamp = response.stamp
-        state.problems, state.gaps = (), reading.gaps
-        state.origin, state.skew_ms = response.origin or state.origin, response.skew_ms
+        state.problems = ()
+        state.gaps = reading.gaps
+        state.origin = response.origin or state.origin
+        state.skew_ms = response.skew_ms
         state.must_recreate = False
     # Some systems accept an update but retain the values that it omits. An operator must know about those.
     not_cleared = [
@@ -408,7 +421,8 @@ def was_never_stored(pair: Pair, side: Side, name: str) -> bool:
     """
     if name in pair.side(side).left_empty:
         return False
-    baseline, other_baseline = pair.side(side).baseline or {}, pair.side(side.other).baseline or {}
+    baseline = pair.side(side).baseline or {}
+    other_baseline = pair.side(side.other).baseline or {}
     return name in baseline and baseline[name] is None and other_baseline.get(name) is not None
 
 
@@ -434,7 +448,8 @@ def recreate_side(pair: Pair, target: Side) -> None:
 
     The other side retains only the baselines that its pending decisions need to remain valid.
     """
-    state, other = pair.side(target), pair.side(target.other)
+    state = pair.side(target)
+    other = pair.side(target.other)
     pair.put(target, SideState(incarnation=state.incarnation + 1))
     decided = [name for name, item in pair.pending_decisions.items() if target.other in item.pending_sides]
     other.baseline = {
@@ -452,7 +467,9 @@ def reset_side(pair: Pair, side: Side) -> None:
 
     This also clears the fields marked for review, the pending decisions and a rejection by that side.
     """
-    pair.review_fields, pair.pending_decisions, pair.recent_flips = [], {}, {}
+    pair.review_fields = []
+    pair.pending_decisions = {}
+    pair.recent_flips = {}
     recreate_side(pair, side)
     if pair.is_rejected_by(side):
         pair.rejection = None
@@ -472,7 +489,9 @@ def replace_adopted(pair: Pair, target: Side, ref: str) -> SideState:
         SideState(ref=ref, sent=sent, incarnation=adopted.incarnation, late_values=adopted.late_values),
     )
     pair.side(target.other).baseline = None
-    pair.review_fields, pair.pending_decisions, pair.rejection = [], {}, None
+    pair.review_fields = []
+    pair.pending_decisions = {}
+    pair.rejection = None
     return SideState(
         ref=adopted.ref,
         version=adopted.version,
@@ -530,7 +549,9 @@ def created_then_deleted(pair: Pair, target: Side, response: Observation) -> Non
     The record is treated as having been in sync until it was deleted.
     """
     state = pair.side(target)
-    state.ref, state.version, state.presence = response.ref, response.version, Presence.GONE
+    state.ref = response.ref
+    state.version = response.version
+    state.presence = Presence.GONE
     state.current = state.doc = None
     state.incarnation += 1
     confirm_deleted_create(pair, target)
@@ -541,7 +562,8 @@ def confirm_deleted_create(pair: Pair, target: Side) -> None:
 
     The record did exist, so the merge must treat its deletion as a user's change.
     """
-    state, other = pair.side(target), pair.side(target.other)
+    state = pair.side(target)
+    other = pair.side(target.other)
     assert state.sent is not None
     state.baseline = dict(state.sent.fields)
     other.baseline = {**(other.baseline or {}), **state.sent.source}

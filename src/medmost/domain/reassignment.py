@@ -27,7 +27,9 @@ def detach_record(pair: Pair, side: Side, *, copied: bool) -> None:
     pair.put(side, SideState(presence=Presence.GONE, incarnation=pair.side(side).incarnation))
     if not copied:
         pair.side(side.other).baseline = None
-    pair.holds, pair.rejection, pair.review_fields = {Hold.REASSIGNED}, None, []
+    pair.holds = {Hold.REASSIGNED}
+    pair.rejection = None
+    pair.review_fields = []
     pair.owner_unclear = False
 
 
@@ -35,7 +37,8 @@ def recreate_copy(pair: Pair, side: Side) -> None:
     """Detach a modified copy from its pair so that it is recreated from the unchanged source."""
     recreate_side(pair, side)
     pair.holds -= {Hold.QUARANTINED, Hold.REASSIGNED}
-    pair.rejection, pair.review_fields = None, []
+    pair.rejection = None
+    pair.review_fields = []
 
 
 def side_to_delete(pair: Pair, kind: Kind) -> Side | None:

@@ -52,7 +52,8 @@ class ListedVersions(dict[str, int]):
         self.modified_ms: dict[str, int | None] = {}
 
     def add(self, ref: str, version: int, modified_ms: int | None) -> None:
-        self[ref], self.modified_ms[ref] = version, modified_ms
+        self[ref] = version
+        self.modified_ms[ref] = modified_ms
 
 
 class Observation(msgspec.Struct, frozen=True, kw_only=True):
@@ -156,7 +157,8 @@ class Edit(msgspec.Struct, frozen=True):
     by: str = ""
 
 
-_pack, _unpack = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Decoder().decode
+_pack = msgspec.msgpack.Encoder().encode
+_unpack = msgspec.msgpack.Decoder().decode
 
 
 def packed(doc: Doc | None) -> msgspec.Raw:
@@ -351,7 +353,8 @@ class Pair(msgspec.Struct, kw_only=True):
     @property
     def current_decline(self) -> Decline | None:
         """The clinic's rejection of the request that the portal still makes, or None."""
-        declined, portal = self.declined, self.gosuslugi
+        declined = self.declined
+        portal = self.gosuslugi
         return (
             declined
             if declined and (declined.ref, declined.version) == (portal.ref, portal.version)

@@ -33,15 +33,18 @@ def rewind_side(
     values are sent again. Otherwise, each difference is either an edit or a lost update. Such a field is
     merged without a baseline, and an operator decides if the merge would overwrite the restored side's value.
     """
-    state, other = pair.side(side), pair.side(side.other)
+    state = pair.side(side)
+    other = pair.side(side.other)
     if state.sent is not None and state.sent.op != "create":
         record_late_values(state, state.sent.fields)
         state.sent = None
-    state.version, state.unstored_version = version - 1, -1
+    state.version = version - 1
+    state.unstored_version = -1
     if state.current is None or fields is None:
         return
     for field in kind.fields:
-        name, value = field.name, fields.get(field.name)
+        name = field.name
+        value = fields.get(field.name)
         if field.only is not None or value == state.current.get(name):
             continue
         state.late_values.pop(name, None)

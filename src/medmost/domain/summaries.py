@@ -16,7 +16,8 @@ from medmost.domain.marks import without_marks
 from medmost.domain.record import Fields, Observation, Problem, Reading, SideState, Summary
 from medmost.domain.states import Presence
 
-STATUS, CANCELLED = "status", "cancelled"
+STATUS = "status"
+CANCELLED = "cancelled"
 DIGEST_BYTES: Final = 6
 UNKNOWN_START: Final = 4102444800.0
 """The Unix time that stands for an unreadable start, so that such a booking counts as upcoming."""
@@ -33,16 +34,19 @@ def summary_of(kind: Kind, state: SideState) -> Summary | None:
 
 def summarize(kind: Kind, state: SideState, version: int, reading: Reading) -> Summary:
     """Summarize a version of a side's record. The valid fields of an invalid version count."""
-    fields, previous = reading.fields, state.summary
+    fields = reading.fields
+    previous = state.summary
     # An unreadable value differs from the one that was delivered. An additional member changes no value.
     invalid = {
         problem.field.partition("[")[0]: problem.reason
         for problem in reading.problems
         if problem.reason != "unmapped" or fields.get(problem.field, "") is None
     }
-    delivered, was_cancelled = previous.delivered_digest if previous else None, False
+    delivered = previous.delivered_digest if previous else None
+    was_cancelled = False
     if state.baseline:
-        delivered, was_cancelled = digest_of(kind, state.baseline), _is_cancelled(kind, state.baseline)
+        delivered = digest_of(kind, state.baseline)
+        was_cancelled = _is_cancelled(kind, state.baseline)
     is_booked = STATUS not in invalid and kind.has_initial_status(fields)
     start = UNKNOWN_START if kind.start_field in invalid else starts_at(kind, fields)
     return Summary(

@@ -32,7 +32,8 @@ def read_limited(path: Path, max_bytes: int = MAX_FILE_BYTES) -> bytes:
     """Return the content of a file or a pipe. Raise `FileTooLarge` if it has more than `max_bytes` bytes."""
     chunks: list[bytes] = []
     with path.open("rb") as file:
-        declared, size = os.fstat(file.fileno()).st_size, 0
+        declared = os.fstat(file.fileno()).st_size
+        size = 0
         while max(declared, size) <= max_bytes:
             if not (chunk := file.read(MB)):
                 return b"".join(chunks)
@@ -182,7 +183,9 @@ def _permission_message(path: Path, *, internal: bool) -> Message:
     """Return a message that names the owner, the current user and the command that fixes the problem."""
     if os.statvfs(path).f_flag & os.ST_RDONLY:
         return _("{path} is on a read-only file system").format(path=path)
-    owner, user, quoted_path = _username(path.stat().st_uid), _username(os.geteuid()), shlex.quote(str(path))
+    owner = _username(path.stat().st_uid)
+    user = _username(os.geteuid())
+    quoted_path = shlex.quote(str(path))
     if owner == user:
         return _(
             "{path}: its owner {owner} has insufficient permissions; grant them: chmod u+rwX {quoted_path}"

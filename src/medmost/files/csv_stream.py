@@ -62,7 +62,8 @@ def _encoding(open_file: Opener) -> str:
         if max(zeros) > len(start) // 8:
             return "utf-16-be" if zeros[0] > zeros[1] else "utf-16-le"
         file.seek(0)
-        decoder, sample = codecs.getincrementaldecoder("utf-8")(), b""
+        decoder = codecs.getincrementaldecoder("utf-8")()
+        sample = b""
         try:
             while chunk := file.read(MB):
                 sample = sample or (b"" if chunk.isascii() else chunk)
@@ -89,7 +90,8 @@ class TextTable:
     """
 
     def __init__(self, open_file: Opener) -> None:
-        self._open_file, self._encoding = open_file, _encoding(open_file)
+        self._open_file = open_file
+        self._encoding = _encoding(open_file)
         self._check()
         declared = _SEPARATOR_LINE.fullmatch(next(self._lines(), ""))
         self._skipped_lines = 1 if declared else 0
@@ -124,7 +126,9 @@ class TextTable:
     def rows(self, delimiter: str) -> Iterator[tuple[int, list[str]]]:
         """Yield each row with the number of its first line. A misplaced quote affects only its own line."""
         csv.field_size_limit(max(csv.field_size_limit(), MAX_ROW_CHARACTERS))
-        lines, number, read_again = self._lines(), 1 + self._skipped_lines, 0
+        lines = self._lines()
+        number = 1 + self._skipped_lines
+        read_again = 0
         if self._skipped_lines:
             next(lines)
         returned: deque[str] = deque()  # lines that follow a misplaced quote
@@ -151,5 +155,6 @@ class TextTable:
             if read_again > _MAX_LINES_READ_AGAIN:
                 raise TableError(_("the file has too many unclosed quotes"), number)
             returned.extendleft(reversed(row_lines[1:]))
-            number, read_again = number + 1, read_again + len(row_lines) - 1
+            number = number + 1
+            read_again = read_again + len(row_lines) - 1
             row_lines.clear()

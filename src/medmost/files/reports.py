@@ -45,9 +45,11 @@ def workbook(sheets: Mapping[str, ReportTable], *, wrap: bool = True) -> bytes:
     buffer = BytesIO()
     with Workbook(buffer, {"in_memory": True}) as book:
         cell_format = {"text_wrap": wrap, "valign": "top"}
-        plain, bold = book.add_format(cell_format), book.add_format(cell_format | {"bold": True})
+        plain = book.add_format(cell_format)
+        bold = book.add_format(cell_format | {"bold": True})
         for title, table in sheets.items():
-            sheet, header_row = book.add_worksheet(title[:31]), 2 if table.above else 0
+            sheet = book.add_worksheet(title[:31])
+            header_row = 2 if table.above else 0
             for column, name in enumerate(table.headers):
                 sheet.write_string(header_row, column, name, bold)
             for row_index, row in enumerate(table.rows, header_row + 1):

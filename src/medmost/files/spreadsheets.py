@@ -233,7 +233,8 @@ def _table(head: SheetRow, lines: Iterable[SheetRow], name_of: NameOf, needed: S
 
 def _trimmed(line: SheetRow, min_cells: int) -> SheetRow:
     """Remove trailing empty cells, but retain at least `min_cells` cells."""
-    cells, end = line.cells, len(line.cells)
+    cells = line.cells
+    end = len(line.cells)
     while end > min_cells and not cells[end - 1].strip():
         end -= 1
     if end > MAX_TABLE_COLUMNS:

@@ -181,7 +181,8 @@ def _to_error(source: YamlSource, violation: SchemaViolation) -> Fatal:
 
 def _explain_value(violation: SchemaViolation) -> Message:
     """Explain why a value is invalid, in Russian and English."""
-    kind, value = unwrap_type(violation.kind), violation.value
+    kind = unwrap_type(violation.kind)
+    value = violation.value
     if isinstance(value, list) and violation.path[-3:-2] == ("codes",):
         return _(
             "the code has several values: specify which one to write, for example {writes: A, reads: [B]}"

@@ -114,7 +114,8 @@ class _Size:
         """Extend the current sheet to a cell that has a value. Both numbers count from 1."""
         if row <= self._rows and column <= self._columns:
             return
-        self._rows, self._columns = max(row, self._rows), max(column, self._columns)
+        self._rows = max(row, self._rows)
+        self._columns = max(column, self._columns)
         if row > MAX_TABLE_ROWS:
             raise too_many_rows()
         if column > MAX_TABLE_COLUMNS:
@@ -166,7 +167,9 @@ class _AttributeScanner(_Scanner):
     """A scanner that maps one attribute to another for each element with a name."""
 
     def __init__(self, tag: str, key: str, value: str) -> None:
-        self._tag, self._key, self._value = tag, key, value
+        self._tag = tag
+        self._key = key
+        self._value = value
         self.found: dict[str, str] = {}
 
     def start(self, tag: str, attributes: Attributes) -> None:
@@ -195,7 +198,8 @@ class _SheetScanner(_Scanner):
     """A scanner for one sheet of an .xlsx workbook."""
 
     def __init__(self, size: _Size, string_lengths: array[int]) -> None:
-        self._size, self._string_lengths = size, string_lengths
+        self._size = size
+        self._string_lengths = string_lengths
         self.markup = SheetMarkup()
         self._row = self._column = 0
         self._type = ""
@@ -205,9 +209,11 @@ class _SheetScanner(_Scanner):
     def start(self, tag: str, attributes: Attributes) -> None:
         name = _local(tag)
         if name == "c":
-            self._type, self._column = attributes.get("t", ""), self._column + 1
+            self._type = attributes.get("t", "")
+            self._column = self._column + 1
             if cell := _CELL_NAME.fullmatch(attributes.get("r", "")):
-                self._row, self._column = int(cell[2]), _column_number(cell[1])
+                self._row = int(cell[2])
+                self._column = _column_number(cell[1])
             if self._type == "e":
                 self._size.add_cell(self._row, self._column)
                 self.markup.errors[self._row, self._column - 1] = "#N/A"
@@ -215,7 +221,8 @@ class _SheetScanner(_Scanner):
             self._size.add_cell(self._row, self._column)
             self._value = "" if self._type in ("s", "e") else None
         elif name == "row":
-            self._row, self._column = _count(attributes.get("r", ""), self._row + 1), 0
+            self._row = _count(attributes.get("r", ""), self._row + 1)
+            self._column = 0
             if attributes.get("hidden") in ("1", "true") and self._row <= MAX_TABLE_ROWS:
                 self.markup.hidden.add(self._row)
 
@@ -224,7 +231,8 @@ class _SheetScanner(_Scanner):
             self._value += text
 
     def end(self, _: str) -> None:
-        value, self._value = self._value, None
+        value = self._value
+        self._value = None
         if value and self._type == "e":
             self.markup.errors[self._row, self._column - 1] = value
         elif value and (index := _count(value, len(self._string_lengths))) < len(self._string_lengths):
@@ -246,7 +254,8 @@ class _OdsScanner(_Scanner):
         name = _local(tag)
         if name in ("table-cell", "covered-table-cell"):
             repeated = _count(_attribute(attributes, "number-columns-repeated"), 1)
-            self._column, self._copies = self._column + repeated, 0
+            self._column = self._column + repeated
+            self._copies = 0
             if any(_local(key).endswith(("value", "value-type")) for key in attributes):
                 self._size.add_cell(self._rows.stop - 1, self._column)
                 self._copies = repeated * len(self._rows)
@@ -256,13 +265,16 @@ class _OdsScanner(_Scanner):
         elif name == "s":  # a run of spaces
             self._size.add_text(self._copies * _count(_attribute(attributes, "c"), 1))
         elif name == "table-row":
-            first, repeated = self._rows.stop, _count(_attribute(attributes, "number-rows-repeated"), 1)
-            self._rows, self._column = range(first, first + repeated), 0
+            first = self._rows.stop
+            repeated = _count(_attribute(attributes, "number-rows-repeated"), 1)
+            self._rows = range(first, first + repeated)
+            self._column = 0
             self._hidden = _attribute(attributes, "visibility") in ("collapse", "filter")
         elif name == "table":
             self._size.start_sheet()
             self._markup = self.sheets[_attribute(attributes, "name")] = SheetMarkup()
-            self._rows, self._copies = range(1, 1), 0
+            self._rows = range(1, 1)
+            self._copies = 0
 
     def data(self, text: str) -> None:
         self._size.add_text(self._copies * len(text))

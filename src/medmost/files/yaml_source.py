@@ -228,7 +228,8 @@ class YamlSource:
         return str(node.value)
 
     def _scalar(self, node: ScalarNode) -> Any:
-        tag, text = str(node.tag).removeprefix(_TAG), self._text(node)
+        tag = str(node.tag).removeprefix(_TAG)
+        text = self._text(node)
         if tag == "null":
             return None
         if tag == "bool":

@@ -131,7 +131,8 @@ def format_value(value: Any, codes: Mapping[str, str], lang: Lang) -> str:
 
 def compared(value: Any, other: Any) -> list[DiffFragment]:
     """Split `value` into fragments and mark those that differ from `other`, or all of an unrelated value."""
-    a, b = as_text(value), as_text(other)
+    a = as_text(value)
+    b = as_text(other)
     if max(len(a), len(b)) > MAX_DIFF_CHARS:
         return [(a, a != b)]
     pieces: list[DiffFragment] = []
@@ -149,7 +150,8 @@ def subtle_differences(parts: Sequence[DiffFragment]) -> list[str]:
 
     These are Latin letters in Cyrillic text and variants of the hyphen and the space.
     """
-    full_text, differing = "".join(text for text, _ in parts), [text for text, differs in parts if differs]
+    full_text = "".join(text for text, _ in parts)
+    differing = [text for text, differs in parts if differs]
     keys = {
         key
         for characters, key in _LOOKALIKE_CHARACTERS.items()

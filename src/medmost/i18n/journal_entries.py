@@ -52,7 +52,8 @@ def record_history(
 
 def copy_removed_at(entries: Sequence[Mapping[str, Any]], pair: int) -> float | None:
     """Return the last time at which a pair lost a copy that Gosuslugi had. The entries are oldest first."""
-    had_copy, removed_at = False, None
+    had_copy = False
+    removed_at = None
     for entry in entries:
         if summary := _PAIR_SUMMARY.match(str(entry.get("pairs", {}).get(str(pair), ""))):
             has_copy = int(summary["g"]) >= 0
@@ -113,7 +114,8 @@ def format_entry(entry: Mapping[str, Any], lang: Lang, field_name: FieldName, ti
 
 
 def _versions(summary: re.Match[str], lang: Lang) -> str:
-    gosuslugi, emias = system_name("gosuslugi", lang), system_name("emias", lang)
+    gosuslugi = system_name("gosuslugi", lang)
+    emias = system_name("emias", lang)
     return f"{gosuslugi} {_version(summary['g'])} · {emias} {_version(summary['e'])}"
 
 

@@ -14,7 +14,8 @@ from medmost.mapping.value_errors import value_class
 
 ROOT = "."
 """The name of the part that consists of the record's top-level members."""
-ADDED, UNREAD = "medmost", "unread"
+ADDED = "medmost"
+UNREAD = "unread"
 """A connector lists the paths that it could not interpret in `medmost.unread`. Each one holds the record."""
 UNMAPPED = "unmapped"
 MAX_PROBLEMS = 20

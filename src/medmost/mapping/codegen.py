@@ -103,7 +103,8 @@ def _sections(path: Path, sections: dict[Path, str]) -> list[str]:
     for depth in range(1, len(path)):
         inside = path[:depth]
         if inside not in sections:
-            parent, step = sections.get(path[: depth - 1], "doc"), inside[-1]
+            parent = sections.get(path[: depth - 1], "doc")
+            step = inside[-1]
             here = sections[inside] = f"s{len(sections)}"
             if step.picks:
                 lines.append(f"{here} = {_open(parent, step)}")

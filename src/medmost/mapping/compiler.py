@@ -341,7 +341,8 @@ def _compile(
             continue
         lens = lens_of(field, side)
         assert lens is not None, field.name  # guaranteed by validation
-        namespace[f"read_{index}"], namespace[f"write_{index}"] = lens.quick, lens.write
+        namespace[f"read_{index}"] = lens.quick
+        namespace[f"write_{index}"] = lens.write
         part = _part(index, field, location, side, plain=lens.write is unchanged)
         readers.append((field.name, field_reader(field.name, lens, required=part.needed)))
         parts.append(part)

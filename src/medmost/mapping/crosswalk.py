@@ -130,7 +130,8 @@ def _row(
                     number,
                     _("column {column}: {corruption}").format(column=column, corruption=corruption),
                 )
-    code, wire_by_side = "|".join(_codes(table, line, "code", numbers)), {}
+    code = "|".join(_codes(table, line, "code", numbers))
+    wire_by_side = {}
     for side in SIDES:
         as_number = plain_name(table.head.cells[table.columns[side]]).endswith(_NUMBER)
         codes = _codes(table, line, side, numbers)

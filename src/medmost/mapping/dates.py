@@ -67,7 +67,9 @@ def dates_as(form: str) -> tuple[Callable[[Any], str | None], Callable[[str], st
 
     If the pattern has no separators, the parser also accepts an integer.
     """
-    year, month, day = form.index("YYYY"), form.index("MM"), form.index("DD")
+    year = form.index("YYYY")
+    month = form.index("MM")
+    day = form.index("DD")
     separators = [(position, char) for position, char in enumerate(form) if char not in "YMD"]
 
     def read(wire: Any) -> str | None:
@@ -177,7 +179,8 @@ def _read_iso(wire: Any, length: int) -> str | None:
     clean = _text(wire, "YYYY-MM-DDTHH:MM:SS+03:00")
     if clean is None:
         return None
-    day, clock = _FIXED_OFFSET_DAYS[clean[:10]], _CLOCKS[length][clean[10:]]
+    day = _FIXED_OFFSET_DAYS[clean[:10]]
+    clock = _CLOCKS[length][clean[10:]]
     if day is not None and clock is not None:
         return f"{day}{clock}"
     if not _TIME_ISO.fullmatch(clean):

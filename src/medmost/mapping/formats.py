@@ -167,7 +167,8 @@ def _shortest(number: str) -> str:
         number = format(Decimal(number), "f")
     sign, digits = ("-", number[1:]) if number.startswith("-") else ("", number)
     integer_part, __, rest = digits.partition(".")
-    integer_part, rest = integer_part.lstrip("0") or "0", rest.rstrip("0")
+    integer_part = integer_part.lstrip("0") or "0"
+    rest = rest.rstrip("0")
     short = f"{integer_part}.{rest}" if rest else integer_part
     return short if short == "0" else sign + short
 

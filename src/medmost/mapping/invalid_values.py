@@ -27,7 +27,8 @@ def wire_value(mapping: KindMapping, side: Side, field: str, doc: Any) -> Any:
     value = found_at(path, doc)[1] if path is not None and isinstance(doc, dict) else None
     if (match := _ROW_FIELD.fullmatch(field)) is None:
         return value
-    row_path, index = row_rule.location(side) if row_rule else None, int(match[2])
+    row_path = row_rule.location(side) if row_rule else None
+    index = int(match[2])
     if row_path is None or not isinstance(value, list) or index >= len(value):
         return None
     return found_at(row_path, value[index])[1] if isinstance(value[index], dict) else value[index]

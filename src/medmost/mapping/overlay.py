@@ -27,18 +27,21 @@ class LayeredSource(YamlSource):
 
     def __init__(self, over: YamlSource, base: YamlSource) -> None:
         self.path = over.path
-        self._over, self._base = over, base
+        self._over = over
+        self._base = base
         own = {name: value for name, value in over.plain.items() if name != "extends"}
         self.plain = _merge(_inherited(base.plain, own), own)
 
     def line(self, path: str) -> int:
-        over, base = self._in(self._over, path), self._in(self._base, path)
+        over = self._in(self._over, path)
+        base = self._in(self._base, path)
         if over is not None and (self._over.has(over) or base is None or not self._base.has(base)):
             return self._over.line(over)
         return self._base.line(base or path)
 
     def line_of_key(self, path: str, key: str) -> int:
-        over, base = self._in(self._over, path), self._in(self._base, path)
+        over = self._in(self._over, path)
+        base = self._in(self._base, path)
         if over is not None and self._over.has(f"{over}.{key}"):
             return self._over.line_of_key(over, key)
         return self._base.line_of_key(base or path, key)
@@ -52,21 +55,27 @@ class LayeredSource(YamlSource):
 
     def _in(self, file: YamlSource, path: str) -> str | None:
         """Translate a merged path to a path in `file`. Return None if the file does not have the field."""
-        prefix, merged, part = "$", self.plain, file.plain
+        prefix = "$"
+        merged = self.plain
+        part = file.plain
         position = 1
         for match in _MEMBER.finditer(path):
             between = path[position : match.start()]
             prefix += between
             for keyword in re.findall(r"\.([^.\[\]]+)", between):
-                merged, part = merged.get(keyword) or {}, part.get(keyword) or {}
-            keyword, number = match.group(1), int(match.group(2))
+                merged = merged.get(keyword) or {}
+                part = part.get(keyword) or {}
+            keyword = match.group(1)
+            number = int(match.group(2))
             name = _name(merged[keyword][number])
             names = [_name(item) for item in part.get(keyword) or ()]
             if name is None or name not in names:
                 return None
             index = names.index(name)
             prefix += f".{keyword}[{index}]"
-            merged, part, position = merged[keyword][number], part[keyword][index], match.end()
+            merged = merged[keyword][number]
+            part = part[keyword][index]
+            position = match.end()
         return prefix + path[position:]
 
 
@@ -101,7 +110,8 @@ def _inherited(base: dict[str, Any], over: dict[str, Any]) -> dict[str, Any]:
     An overlay that changes paths on a side describes records with different members. It inherits the
     declaration for that side only if it has its own `clinical_parts` there, which then extend the base's.
     """
-    parts, declared = base.get("clinical_parts"), over.get("clinical_parts")
+    parts = base.get("clinical_parts")
+    declared = over.get("clinical_parts")
     if not isinstance(parts, dict):
         return base
     extended = declared if isinstance(declared, dict) else {}

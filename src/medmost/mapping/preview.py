@@ -132,7 +132,8 @@ def _step(
     back: dict[str, Any],
     text: str,
 ) -> TrialStep:
-    source, target = rule.location(side), rule.location(side.other)
+    source = rule.location(side)
+    target = rule.location(side.other)
     step = TrialStep(
         field=rule.name, title_ru=rule.title.ru, title_en=rule.title.en, at=source.at if source else None
     )
@@ -151,7 +152,9 @@ def _step(
     elif not target.writes:
         step.note_ru, step.note_en = _("it is read-only in the other system")
     else:
-        step.other_at, step.other_wire, step.back = target.at, wire_at(other, target.at), back.get(rule.name)
+        step.other_at = target.at
+        step.other_wire = wire_at(other, target.at)
+        step.back = back.get(rule.name)
     return step
 
 
@@ -176,13 +179,15 @@ def wire_at(doc: Any, at: str) -> Any:
 
 def _line(text: str, at: str) -> int | None:
     """Return the line of a path in JSON text or, if it is missing, the line of its nearest section."""
-    line, after = None, 0
+    line = None
+    after = 0
     for step in paths.parse(at) or ():
         key = re.escape(json.dumps(step.key, ensure_ascii=False))
         found = re.compile(rf"{key}\s*:").search(text, after)
         if found is None:
             break
-        line, after = text.count("\n", 0, found.start()) + 1, found.end()
+        line = text.count("\n", 0, found.start()) + 1
+        after = found.end()
     return line
 
 
@@ -269,7 +274,8 @@ def field_warnings(mapping: KindMapping, side: Side, fields: Fields) -> dict[str
     """
     warnings = {}
     for rule in mapping.rule.fields:
-        value, lens = fields.get(rule.name), lens_of(rule, side)
+        value = fields.get(rule.name)
+        lens = lens_of(rule, side)
         if value is None or lens is None:
             continue
         warning = {

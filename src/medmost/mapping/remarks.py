@@ -65,10 +65,13 @@ def _read(
     cells: list[path_writer.Keys],
 ) -> Reading:
     reading = read(doc)
-    rows, wire_rows = reading.fields[field.name], paths.value_at(doc, rows_at)
+    rows = reading.fields[field.name]
+    wire_rows = paths.value_at(doc, rows_at)
     if not isinstance(wire_rows, list) or len(rows) != len(wire_rows):
         return reading
-    lines, headlines, marked_rows = {}, [], list(rows)
+    lines = {}
+    headlines = []
+    marked_rows = list(rows)
     for index, (row, wire_row) in enumerate(zip(rows, wire_rows, strict=True)):
         code = next(filter(None, (path_writer.value_at(wire_row, keys) for keys in cells)), "")
         if remark := column.remarks.get(str(code).strip()):

@@ -85,7 +85,8 @@ def _comparable(code: Any) -> str:
 
 def assigned_codes(services: Sequence[str], dictionaries: Mapping[str, CodeTable]) -> list[str]:
     """Return all codes of the tests and studies that are listed or that belong to a listed service."""
-    listed, found = CodeList(services), set()
+    listed = CodeList(services)
+    found = set()
     for table in dictionaries.values():
         for code in table.codes:
             foreign = ";".join(table.value(code, column) for column in _FOREIGN_COLUMNS)

@@ -54,7 +54,8 @@ def widens(old: dict[str, Any], new: dict[str, Any]) -> bool:
     stored in its versions), rejection handling, a keyword that is false in one version and absent in the
     other, and a new optional field that exists in only one system.
     """
-    old, new = _bare(old), _bare(new)
+    old = _bare(old)
+    new = _bare(new)
     known = _fields(old)
     fields = [field for field in new.get("fields", ()) if field["name"] in known or not _is_inert(field)]
     return all(_only_accepts_more(change) for change in changes(old, new | {"fields": fields}))
@@ -121,7 +122,8 @@ def _keyword_changes(
 ) -> list[RuleChange]:
     result = []
     for keyword in [*old, *(keyword for keyword in new if keyword not in old)]:
-        before, after = old.get(keyword), new.get(keyword)
+        before = old.get(keyword)
+        after = new.get(keyword)
         if before == after:
             continue
         if isinstance(before, dict) and isinstance(after, dict):

@@ -37,7 +37,8 @@ def operation(name: str, right: Right) -> Callable[[type[R]], type[R]]:
     """
 
     def declare(request: type[R]) -> type[R]:
-        request.operation, request.right = name, right
+        request.operation = name
+        request.right = right
         return request
 
     return declare

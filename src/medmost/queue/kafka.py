@@ -57,8 +57,10 @@ class Kafka:
         deadline: float = TIMEOUT_SECONDS,
     ) -> None:
         self._timeout_seconds = deadline
-        self._prefix, self._partitions = prefix, partitions
-        self._context, self._mechanism = context, mechanism
+        self._prefix = prefix
+        self._partitions = partitions
+        self._context = context
+        self._mechanism = mechanism
         self.use_address(url)
         self._producer: AIOKafkaProducer | None = None
         self._connect_lock = asyncio.Lock()
@@ -76,7 +78,8 @@ class Kafka:
         await self._get_producer()
 
     async def publish(self, topic: str, refs: Sequence[int]) -> None:
-        producer, name = await self._get_producer(), self._topic(topic)
+        producer = await self._get_producer()
+        name = self._topic(topic)
         try:
             await asyncio.wait_for(_send_all(producer, name, refs), self._timeout_seconds)
         except (*CLIENT_ERRORS, AssertionError) as error:
@@ -163,14 +166,17 @@ class Kafka:
             raise
 
     async def _close_producer(self) -> None:
-        producer, self._producer = self._producer, None
+        producer = self._producer
+        self._producer = None
         if producer is not None:
             await self.stop_client(producer)
 
 
 class KafkaConsumer:
     def __init__(self, consumer: AIOKafkaConsumer, queue: Kafka, dead_letter_topic: str) -> None:
-        self._consumer, self._queue, self._dead_letter_topic = consumer, queue, dead_letter_topic
+        self._consumer = consumer
+        self._queue = queue
+        self._dead_letter_topic = dead_letter_topic
 
     async def take(self, timeout: float) -> KafkaBatch | None:
         """Fetch the available messages as one batch, which a single offset commit acknowledges."""
@@ -186,7 +192,8 @@ class KafkaConsumer:
         first_offsets: dict[TopicPartition, int] = {}
         next_offsets: dict[TopicPartition, int] = {}
         for partition, messages in fetched.items():
-            first_offsets[partition], next_offsets[partition] = messages[0].offset, messages[-1].offset + 1
+            first_offsets[partition] = messages[0].offset
+            next_offsets[partition] = messages[-1].offset + 1
             for message in messages:
                 try:
                     refs += decode_message(message.value or b"")

@@ -84,7 +84,8 @@ class RabbitMQ:
         self._timeout_seconds = deadline
         self._context = context
         self.use_address(url)
-        self._prefix, self._max_length = prefix, max_length
+        self._prefix = prefix
+        self._max_length = max_length
         self._connection: AbstractConnection | None = None
         self._exchange: AbstractExchange | None = None
         self._connect_lock = asyncio.Lock()
@@ -192,7 +193,9 @@ class RabbitMQ:
             return self._exchange
 
     async def _close_publisher(self) -> None:
-        connection, self._connection, self._exchange = self._connection, None, None
+        connection = self._connection
+        self._connection = None
+        self._exchange = None
         if connection is not None:
             await _close_connection(connection, self._timeout_seconds)
 
@@ -253,7 +256,9 @@ class RabbitConsumer:
         self, connection: AbstractConnection, channel: AbstractChannel, queue: AbstractQueue, deadline: float
     ) -> None:
         self._timeout_seconds = deadline
-        self._connection, self._channel, self._queue = connection, channel, queue
+        self._connection = connection
+        self._channel = channel
+        self._queue = queue
         self._received: asyncio.Queue[AbstractIncomingMessage] = asyncio.Queue()
         self._idle_seconds = 0.0
 
@@ -297,7 +302,8 @@ class RabbitConsumer:
 
 class RabbitBatch:
     def __init__(self, refs: list[int], message: AbstractIncomingMessage) -> None:
-        self.refs, self._message = refs, message
+        self.refs = refs
+        self._message = message
 
     async def ack(self) -> None:
         await _await_ack(self._message.ack())

@@ -31,7 +31,8 @@ def with_head_support(app: Any) -> Any:
         if scope["type"] != "http" or scope["method"] != "HEAD":
             await app(scope, receive, send)
             return
-        request_read, responded = False, False
+        request_read = False
+        responded = False
 
         async def receive_once() -> Any:
             nonlocal request_read

@@ -103,7 +103,8 @@ async def serve_through_outages(
     Raises:
         Fatal: The first start failed, or the failure is not one that waiting can fix.
     """
-    terminated, incident = asyncio.Event(), _Incident()
+    terminated = asyncio.Event()
+    incident = _Incident()
     started = waiting = False
     async with contextlib.AsyncExitStack() as outage:
         while not terminated.is_set():
@@ -113,7 +114,8 @@ async def serve_through_outages(
                     if app is None:
                         return
                     if not started:
-                        terminated, started = on_signals(), True
+                        terminated = on_signals()
+                        started = True
                     await outage.aclose()
                     waiting = False
                     incident.reopened()

@@ -25,7 +25,8 @@ from medmost.operations.progress import Operate, no_progress
 from medmost.store.transaction import Transaction
 
 log = structlog.get_logger()
-CHECK_INTERVAL_SECONDS, SLICE_INTERVAL_SECONDS = 10.0, 5.0
+CHECK_INTERVAL_SECONDS = 10.0
+SLICE_INTERVAL_SECONDS = 5.0
 
 
 async def run_requested_jobs(app: App, operate: Operate, stop: asyncio.Event) -> None:
@@ -85,7 +86,8 @@ def _claim_next(tx: Transaction, now: float) -> AuditNow | Migrate | None:
     for what in get_args(runs.RunType):
         run = runs.claim(tx, what, now)
         if run is not None:
-            kind, repair = run.wish.get("kind"), bool(run.wish.get("repair"))
+            kind = run.wish.get("kind")
+            repair = bool(run.wish.get("repair"))
             if what == "audit":
                 scope = run.wish.get("scope", "full")
                 return AuditNow(kind=kind, repair=repair, run=run.id, actor=run.actor, scope=scope)

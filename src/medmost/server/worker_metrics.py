@@ -31,7 +31,8 @@ RELEASE_TIMEOUT_SECONDS = 10.0
 
 async def serve_metrics(app: App, stop: asyncio.Event) -> None:
     """Serve the metrics of a worker that has no console until shutdown. A port conflict is not fatal."""
-    metrics_app, metrics_port = _only_metrics(make_asgi_app(app.metrics.registry)), app.config.metrics.port
+    metrics_app = _only_metrics(make_asgi_app(app.metrics.registry))
+    metrics_port = app.config.metrics.port
     while not stop.is_set():
         if metrics_port is not None:
             await _serve_if_free(metrics_app, app, metrics_port, stop)
@@ -51,7 +52,8 @@ async def serve_console(console: Any, app: App, stop: asyncio.Event) -> None:
     Raises:
         Fatal: MM-WEB-PORT if the port remains in use.
     """
-    host, port = app.config.console.host, app.config.console.port
+    host = app.config.console.host
+    port = app.config.console.port
     deadline = asyncio.get_running_loop().time()
     if app.database.shared:  # otherwise, there are no workers
         await app.database.write(lambda tx: settings.set_setting(tx, _port_setting(app), app.context.writer))

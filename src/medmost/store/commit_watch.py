@@ -23,7 +23,8 @@ class CommitWatch:
     """A periodic write that queues behind the process's other writes. It sets `Database.stalled`."""
 
     def __init__(self, database: Database, stall_seconds: float = STALL_SECONDS) -> None:
-        self._database, self._stall_seconds = database, stall_seconds
+        self._database = database
+        self._stall_seconds = stall_seconds
 
     async def run(self, stop: asyncio.Event, on_change: Callable[[str | None], None]) -> None:
         on_change(None)
@@ -33,7 +34,8 @@ class CommitWatch:
 
     async def probe(self, on_change: Callable[[str | None], None]) -> None:
         """Commit once, and report the cause for as long as that is overdue."""
-        database, name = self._database, f"alive.{self._database.writer}"
+        database = self._database
+        name = f"alive.{self._database.writer}"
         commit = asyncio.ensure_future(
             database.write(lambda tx: settings.set_setting(tx, name, str(time.time())))
         )

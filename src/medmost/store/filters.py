@@ -40,7 +40,8 @@ class RecordFilter(msgspec.Struct, frozen=True, kw_only=True):
         if self.clinic:
             clinic = f"{pair} IN (SELECT pair FROM record_clinic WHERE organization = ?)"
             conditions.append((clinic, [self.clinic]))
-        owned, owned_values = f" UNION ALL {self.owned[0]}" if self.owned[0] else "", self.owned[1]
+        owned = f" UNION ALL {self.owned[0]}" if self.owned[0] else ""
+        owned_values = self.owned[1]
         if self.assigned_to:
             assigned = f"{pair} IN (SELECT pair FROM assignment WHERE person = ? AND until > ?{owned})"
             conditions.append((assigned, [self.assigned_to, self.now, *owned_values]))

@@ -34,7 +34,8 @@ CONVERTED_UNTIL = "keys.converted_until"
 VERSION_QUERY = "SELECT COALESCE(MAX(CAST(value AS BIGINT)), 0) FROM setting WHERE name = 'keys.version'"
 """The primary key lookup that every unit of work runs. It returns 0 before the first rotation or erasure."""
 
-_pack, _unpack = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Decoder(DataKeys).decode
+_pack = msgspec.msgpack.Encoder().encode
+_unpack = msgspec.msgpack.Decoder(DataKeys).decode
 
 
 def increment_version(tx: Transaction) -> None:

@@ -28,7 +28,8 @@ MAX_LEASE_SECONDS = 300.0
 A lease that appears to last longer was stored before the clock was set back, and its holder may no longer
 exist (rule: own-clock-prolongs-nothing).
 """
-DELIVERY_LEASE_PREFIX, POLLER_LEASE_PREFIX = "deliver.", "poller."
+DELIVERY_LEASE_PREFIX = "deliver."
+POLLER_LEASE_PREFIX = "poller."
 
 
 class Leadership(Protocol):
@@ -55,7 +56,10 @@ class Leader:
     """This process's handle on the lease of one task."""
 
     def __init__(self, clock: StoreClock, holder: str, database: Database, name: str) -> None:
-        self._clock, self._holder, self._database, self.name = clock, holder, database, name
+        self._clock = clock
+        self._holder = holder
+        self._database = database
+        self.name = name
         self.token: int | None = None
         self._renewed_at = 0.0
 
@@ -68,7 +72,8 @@ class Leader:
         now = self._clock.now()
         if self.token is None or not 0 <= now - self._renewed_at < RENEW_INTERVAL_SECONDS:
             acquire = partial(self._acquire, now=now, token=self.token)
-            self.token, self._renewed_at = await self._database.write(acquire), now
+            self.token = await self._database.write(acquire)
+            self._renewed_at = now
         return self.token is not None
 
     def _acquire(self, tx: Transaction, now: float, token: int | None) -> int | None:
@@ -94,7 +99,8 @@ class Leader:
             )
             for leader, token in renewed.items():
                 if leader.token == held[leader]:  # it was not released in the meantime
-                    leader.token, leader._renewed_at = token, now
+                    leader.token = token
+                    leader._renewed_at = now
 
     async def release(self) -> None:
         """Release the lease so that another process can acquire it without waiting for it to expire."""
@@ -110,7 +116,8 @@ class _LeaseTerm:
     """
 
     def __init__(self, leader: Leader, token: int | None) -> None:
-        self._leader, self._token = leader, token
+        self._leader = leader
+        self._token = token
 
     async def is_leader(self) -> bool:
         return await self._leader.is_leader() and self._leader.token == self._token
@@ -123,7 +130,9 @@ class Leaders:
     """All leases that this process may hold, renewed in the background."""
 
     def __init__(self, clock: StoreClock, holder: str, database: Database) -> None:
-        self.clock, self.holder, self.database = clock, holder, database
+        self.clock = clock
+        self.holder = holder
+        self.database = database
         self._leaders: dict[str, Leader] = {}
         self.delivery_process_count = 1
         """The number of processes that send deliveries. They divide each system's rate limit among them."""

@@ -39,7 +39,8 @@ class KindLeader(Leader):
 
     def _join_system_lease(self, tx: Transaction, now: float) -> bool:
         """Acquire or extend the common lease. Return False if a process of an older release holds it."""
-        name, until = self._system_lease, now + LEASE_SECONDS
+        name = self._system_lease
+        until = now + LEASE_SECONDS
         query = "SELECT holder, until FROM lease WHERE name = ?"
         row = tx.execute(query, (name,)).fetchone()
         if row is None:
@@ -66,7 +67,9 @@ class PollLeases:
     """This process's share of the polling leases of one system."""
 
     def __init__(self, leaders: Leaders, system: str, kinds: Collection[str]) -> None:
-        self._leaders, self._system, self._kinds = leaders, system, kinds
+        self._leaders = leaders
+        self._system = system
+        self._kinds = kinds
 
     def _leader(self, kind: str) -> Leader:
         leaders = self._leaders

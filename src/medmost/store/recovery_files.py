@@ -105,7 +105,8 @@ class RecoveryFiles:
         self._write(self._path(f"commit-{stamp.writer}"), line, durable=False)
 
     def _read_all(self, prefix: str, type_: type[T]) -> list[T]:
-        start, found = self._path(prefix).name, []
+        start = self._path(prefix).name
+        found = []
         with suppress(OSError):
             for path in sorted(self._prefix.parent.iterdir()):
                 if path.name.startswith(start):

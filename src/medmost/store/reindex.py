@@ -80,7 +80,8 @@ def _parts(tx: Transaction) -> Iterator[_IndexRange]:
 
 def _kinds(tx: Transaction, table: str) -> Iterator[str]:
     """Yield the distinct kinds in a table, with one index lookup for each."""
-    query, kind = f"SELECT MIN(kind) FROM {table} WHERE kind > ?", ""
+    query = f"SELECT MIN(kind) FROM {table} WHERE kind > ?"
+    kind = ""
     while (kind := tx.execute(query, (kind,)).fetchone()[0]) is not None:
         yield kind
 

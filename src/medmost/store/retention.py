@@ -150,7 +150,8 @@ class RetentionStatus(msgspec.Struct, frozen=True):
 
 def purge(tx: Transaction, category: RetentionCategory, before: float) -> int:
     """Delete or clear up to `PAGE` expired rows of a category in `SIMPLE`, and return their number."""
-    table, column = category.table, category.emptied
+    table = category.table
+    column = category.emptied
     statement = f"UPDATE {table} SET {column} = NULL" if column else f"DELETE FROM {table}"
     expired = f"SELECT rowid FROM {table} WHERE {category.expired_condition} LIMIT {PAGE}"
     return tx.execute(f"{statement} WHERE rowid IN ({expired})", (before,)).rowcount

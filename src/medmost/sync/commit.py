@@ -126,9 +126,11 @@ def _changed_policies(work: UnitOfWork, rows: list[PairRow]) -> Changes:
     changes = {}
     for row in rows:
         if row.pair.is_policy:
-            before, now = work.policies_at_load.get(row.pair.id), snapshot(work.context, row)
+            before = work.policies_at_load.get(row.pair.id)
+            now = snapshot(work.context, row)
             if before != now:
-                changes[row.pair.id], work.policies_at_load[row.pair.id] = before, now
+                changes[row.pair.id] = before
+                work.policies_at_load[row.pair.id] = now
     return changes
 
 
@@ -140,7 +142,8 @@ def _dependents(work: UnitOfWork, changes: Changes) -> tuple[set[int], set[bytes
         if not (before and work.policies_at_load[id_].is_copy_of(before))
     ]
     numbers = {number for id_ in ids if (number := work.rows[id_].patient_index)}
-    link_ids, quarantined = links.ids_of_policies(work.tx, ids, numbers), set[bytes]()
+    link_ids = links.ids_of_policies(work.tx, ids, numbers)
+    quarantined = set[bytes]()
     for id_ in ids:
         if (before := changes[id_]) is not None and before.number is not None:
             if status := work.link_status(before.number):

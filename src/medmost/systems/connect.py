@@ -41,7 +41,8 @@ if TYPE_CHECKING:  # these modules are slow to import and not always needed
 
 RESERVED_BOOKING_SLOTS = 2
 """The number of concurrent request slots reserved for citizens, if they book visits through medmost."""
-LOGINS_PER_MINUTE, MAX_CONCURRENT_LOGINS = 1200, 8
+LOGINS_PER_MINUTE = 1200
+MAX_CONCURRENT_LOGINS = 8
 ProcessCount = Callable[[], int]
 """A callback that returns the number of processes sharing a system's rate limit."""
 
@@ -84,7 +85,8 @@ async def connect(
     clock = clock or MachineClock()
     transport_overrides = transports or {}
     definitions = files or {}
-    g, e = Side.GOSUSLUGI, Side.EMIAS
+    g = Side.GOSUSLUGI
+    e = Side.EMIAS
     custom_classes = {side: file.python for side, file in definitions.items() if file.python}
     return {
         g: connect_by_class(custom_classes[g], gosuslugi, clock)
@@ -239,7 +241,8 @@ def connect_login(
     clock = clock or MachineClock()
     limits = CallLimits(Side.GOSUSLUGI, clock, per_minute=LOGINS_PER_MINUTE, in_flight=MAX_CONCURRENT_LOGINS)
     base = settings.esia_url or settings.base_url
-    env, headers = settings.environment, {"User-Agent": settings.user_agent}
+    env = settings.environment
+    headers = {"User-Agent": settings.user_agent}
     http = HttpClient(
         Side.GOSUSLUGI,
         base,
@@ -263,7 +266,9 @@ def _create_client(
     clock: Clock,
     headers: dict[str, str],
 ) -> HttpClient:
-    parse_error, env, envelope = system.errors.parse_rejection, settings.environment, envelope_of(system)
+    parse_error = system.errors.parse_rejection
+    env = settings.environment
+    envelope = envelope_of(system)
     http_transport = transport or create_transport(settings)
     return HttpClient(
         side,

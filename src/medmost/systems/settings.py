@@ -17,8 +17,10 @@ ESIA_SCOPES = (
 )
 
 
-EMIAS_TOKEN, EMIAS_API = "/oauth/token", "/api/v1"
-ESIA_TOKEN, EXCHANGE = "/esia-rs/api/public/v1/orgs/ext-app/{api_key}/tkn", "/api/exchange/v1"
+EMIAS_TOKEN = "/oauth/token"  # noqa: S105  # a path
+EMIAS_API = "/api/v1"
+ESIA_TOKEN = "/esia-rs/api/public/v1/orgs/ext-app/{api_key}/tkn"  # noqa: S105  # a path
+EXCHANGE = "/api/exchange/v1"
 """Defaults that match the system definitions. A setting with another value overrides the definition."""
 
 
@@ -26,7 +28,8 @@ Channel = Literal["exchange", "none", "remd", "fer", "smev3"]
 """The route by which records of a kind reach Gosuslugi. See `medmost.systems.channels`."""
 
 
-MIN_DEFAULT_OVERLAP_SECONDS, MAX_DEFAULT_OVERLAP_SECONDS = 120.0, 3600.0
+MIN_DEFAULT_OVERLAP_SECONDS = 120.0
+MAX_DEFAULT_OVERLAP_SECONDS = 3600.0
 
 
 class _End(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -95,7 +95,8 @@ def _lines() -> Iterator[Progress]:
     """Print the step that advanced last at regular intervals, even while the work is blocked."""
     amounts: dict[str, tuple[int, int | None]] = {}
     current: str | None = None
-    started, finished = time.monotonic(), threading.Event()
+    started = time.monotonic()
+    finished = threading.Event()
 
     def report(step: str, done: int, total: int | None) -> None:
         nonlocal current

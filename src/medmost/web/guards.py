@@ -21,7 +21,8 @@ from medmost.translation import gettext as _
 
 log = structlog.get_logger("medmost.console")
 SAFE_METHODS: Final = ("GET", "HEAD", "OPTIONS")
-CSRF_FIELD, CSRF_HEADER = "_csrf", "x-csrf-token"
+CSRF_FIELD = "_csrf"
+CSRF_HEADER = "x-csrf-token"
 WebRequest = Request[Any, Any, Any]
 
 

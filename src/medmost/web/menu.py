@@ -84,7 +84,8 @@ def menu(
 
 def split_menu(user: SignedInUser, groups: list[Group]) -> tuple[list[Entry], list[Group]]:
     """Divide a menu into the role's own pages and the collapsed rest."""
-    own, by_path = OWN_PAGES[user.role], {page[0]: page for _, pages in groups for page in pages}
+    own = OWN_PAGES[user.role]
+    by_path = {page[0]: page for _, pages in groups for page in pages}
     others = [(title, [page for page in pages if page[0] not in own]) for title, pages in groups]
     return [by_path[path] for path in own if path in by_path], [group for group in others if group[1]]
 

@@ -194,7 +194,8 @@ def render_screen(
     """
     if isinstance(error, MedmostError):
         status_code = status_of(error)
-    lang, user = page_language(request), optional_user(request)
+    lang = page_language(request)
+    user = optional_user(request)
     conditions = request.app.state.get("conditions", Conditions())
     own_pages, collapsed = (
         split_menu(user, menu(user, request.url.path, lang, conditions.unused_pages)) if user else ([], [])

@@ -39,7 +39,8 @@ class ActivityScheduler:
     async def stop(self) -> None:
         """Stop the activity."""
         self.rate = 0.0
-        task, self._task = self._task, None
+        task = self._task
+        self._task = None
         if task is not None:
             task.cancel()
             with suppress(asyncio.CancelledError):

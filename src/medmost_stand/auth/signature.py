@@ -101,7 +101,8 @@ async def raw_signed_by(signature: bytes, content: bytes, certificate: str) -> b
     key = x509.load_pem_x509_certificate(certificate.encode()).public_key()
     if not isinstance(key, ec.EllipticCurvePublicKey):
         return False
-    r, s = int.from_bytes(signature[:32]), int.from_bytes(signature[32:])
+    r = int.from_bytes(signature[:32])
+    s = int.from_bytes(signature[32:])
     try:
         key.verify(encode_dss_signature(r, s), content, ec.ECDSA(hashes.SHA256()))
     except InvalidSignature:

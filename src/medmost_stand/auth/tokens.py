@@ -142,7 +142,8 @@ class Tokens:
     def _parse(self, token: str) -> Claims:
         try:
             head, payload, signature = token.split(".")
-            header, body = orjson.loads(decoded(head)), orjson.loads(decoded(payload))
+            header = orjson.loads(decoded(head))
+            body = orjson.loads(decoded(payload))
             if header["sbt"] == "access" and self.signer.verify(
                 header["alg"], f"{head}.{payload}".encode(), decoded(signature)
             ):

@@ -71,7 +71,8 @@ class Storage:
         await waiter
 
     def _commit_group(self) -> None:
-        waiters, self._waiters = self._waiters, []
+        waiters = self._waiters
+        self._waiters = []
         failure: sqlite3.Error | None = None
         try:
             self.flush()
@@ -87,7 +88,8 @@ class Storage:
 
     def flush(self) -> None:
         """Commit the queued statements immediately."""
-        pending, self._pending = self._pending, []
+        pending = self._pending
+        self._pending = []
         if not pending:
             return
         execute = self._connection.execute

@@ -205,7 +205,8 @@ class System:
         vocabulary = self.dialect.visit
         if collection != "visits" or not vocabulary.keeps_grid:
             return []
-        old_slot, new_slot = self._slot_key(before), self._slot_key(after)
+        old_slot = self._slot_key(before)
+        new_slot = self._slot_key(after)
         if old_slot == new_slot:
             return []
         changed = (
@@ -219,12 +220,14 @@ class System:
         vocabulary = self.dialect.visit
         if visit is None or at(visit, vocabulary.status) in (vocabulary.cancelled, vocabulary.rejected):
             return None
-        schedule, start = at(visit, vocabulary.schedule), at(visit, vocabulary.start)
+        schedule = at(visit, vocabulary.schedule)
+        start = at(visit, vocabulary.start)
         return None if schedule is None or start is None else (schedule, start)
 
     def _set_slot_status(self, slot_key: tuple[str, object], old: str, new: str) -> list[Record]:
         vocabulary = self.dialect.visit
-        slots, changed = self.collections["slots"], []
+        slots = self.collections["slots"]
+        changed = []
         for slot_id in sorted(
             slots.by_key({vocabulary.slot_schedule: slot_key[0], vocabulary.slot_start: slot_key[1]})
         ):

@@ -54,7 +54,9 @@ class EmiasBatch:
         return b'{"status":%d,"record":%b}' % (status, record)
 
     def _apply(self, call: Call, item: dict[str, Any]) -> tuple[int, bytes]:
-        method, record_id, record = item.get("method"), str(item.get("id")), item.get("record")
+        method = item.get("method")
+        record_id = str(item.get("id"))
+        record = item.get("record")
         key = item.get("idempotencyKey")
         actor = Actor(call.client, key if isinstance(key, str) else None)
         serialize = self._system.dialect.listed

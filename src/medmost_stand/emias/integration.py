@@ -111,5 +111,6 @@ class IntegrationPage:
 
     def _render(self, call: Call, status: int = 200, **values: object) -> web.Response:
         values = {"credentials": None, "values": {}, "problem": None} | values
-        user, points = self._staff_auth.current_user(call), self._api.describe_points(call.client)
+        user = self._staff_auth.current_user(call)
+        points = self._api.describe_points(call.client)
         return self._screens.render(call, "integration.html", status, user=user, points=points, **values)

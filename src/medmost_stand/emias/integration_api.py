@@ -49,8 +49,11 @@ class IntegrationApi:
 
     def routes(self) -> list[Route]:
         """Return the routes of the registration API."""
-        point_path, ok, created = f"{BASE}/{{client_id}}", {200: "Готово"}, {201: "Создано"}
-        taken, hook = {409: "Имя занято"}, subscription_body(self._subscriptions.known)
+        point_path = f"{BASE}/{{client_id}}"
+        ok = {200: "Готово"}
+        created = {201: "Создано"}
+        taken = {409: "Имя занято"}
+        hook = subscription_body(self._subscriptions.known)
         return [
             _route("GET", BASE, self.list_own, "Свои точки интеграции", ok),
             _route(

@@ -41,7 +41,8 @@ class PageTokens:
             raw = base64.urlsafe_b64decode(token.encode() + b"=" * (-len(token) % 4))
         except ValueError:
             raw = b""
-        signature, payload = raw[:16], raw[16:]
+        signature = raw[:16]
+        payload = raw[16:]
         if not payload or not hmac.compare_digest(signature, self._sign(payload)):
             raise RequestRejected(RejectionReason.BAD_PAGE, "pageToken не выдан этой системой", "pageToken")
         collection, stamp, record_id = orjson.loads(payload)

@@ -115,7 +115,8 @@ class Registry:
 
     async def new_result(self, call: Call) -> web.Response:
         """Render the test result form. The user first selects a panel and then enters its values."""
-        policy, code = self.record("policies", call.id), call.request.query.get("panel")
+        policy = self.record("policies", call.id)
+        code = call.request.query.get("panel")
         panel = next((candidate for candidate in PANELS if candidate.code == code), None)
         return self._render(call, "result.html", policy=policy, panels=PANELS, panel=panel, values={})
 

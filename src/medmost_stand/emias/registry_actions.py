@@ -80,7 +80,8 @@ class RegistryActions:
 
     async def status(self, call: Call, fields: Form) -> web.Response:
         """Mark a visit as arrived, fulfilled or missed, or cancel it with a reason."""
-        visit, status = self._fields("visits", call.id), fields.get("status", "")
+        visit = self._fields("visits", call.id)
+        status = fields.get("status", "")
         if status not in cards.STATUSES or status == "REJECTED":
             raise RequestRejected(RejectionReason.INVALID_FIELD, "Выберите, что произошло с записью")
         changed = visit | {"status": status}
@@ -117,7 +118,8 @@ class RegistryActions:
 
     async def slot(self, call: Call, fields: Form) -> web.Response:
         """Close a free slot or reopen a closed one."""
-        slot, new_status = self._fields("slots", call.id), fields.get("status", "")
+        slot = self._fields("slots", call.id)
+        new_status = fields.get("status", "")
         if (slot["status"], new_status) not in (("FREE", "CLOSED"), ("CLOSED", "FREE")):
             raise RequestRejected(
                 RejectionReason.STATUS_BACKWARD,
@@ -146,7 +148,8 @@ class RegistryActions:
 
     async def result(self, call: Call) -> web.Response:
         """Create a laboratory or diagnostic result. If it is invalid, redisplay the form with its values."""
-        policy, fields = self._registry.record("policies", call.id), dict[str, str]()
+        policy = self._registry.record("policies", call.id)
+        fields = dict[str, str]()
         panel: Panel | None = None
         try:
             fields = await self._screens.form(call)
@@ -169,7 +172,8 @@ class RegistryActions:
 
     async def vaccination(self, call: Call) -> web.Response:
         """Record a vaccination. If it is invalid, redisplay the form with its values."""
-        policy, fields = self._registry.record("policies", call.id), dict[str, str]()
+        policy = self._registry.record("policies", call.id)
+        fields = dict[str, str]()
         try:
             fields = await self._screens.form(call)
             vaccination = {
@@ -273,7 +277,8 @@ def _observation(test: Test, text: str) -> Body | None:
         raise RequestRejected(
             RejectionReason.INVALID_FIELD, f"{test.name}: нужно число, например 5,4", f"value-{test.code}"
         )
-    low, high = Decimal(test.low), Decimal(test.high)
+    low = Decimal(test.low)
+    high = Decimal(test.high)
     return {
         "code": test.code,
         "name": test.name,

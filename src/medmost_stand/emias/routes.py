@@ -72,7 +72,8 @@ def exchange_routes(exchange: EmiasExchange, batch: EmiasBatch, collections: Ite
 
 
 def _collection_routes(name: str, exchange: EmiasExchange, batch: EmiasBatch) -> list[Route]:
-    base, record_path = f"/api/v1/{name}", f"/api/v1/{name}/{{id}}"
+    base = f"/api/v1/{name}"
+    record_path = f"/api/v1/{name}/{{id}}"
     missing = {404: "Нет такой записи"}
     changed = {200: "Запись", **missing, 410: "Запись удалена", 412: "Версия другая"}
     listing = {200: "Страница", 400: "Неизвестный pageToken", 422: "Неверный параметр"}

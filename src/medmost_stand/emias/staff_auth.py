@@ -14,7 +14,9 @@ from medmost_stand.server.screens import Form, PageRenderer, read_form, see_othe
 from medmost_stand.server.sessions import own_path
 
 TEMPLATES = Path(__file__).with_name("templates")
-LOGIN, REGISTRY, INTEGRATION = "/staff/login", "/registry", "/integration"
+LOGIN = "/staff/login"
+REGISTRY = "/registry"
+INTEGRATION = "/integration"
 HOMES = {"clerk": REGISTRY, "integrator": INTEGRATION}
 
 
@@ -44,7 +46,8 @@ class StaffAuth:
             fields = await read_form(call)
         except RequestRejected as rejection:
             return self._render_login(call, "", 403, rejection.text)
-        next_path, account = fields.get("next", ""), find_staff_account(fields.get("login", ""))
+        next_path = fields.get("next", "")
+        account = find_staff_account(fields.get("login", ""))
         password = fields.get("password", "")
         if account is None or not hmac.compare_digest(account.password.encode(), password.encode()):
             return self._render_login(call, next_path, 401, "Неверный логин или пароль")

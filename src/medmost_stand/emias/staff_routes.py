@@ -24,8 +24,10 @@ def login_routes(staff_auth: StaffAuth, screens: PageRenderer) -> list[Route]:
 
 def registry_routes(registry: Registry, actions: RegistryActions, screens: PageRenderer) -> list[Route]:
     """Return the routes of the registry clerk's pages."""
-    page, action = screens.page_route, screens.action_route
-    patient_path, visit_path = f"{REGISTRY}/policies/{{id}}", f"{REGISTRY}/visits/{{id}}"
+    page = screens.page_route
+    action = screens.action_route
+    patient_path = f"{REGISTRY}/policies/{{id}}"
+    visit_path = f"{REGISTRY}/visits/{{id}}"
     booking_path = f"{patient_path}/booking/{{schedule}}"
     return [
         page(REGISTRY, registry.home, "Поиск пациента"),

@@ -70,7 +70,8 @@ class FieldRenamed(FieldDistortion):
         swap(record, self.rule.arguments["field"], self.rule.arguments["to"])
 
     def apply_to_record(self, body: Body, _: str | None) -> Body:
-        old, new = self.rule.arguments["field"], self.rule.arguments["to"]
+        old = self.rule.arguments["field"]
+        new = self.rule.arguments["to"]
         partly = self.rule.share < 1 or self.rule.arguments["records"] < 1
         if self.rule.spent or not (has(body, new) or (has(body, old) and not partly)):
             return body  # accept both names while only some responses use the new one
@@ -87,7 +88,8 @@ class FieldRenamed(FieldDistortion):
     def apply_to_response(self, reply: Reply) -> None:
         super().apply_to_response(reply)
         if self._names_field(reply):
-            old, new = self.rule.arguments["field"], self.rule.arguments["to"]
+            old = self.rule.arguments["field"]
+            new = self.rule.arguments["to"]
             text = (
                 orjson.dumps(reply.doc)
                 .decode()
@@ -123,7 +125,8 @@ class FieldExtra(FieldDistortion):
             parent[step] = self.rule.arguments["value"]
 
     def apply_to_record(self, body: Body, _: str | None) -> Body:
-        field, value = self.rule.arguments["field"], self.rule.arguments["value"]
+        field = self.rule.arguments["field"]
+        value = self.rule.arguments["value"]
         if not any(parent.get(step) == value for parent, step in locations(body, field)):
             return body
         body = copy.deepcopy(body)
@@ -144,7 +147,8 @@ class EnumUnknown(FieldDistortion):
                 parent[step] = self.rule.arguments["value"]
 
     def apply_to_record(self, body: Body, record_id: str | None) -> Body:
-        field, value = self.rule.arguments["field"], self.rule.arguments["value"]
+        field = self.rule.arguments["field"]
+        value = self.rule.arguments["value"]
         if not any(parent.get(step) == value for parent, step in locations(body, field)):
             return body
         return self.with_stored_value(body, record_id, field)
@@ -165,7 +169,8 @@ def swap(body: Body, first: str, other: str) -> None:
         return
     _create_parents(body, head)
     _create_parents(body, other_head)
-    first_parent, other_parent = next(locations(body, first), None), next(locations(body, other), None)
+    first_parent = next(locations(body, first), None)
+    other_parent = next(locations(body, other), None)
     if first_parent is not None and other_parent is not None:
         _exchange(first_parent[0], last, other_parent[0], other_last)
 

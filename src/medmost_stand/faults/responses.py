@@ -18,7 +18,8 @@ _RESET_ON_CLOSE = struct.pack("ii", 1, 0)  # with a zero SO_LINGER, close() send
 
 async def status(rule: Rule, _: web.Request, __: ResponseFactory) -> web.StreamResponse:
     """Respond with the status `code` and optionally Retry-After, without executing the request."""
-    code, wait = rule.arguments["code"], rule.arguments["retry_after"]
+    code = rule.arguments["code"]
+    wait = rule.arguments["retry_after"]
     headers = {} if wait is None else {"Retry-After": str(wait)}
     body = b'{"code":"internal_error","message":"fault"}' if code != 204 else None
     return web.Response(status=code, body=body, content_type="application/json", headers=headers)

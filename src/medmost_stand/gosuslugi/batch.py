@@ -58,8 +58,11 @@ class GosuslugiBatch:
         return b'{"status":%d,"record":%b}' % (status, record)
 
     def _apply(self, call: Call, operation: dict[str, Any]) -> tuple[int, bytes]:
-        method, record_id, body = operation.get("method"), str(operation.get("id")), operation.get("record")
-        key, raw_version = operation.get("requestId"), operation.get("редакция")
+        method = operation.get("method")
+        record_id = str(operation.get("id"))
+        body = operation.get("record")
+        key = operation.get("requestId")
+        raw_version = operation.get("редакция")
         actor = Actor(call.client, key if isinstance(key, str) else None)
         expected = None if raw_version is None else version_of(str(raw_version))
         serialize = self._system.dialect.listed

@@ -97,7 +97,8 @@ def build_gosuslugi(
     sessions = Sessions(
         "citizen", LOGIN, secret, core.clock, lambda: f"{state.population.people}/{state.population.seed}"
     )
-    screens, authority = PageRenderer(TEMPLATES, sessions), CertificateAuthority(core.storage)
+    screens = PageRenderer(TEMPLATES, sessions)
+    authority = CertificateAuthority(core.storage)
     portal_auth = PortalAuth(state, screens, PortalLogin(esia.parts, esia.token, core.tokens, CALLBACK))
     subscriptions = SubscriptionCalls(core.subscriptions, core.storage, core.clock, "content")
     register = DocumentRegister(core.storage, core.clock, core.faults, document_rules)

@@ -107,7 +107,8 @@ class DeveloperPage:
     def _render(self, call: Call, status: int = 200, **values: Any) -> web.Response:
         defaults = {"message": None, "certificate": None, "api_key": None}
         values = {"values": {}, "problem": None} | values | {"result": defaults | values.get("result", {})}
-        citizen, registration = self._representative(call), registration_of(self._partners, call.client)
+        citizen = self._representative(call)
+        registration = registration_of(self._partners, call.client)
         return self._screens.render(
             call, "developer.html", status, citizen=citizen, registration=registration, **values
         )

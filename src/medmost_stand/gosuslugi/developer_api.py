@@ -47,8 +47,11 @@ class DeveloperApi:
 
     def routes(self) -> list[Route]:
         """Return the routes of the API."""
-        system_path, keys_path = f"{BASE}/systems/{{mnemonic}}", f"{BASE}/systems/{{mnemonic}}/api-keys"
-        ok, created, updated = {200: "Готово"}, {201: "Создано"}, {200: "Готово", **_INVALID, **_CONFLICT}
+        system_path = f"{BASE}/systems/{{mnemonic}}"
+        keys_path = f"{BASE}/systems/{{mnemonic}}/api-keys"
+        ok = {200: "Готово"}
+        created = {201: "Создано"}
+        updated = {200: "Готово", **_INVALID, **_CONFLICT}
         return [
             _route("GET", f"{BASE}/registration", self.registration, "Что зарегистрировано", ok),
             _route(
@@ -93,7 +96,8 @@ class DeveloperApi:
 
     async def system(self, call: Call) -> web.Response:
         """Register or update a system, including its certificate if the request has one."""
-        body, mnemonic = await call.json(), call.request.match_info["mnemonic"]
+        body = await call.json()
+        mnemonic = call.request.match_info["mnemonic"]
         certificate = None
         if body.get("certificate"):
             ogrn = self._partners.require_organization(call.client).ogrn
@@ -119,7 +123,8 @@ class DeveloperApi:
 
 def registration_of(partners: Partners, owner: str) -> Body:
     """Return an account's organization and systems, with the credentials that each system is missing."""
-    organization, systems = partners.organization(owner), partners.systems(owner)
+    organization = partners.organization(owner)
+    systems = partners.systems(owner)
     return {
         "organization": None if organization is None else organization.to_json(),
         "systems": [system.to_json() | {"missing": missing_credentials(system)} for system in systems],

@@ -58,7 +58,8 @@ class Dictionaries:
         self._count(f"nsi:{call.request.remote}")
         query = await call.json() if call.request.can_read_body else {}
         # One known client sends 0 to mean "not specified".
-        page, size = query.get("pageNum") or 1, query.get("pageSize") or 1000
+        page = query.get("pageNum") or 1
+        size = query.get("pageSize") or 1000
         if not _is_integer(page) or not _is_integer(size) or page < 1 or size < 1:
             raise RequestRejected(
                 RejectionReason.BAD_REQUEST, "pageNum и pageSize: нужны числа от 1", "pageNum"
@@ -104,7 +105,8 @@ def _filter_tree(items: list[Body], query: Body) -> list[Body]:
     `ONELEVEL` selects the children of `parentRefItemValue`, or the roots if that is missing. `SUBTREE`
     selects all descendants.
     """
-    mode, parent = query.get("treeFiltering") or None, query.get("parentRefItemValue") or None
+    mode = query.get("treeFiltering") or None
+    parent = query.get("parentRefItemValue") or None
     if mode is None and parent is None:
         return items
     if mode is not None and mode not in _FILTERS:

@@ -28,7 +28,9 @@ from medmost_stand.server.call import Call
 
 ADDRESS = "/api/t-foms/integration/ws/wsdl/mpiPersonInfoServiceWs"
 SOAP = "http://schemas.xmlsoap.org/soap/envelope/"
-VALID, ENDED = "ДПП", "НАП"  # the codes of the 2024 specification
+# the codes of the 2024 specification
+VALID = "ДПП"
+ENDED = "НАП"
 _OVERRIDE_KEYS = {"status", "clinic", "now"}
 
 
@@ -36,7 +38,8 @@ class InsuranceRegister:
     """The ФЕРЗЛ endpoint. Clients must send `token` in the `X-Auth-Token` header."""
 
     def __init__(self, system: System, token: str) -> None:
-        self._system, self._token = system, token
+        self._system = system
+        self._token = token
         self._overrides: dict[str, dict[str, str]] = {}
         self._deferred_count = 0
         self._pending: dict[str, tuple[str, int]] = {}  # token -> (policy number, remaining polls)
@@ -70,7 +73,8 @@ class InsuranceRegister:
     async def configure(self, call: Call) -> web.Response:
         """Replace the overrides. Values that are not overridden come from the portal's records."""
         body = await call.json()
-        policies, later = body.get("policies", {}), body.get("later", 0)
+        policies = body.get("policies", {})
+        later = body.get("later", 0)
         valid = isinstance(policies, dict) and not body.keys() - {"policies", "later"}
         valid = valid and all(
             isinstance(override, dict) and override.keys() <= _OVERRIDE_KEYS for override in policies.values()
@@ -80,7 +84,8 @@ class InsuranceRegister:
                 f"Нужны policies (у каждого номера {', '.join(sorted(_OVERRIDE_KEYS))}) и later от 0 до 100"
             )
             raise RequestRejected(RejectionReason.BAD_REQUEST, text, "policies", status=400)
-        self._overrides, self._deferred_count = policies, later
+        self._overrides = policies
+        self._deferred_count = later
         return await self.status(call)
 
     async def status(self, _: Call) -> web.Response:
@@ -101,7 +106,8 @@ class InsuranceRegister:
         query = next(root.iter("{*}getPersonDataRequest", "{*}getPersonDataPollRequest"), None)
         if query is None:
             return _fault("Есть только getPersonData")
-        request_id, token = _text(query, "externalRequestId"), _text(query, "opToken")
+        request_id = _text(query, "externalRequestId")
+        token = _text(query, "opToken")
         number, polls_left = (
             self._pending.pop(token, ("", 0)) if token else (_text(query, "enp"), self._deferred_count)
         )
@@ -117,7 +123,8 @@ class InsuranceRegister:
         return _soap_response(query, request_id, status + self._person_xml(number))
 
     def _person_xml(self, number: str) -> str:
-        policy, override = self._policy(number), self._overrides.get(number, {})
+        policy = self._policy(number)
+        override = self._overrides.get(number, {})
         if policy is None:
             return ""
         closed = policy.get("Статус") == "Погашен" or "now" in override

@@ -25,8 +25,12 @@ from medmost_stand.gosuslugi.orders.settings import OrderSettings, order_error
 from medmost_stand.server.api import json_response
 from medmost_stand.server.call import Call
 
-MAX_PERIOD, MAX_AGE, TASK_LIFETIME = timedelta(days=1), timedelta(days=30), timedelta(days=7)
-MAX_SEARCHES, MAX_RESULT_REQUESTS = 5, 15  # Per client and day.
+MAX_PERIOD = timedelta(days=1)
+MAX_AGE = timedelta(days=30)
+TASK_LIFETIME = timedelta(days=7)
+# Per client and day.
+MAX_SEARCHES = 5
+MAX_RESULT_REQUESTS = 15
 MAX_PAGE_SIZE = 1000
 FILTERS = ("ANY", "READ", "UNREAD")
 _READ_PREFIX = "geps-read:"
@@ -73,7 +77,10 @@ class Geps:
     def __init__(
         self, access: OrderAccess, settings: OrderSettings, storage: Storage, clock: OffsetClock
     ) -> None:
-        self._access, self._settings, self._storage, self._clock = access, settings, storage, clock
+        self._access = access
+        self._settings = settings
+        self._storage = storage
+        self._clock = clock
         self._tasks: dict[str, SearchTask] = {}
         self._request_counts: Counter[tuple[str, str, date]] = Counter()
         rows = storage.read("SELECT name FROM meta WHERE name GLOB ?", (_READ_PREFIX + "*",))
@@ -81,7 +88,9 @@ class Geps:
 
     async def search(self, call: Call) -> web.Response:
         """Start a search over at most one day within the last 30 days, and return `{"searchTaskUuid"}`."""
-        client, body, now = self._authorize(call), await call.json(), self._clock.now()
+        client = self._authorize(call)
+        body = await call.json()
+        now = self._clock.now()
         first, last = (
             _parse_time(body.get(task_id), task_id) for task_id in ("startDateTime", "endDateTime")
         )
@@ -110,14 +119,16 @@ class Geps:
         The status is SEARCH for `delay` seconds, PROCESSING for another `delay` seconds, and then
         COMPLETED.
         """
-        client, query = self._authorize(call), call.request.query
+        client = self._authorize(call)
+        query = call.request.query
         task = self._tasks.get(call.request.match_info["task"])
         if task is None or task.client != client or self._clock.now() - task.at >= TASK_LIFETIME:
             raise order_error("not_found", "Такого запроса нет или его срок истёк")
         numbers = [query.get("offset", "0"), query.get("limit", str(MAX_PAGE_SIZE))]
         if not all(number.isascii() and number.isdigit() and len(number) < 10 for number in numbers):
             raise order_error("bad_request", "offset и limit: нужны числа", "offset")
-        offset, limit = int(numbers[0]), int(numbers[1])
+        offset = int(numbers[0])
+        limit = int(numbers[1])
         if not 1 <= limit <= MAX_PAGE_SIZE:
             raise order_error("bad_request", f"limit: от 1 до {MAX_PAGE_SIZE}", "limit")
         self._count("result", client, MAX_RESULT_REQUESTS)
@@ -201,7 +212,8 @@ class Geps:
                     yield letter
 
     def _letter(self, call: Call) -> Letter:
-        client, now = self._authorize(call), self._clock.now()
+        client = self._authorize(call)
+        now = self._clock.now()
         for days_ago in range(MAX_AGE.days + TASK_LIFETIME.days + 1):
             for letter in letters(client, now.date() - timedelta(days=days_ago)):
                 if letter.name == call.request.match_info["message"] and letter.at <= now:
@@ -221,7 +233,8 @@ class Geps:
 
 def letters(client: str, day: date) -> list[Letter]:
     """Generate a system's messages for a day. There are always one to three, and the first is at 09:00."""
-    rng, messages = Random(f"geps/{client}/{day}"), []
+    rng = Random(f"geps/{client}/{day}")
+    messages = []
     for number in range(rng.randint(1, 3)):
         sender, subject = rng.choice(_LETTERS)
         name = _stable_id(client, f"{day}/{number}")

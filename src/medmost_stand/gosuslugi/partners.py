@@ -151,7 +151,8 @@ class Partners:
             change
                 while the organization has systems.
         """
-        updated, current = organization_of(body, owner), self.organization(owner)
+        updated = organization_of(body, owner)
+        current = self.organization(owner)
         other = self._organizations.get(updated.ogrn)
         if other is not None and other.owner != owner:
             raise RequestRejected(

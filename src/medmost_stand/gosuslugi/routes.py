@@ -50,7 +50,8 @@ def exchange_routes(
 
 
 def _collection_routes(name: str, exchange: GosuslugiExchange, batch: GosuslugiBatch) -> list[Route]:
-    base, record_path = f"/api/exchange/v1/{name}", f"/api/exchange/v1/{name}/{{id}}"
+    base = f"/api/exchange/v1/{name}"
+    record_path = f"/api/exchange/v1/{name}/{{id}}"
     conflict = {409: "Другая редакция или правило не позволяет"}
     created = {201: "Запись", **_INVALID, 409: "Правило не позволяет"}
     changed = {200: "Запись", **_NOT_FOUND, **_INVALID, **conflict}
@@ -114,7 +115,9 @@ def _collection_routes(name: str, exchange: GosuslugiExchange, batch: GosuslugiB
 
 
 def _request_routes(requests: RequestCalls) -> list[Route]:
-    name, base, record_path = "requests", "/api/exchange/v1/requests", "/api/exchange/v1/requests/{id}"
+    name = "requests"
+    base = "/api/exchange/v1/requests"
+    record_path = "/api/exchange/v1/requests/{id}"
     status = {
         200: "Строка заявления",
         **_NOT_FOUND,

@@ -40,7 +40,10 @@ class MessageExchange:
     """The СМЭВ 3 endpoint. Changes to orders are attributed to `actor`."""
 
     def __init__(self, orders: Orders, storage: Storage, clock: OffsetClock, actor: Actor) -> None:
-        self._orders, self._storage, self._clock, self._actor = orders, storage, clock, actor
+        self._orders = orders
+        self._storage = storage
+        self._clock = clock
+        self._actor = actor
         self._faults: dict[str, Any] = {}
         self._messages: list[str] = []  # IDs of accepted messages, in order
         self._queue: dict[str, str] = {}  # response ID -> Response element

@@ -75,11 +75,13 @@ class VaccineCertificates:
     """The three generations of the verification API, and the page that the QR code links to."""
 
     def __init__(self, system: System, screens: PageRenderer) -> None:
-        self._system, self._screens = system, screens
+        self._system = system
+        self._screens = screens
 
     def routes(self) -> list[Route]:
         """Return the routes of the API and the page."""
-        responses, language = {200: "Сертификат", 404: "Такого нет"}, Parameter("lang", "query", "ru или en")
+        responses = {200: "Сертификат", 404: "Такого нет"}
+        language = Parameter("lang", "query", "ru или en")
         check = (language, Parameter("ck", "query", "Контрольная сумма из QR-кода"))
         endpoints: list[tuple[str, Any, tuple[Parameter, ...]]] = [
             ("/api/vaccine/v1/cert/verify/{name}", self.verify_v1, ()),
@@ -87,7 +89,8 @@ class VaccineCertificates:
             ("/api/covid-cert/v4/cert/check/{unrz}", self.check_v3, check),
             ("/api/covid-cert-checker/v3/cert/status/{name}", self.status, ()),
         ]
-        page, summary = "/covid-cert/verify/{unrz}", "Проверка сертификата о вакцинации"
+        page = "/covid-cert/verify/{unrz}"
+        summary = "Проверка сертификата о вакцинации"
         return [
             *(
                 Route("GET", path, handler, summary, "open", parameters=parameters, answers=responses)
@@ -177,7 +180,8 @@ class VaccineCertificates:
         return "1" if certificate.until.date() >= self._system.clock.now().date() else "0"
 
     def _find(self, attribute: str, call: Call) -> Certificate:
-        value, check = call.request.match_info[attribute], call.request.query.get("ck")
+        value = call.request.match_info[attribute]
+        check = call.request.query.get("ck")
         for record in self._system.collections["vaccinations"].equal({"Инфекция": INFECTION}):
             vaccination = record.fields()
             certificate = Certificate(vaccination, {})

@@ -80,7 +80,8 @@ def admin_routes(admin: Admin) -> list[Route]:
 
 
 def _collection_routes(name: str, admin: Admin) -> list[Route]:
-    collection_path, record_path = f"/stand/act/{name}", f"/stand/act/{name}/{{id}}"
+    collection_path = f"/stand/act/{name}"
+    record_path = f"/stand/act/{name}/{{id}}"
     return [
         Route("GET", f"/stand/export/{name}", admin.export, "Выгрузка", "loopback", name),
         Route(

@@ -27,7 +27,8 @@ class CallLimit:
         now = self._clock.seconds()
         minute = int(now // 60)
         if minute != self._minute:
-            self._minute, self._count = minute, 0
+            self._minute = minute
+            self._count = 0
         if self._count >= self.calls_a_minute:
             retry_seconds = max(1, math.ceil((minute + 1) * 60 - now))
             text = (

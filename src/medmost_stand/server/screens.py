@@ -30,7 +30,8 @@ _HEADERS = {
 PAGE = {200: "Страница"}
 REDIRECT = {303: "Действие выполнено, перенаправление на страницу"}
 MISSING = {400: "Страница с описанием ошибки", 403: "Доступ запрещён", 404: "Такой записи нет"}
-HTML, FORM = "text/html", "application/x-www-form-urlencoded"
+HTML = "text/html"
+FORM = "application/x-www-form-urlencoded"
 FIELDS = {"type": "object", "additionalProperties": {"type": "string"}}
 Form = dict[str, str]
 

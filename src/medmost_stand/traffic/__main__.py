@@ -48,7 +48,8 @@ def _key(path: Path | None) -> bytes:
 
 
 async def _serve(app: web.Application, host: str, port: int) -> None:
-    stopped, loop = asyncio.Event(), asyncio.get_running_loop()
+    stopped = asyncio.Event()
+    loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stopped.set)
     runner = web.AppRunner(app, access_log=None)

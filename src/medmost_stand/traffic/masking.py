@@ -39,7 +39,8 @@ _UNMASKED_PATTERNS = re.compile(
     re.VERBOSE,
 )
 _PHONES = re.compile(r"phone|телефон", re.IGNORECASE)
-_ISO_DAY, _RU_DAY = re.compile(r"(\d{4})-(\d\d)-(\d\d)"), re.compile(r"(\d\d)\.(\d\d)\.(\d{4})")
+_ISO_DAY = re.compile(r"(\d{4})-(\d\d)-(\d\d)")
+_RU_DAY = re.compile(r"(\d\d)\.(\d\d)\.(\d{4})")
 _WORDS = re.compile(r"[^\W\d_]+")
 _ALPHABETS = ("абвгдежзиклмнопрстуфхцчшэюя", "abcdefghijklmnopqrstuvwxyz")
 _NUMBERS_FROM = 10**8
@@ -99,7 +100,8 @@ class Mask:
         return int.from_bytes(hmac.digest(self._key, f"{kind}/{value}".encode(), "sha256"))
 
     def _word(self, word: str) -> str:
-        digest, result = self._keyed_hash("word", word.casefold()), []
+        digest = self._keyed_hash("word", word.casefold())
+        result = []
         for char in word:
             alphabet = _ALPHABETS[1] if char.isascii() else _ALPHABETS[0]
             digest, index = divmod(digest, len(alphabet))

@@ -59,7 +59,8 @@ class Replay:
 
     async def _serve(self, request: web.Request) -> web.Response:
         raw, _, text = request.raw_path.partition("?")
-        path, query = public_path(raw, None), public_query(text, None)
+        path = public_path(raw, None)
+        query = public_query(text, None)
         body = _parsed(await request.read())
         key = _key(request.method, path, query)
         if (
@@ -157,7 +158,8 @@ def _echoed(response: Any, recorded: dict[str, Any], current: dict[str, Any]) ->
     if not isinstance(response, dict):
         return response
     for path, old in recorded.items():
-        new, name = current.get(path, old), path.removeprefix("/")
+        new = current.get(path, old)
+        name = path.removeprefix("/")
         if new != old and "/" not in name and response.get(name) == old:
             response[name] = new
     return response

@@ -28,7 +28,9 @@ from medmost_stand.webhooks.subscriptions import Subscription, Subscriptions, se
 
 MAX_CONCURRENT_REQUESTS = 16
 RECORD_LIMIT_BYTES = 16 * 1024
-_INITIAL_PAUSE_SECONDS, _MAX_PAUSE_SECONDS = 0.25, 5.0  # backoff for a subscriber that does not respond
+# backoff for a subscriber that does not respond
+_INITIAL_PAUSE_SECONDS = 0.25
+_MAX_PAUSE_SECONDS = 5.0
 _MAX_RETRY_SECONDS = 60.0  # maximum backoff for a message that receives a non-2xx response
 _SHUFFLE_SECONDS = 0.5
 
@@ -110,7 +112,9 @@ class WebhookOutbox:
 
     def _enqueue(self, message: WebhookMessage) -> None:
         """Apply the matching webhook faults to a message and queue the resulting messages."""
-        shuffled, lost, outgoing = False, False, [message]
+        shuffled = False
+        lost = False
+        outgoing = [message]
         for rule in self._faults.draw_hooks(message.collection) if self._faults.rules else ():
             if rule.effect == "webhook-duplicate":
                 outgoing += [_copy(message) for _ in range(rule.arguments["times"])]

@@ -107,7 +107,8 @@ class Subscriptions:
 
 
 def _parse_request(body: Body, known: tuple[str, ...]) -> tuple[str, str, tuple[str, ...]]:
-    url, secret = body.get("url"), body.get("secret")
+    url = body.get("url")
+    secret = body.get("secret")
     collections = body.get("collections", list(known))
     if not isinstance(url, str) or urlsplit(url).scheme not in ("http", "https") or not urlsplit(url).netloc:
         raise RequestRejected(

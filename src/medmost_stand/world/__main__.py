@@ -72,7 +72,8 @@ class WorldSpec:
 
 def _render_part(spec: WorldSpec, count: int, part: WorldPart) -> tuple[bytes, int, int]:
     """Generate one part. Return its NDJSON, its number of records and this process's peak memory in MB."""
-    buffer, objects = BytesIO(), 0
+    buffer = BytesIO()
+    objects = 0
     for line in lines(part_world(count, spec.people, part, spec.today, spec.added())):
         buffer.write(line)
         objects += 1
@@ -123,12 +124,16 @@ def main() -> int:
         parser.error(str(error))
     # A world has no reference cycles, so garbage collection would take 10% of the time and free nothing.
     gc.disable()
-    started, objects, peak = time.perf_counter(), 0, 0
+    started = time.perf_counter()
+    objects = 0
+    peak = 0
     for text, count, worker_peak in stream(spec, args.jobs):
         sys.stdout.buffer.write(text)
-        objects, peak = objects + count, max(peak, worker_peak)
+        objects = objects + count
+        peak = max(peak, worker_peak)
     sys.stdout.buffer.flush()
-    elapsed_seconds, cpu_seconds = time.perf_counter() - started, sum(os.times()[:4])
+    elapsed_seconds = time.perf_counter() - started
+    cpu_seconds = sum(os.times()[:4])
     parallel = args.jobs > 1 and len(parts_of(spec.people, spec.seed)) > 1
     stats = {
         "people": args.people,

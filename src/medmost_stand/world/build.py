@@ -30,7 +30,8 @@ from medmost_stand.world.visits import VisitScheduler
 
 MIN_PEOPLE = 10
 """The minimum population that allows one difference of each type to be planted."""
-MAX_SINGLE_PART_PEOPLE, MAX_PEOPLE = 10_000, 1_000_000
+MAX_SINGLE_PART_PEOPLE = 10_000
+MAX_PEOPLE = 1_000_000
 """The largest population that is generated as one part, and the largest supported population."""
 
 
@@ -41,7 +42,8 @@ class EntityBuilderFactory:
     """
 
     def __init__(self, seed: int, today: date) -> None:
-        self.seed, self.today = seed, today
+        self.seed = seed
+        self.today = today
 
     def make(self, name: str) -> EntityBuilder:
         """Return a new builder that is seeded for this name."""
@@ -160,7 +162,8 @@ def _build_entities(
     *,
     ambiguous: bool,
 ) -> dict[str, list[Entity]]:
-    count, seed = len(citizens), part.salt
+    count = len(citizens)
+    seed = part.salt
     builders = EntityBuilderFactory(seed, today)
     roles = assign_roles(builders.make("cast").rng, citizens)
     planted_traps = identities.plant(
@@ -265,7 +268,8 @@ def _choose_patients(rng: Random, roles: Roles, count: int) -> list[Citizen]:
 
     Most are patients, but there is at least one newcomer and one unlinked person.
     """
-    newcomers, unlinked = share(count, 0.03), share(count, 0.17)
+    newcomers = share(count, 0.03)
+    unlinked = share(count, 0.17)
     citizens = [rng.choice(roles.newcomers) for _ in range(newcomers)]
     citizens += [rng.choice(roles.unlinked) for _ in range(unlinked)]
     citizens += [rng.choice(roles.patients) for _ in range(count - newcomers - unlinked)]

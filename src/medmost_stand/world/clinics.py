@@ -150,7 +150,8 @@ def slots(rng: Random, doctor_schedule: DoctorSchedule, today: date) -> Iterator
     first = rng.choice((time(8), time(9, 30), time(12), time(14)))
     reception = rng.choice(places.RECEPTION_TYPES)
     for number in range(SLOTS_PER_SCHEDULE):
-        day, order = working[number % 4], number // 4
+        day = working[number % 4]
+        order = number // 4
         starts_at = datetime.combine(day, first, MOSCOW) + timedelta(minutes=doctor_schedule.minutes * order)
         yield {
             "schedule_id": doctor_schedule.schedule["schedule_id"],

@@ -23,7 +23,8 @@ def remove_most_faults(world: World) -> None:
         for collection, planted in world.planted[system].items():
             for mark in marks:
                 count = KEPT.get((system, collection, mark), 0)
-                removed, planted[mark] = set(planted[mark][count:]), planted[mark][:count]
+                removed = set(planted[mark][count:])
+                planted[mark] = planted[mark][:count]
                 collections[collection] = [seed for seed in collections[collection] if seed.id not in removed]
                 if mark == "conflict":
                     del world.planted["emias"][collection][mark][count:]

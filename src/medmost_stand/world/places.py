@@ -14,7 +14,8 @@ HOURS = (
     "Пн-Пт 08:00-19:00",
     "круглосуточно",
 )
-HEAD, BRANCH = "Городская поликлиника", "Филиал"
+HEAD = "Городская поликлиника"
+BRANCH = "Филиал"
 TYPES = ("Поликлиника взрослая", "Поликлиника детская", "Клинико-диагностический центр")
 SPECIALTIES = (
     # EMIAS code, name and appointment length in minutes. 200 is not a separate code, but the value that

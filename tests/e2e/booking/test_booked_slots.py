@@ -33,7 +33,8 @@ async def test_booked_slot_is_read_immediately(tmp_path: Path) -> None:
         for kind in ("organization", "schedule", "slot", "policy"):
             env.emias.put(kind, dict(env.context.mappings[kind].rule.sample.emias))
         await env.synchronize()
-        (slot,), (portal_slot,) = env.emias.refs("slot"), env.gosuslugi.refs("slot")
+        (slot,) = env.emias.refs("slot")
+        (portal_slot,) = env.gosuslugi.refs("slot")
         assert env.gosuslugi.doc("slot", portal_slot)["Состояние"] == "Свободно"
         visit = dict(env.context.mappings["visit"].rule.sample.gosuslugi)
         ref = env.gosuslugi.put("visit", visit)
@@ -65,7 +66,8 @@ async def test_slot_booked_by_clinic_is_read_immediately(tmp_path: Path, outcome
         for kind in ("organization", "schedule", "slot", "policy"):
             env.emias.put(kind, dict(env.context.mappings[kind].rule.sample.emias))
         await env.synchronize()
-        (slot,), (portal_slot,) = env.emias.refs("slot"), env.gosuslugi.refs("slot")
+        (slot,) = env.emias.refs("slot")
+        (portal_slot,) = env.gosuslugi.refs("slot")
         env.emias.edit("slot", slot, status="BUSY")
         visit = env.emias.put("visit", dict(env.context.mappings["visit"].rule.sample.emias))
         await reads_visits(env)

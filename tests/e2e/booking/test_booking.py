@@ -62,7 +62,8 @@ async def test_booking_and_cancellation_work_and_abandoned_booking_is_undone(tmp
 async def test_stock_client_books_and_cancels_from_the_wsdl(tmp_path: Path) -> None:
     def book_and_cancel(url: str, patient_data: dict[str, str]) -> list[str]:
         with zeep.Client(f"{url}/fer/ErWebService?wsdl") as client:
-            service, session = client.service, {"Session_ID": "zeep"}
+            service = client.service
+            session = {"Session_ID": "zeep"}
             assert service.GetPatientInfo(**session, Patient_Data=patient_data).Patient_Id
             clinics = [clinic.MO_OID for clinic in service.GetMOInfoExtended(**session).MO_List.MO]
             resources = service.GetMOResourceInfo(**session, MO_OID_List={"MO_OID": clinics}).MO_Resource_List
@@ -95,7 +96,8 @@ async def test_kill_during_booking_leaves_no_active_visit(tmp_path: Path) -> Non
             hub = Hub(service)
             await until(lambda: everything_read(service), "everything read", 60)
             await hub.call("GetPatientInfo", await patient(systems))
-            slot, before = (await hub.free_times())[0], set(await visits(systems))
+            slot = (await hub.free_times())[0]
+            before = set(await visits(systems))
             await systems.faults("emias", {"method": "POST", "path": "/api/v1/visits", "effect": "slow-drip"})
             calling = asyncio.create_task(hub.call("CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>"))
 

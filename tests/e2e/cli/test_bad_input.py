@@ -205,7 +205,8 @@ def corrupt_field(name: str, value: Any) -> Callable[[Body], Body]:
 @for_each_system
 async def test_invalid_records_do_not_block_page(env: Environment, system: str) -> None:
     """One page has valid records, a missing field, an unknown code and an impossible date."""
-    invalid, (_, valid) = [env.policy() for _ in INVALID_FIELDS[system]], env.policy()
+    invalid = [env.policy() for _ in INVALID_FIELDS[system]]
+    (_, valid) = env.policy()
     before = (await env.running.status())["kinds"]["policy"]["invalid"]
     counter = f'medmost_observations_total{{kind="policy",outcome="invalid",system="{system}"}}'
     initial_count = (await env.running.metrics()).get(counter, 0.0)
@@ -380,7 +381,8 @@ async def webhook_body(env: Environment, system: str, ref: str) -> bytes:
 @for_each_system
 async def test_webhook_with_bad_signature_or_timestamp_is_rejected(env: Environment, system: str) -> None:
     number, refs = env.policy()
-    sender, before = webhook_sender(env, system), await env.running.metrics()
+    sender = webhook_sender(env, system)
+    before = await env.running.metrics()
     blocked_value = await env.change(system, refs[system])
     message = await webhook_body(env, system, refs[system])
     assert await sender.send(message, id_="msg_forged", secret=b"guessed by somebody else") == 401
@@ -397,7 +399,8 @@ async def test_webhook_with_bad_signature_or_timestamp_is_rejected(env: Environm
 @for_each_system
 async def test_replayed_webhook_is_ignored(env: Environment, system: str) -> None:
     _, refs = env.policy()
-    sender, before = webhook_sender(env, system), await env.running.metrics()
+    sender = webhook_sender(env, system)
+    before = await env.running.metrics()
     expected = await env.change(system, refs[system])
     message = await webhook_body(env, system, refs[system])
     assert 200 <= await sender.send(message, id_=f"msg_{system}") < 300
@@ -420,7 +423,8 @@ async def test_replayed_webhook_is_ignored(env: Environment, system: str) -> Non
 
 @for_each_system
 async def test_signed_webhook_with_invalid_body_is_rejected(env: Environment, system: str) -> None:
-    sender, before = webhook_sender(env, system), await env.running.metrics()
+    sender = webhook_sender(env, system)
+    before = await env.running.metrics()
     invalid_bodies = (
         b"<html>",
         b"[]",

@@ -57,7 +57,8 @@ async def previous_release(directory: Path) -> AsyncIterator[PreviousRelease]:
     ports = [
         argument for name, url in urls.items() for argument in (f"--{name}-port", url.rpartition(":")[2])
     ]
-    console, config = f"http://127.0.0.1:{free_port()}", directory / "medmost"
+    console = f"http://127.0.0.1:{free_port()}"
+    config = directory / "medmost"
     with (directory / "stand.log").open("wb") as log:
         process = await asyncio.create_subprocess_exec(
             f"{PREVIOUS_BIN}/medmost-stand",

@@ -28,7 +28,8 @@ from support.console.users import auth_with_accounts, sign_in
 
 @asynccontextmanager
 async def signed_in_client(context: FakeBackend) -> AsyncIterator[aiohttp.ClientSession]:
-    stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
+    stop = asyncio.Event()
+    port = asyncio.get_running_loop().create_future()
     server_task = asyncio.create_task(
         serve(make_console(context.ports()), "127.0.0.1", 0, stop, bound=port.set_result)
     )
@@ -363,7 +364,8 @@ async def test_static_files_prevent_path_traversal(client: aiohttp.ClientSession
 
 
 async def test_server_stops_despite_keep_alive_connection(context: FakeBackend) -> None:
-    stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
+    stop = asyncio.Event()
+    port = asyncio.get_running_loop().create_future()
     server_task = asyncio.create_task(
         serve(make_console(context.ports()), "127.0.0.1", 0, stop, bound=port.set_result)
     )
@@ -374,7 +376,8 @@ async def test_server_stops_despite_keep_alive_connection(context: FakeBackend) 
 
 
 async def test_canceled_server_releases_port(context: FakeBackend) -> None:
-    stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
+    stop = asyncio.Event()
+    port = asyncio.get_running_loop().create_future()
     server_task = asyncio.create_task(
         serve(make_console(context.ports()), "127.0.0.1", 0, stop, bound=port.set_result)
     )

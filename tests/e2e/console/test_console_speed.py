@@ -18,7 +18,8 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from support.console.server import ConsoleEnv, console_env
 
-PAIRS, CONFLICTS = 20_000, 500
+PAIRS = 20_000
+CONFLICTS = 500
 MAX_INSTRUCTIONS = 2 * PAIRS
 """The limit for one page. A scan executes at least three SQLite instructions for each row."""
 INSTRUCTIONS_PER_CALL = 10
@@ -82,7 +83,8 @@ FIRST_ROW_QUERY = "SELECT 1 FROM former_patient LIMIT 1"
 
 def add_pairs(tx: Transaction, env: ConsoleEnv, pair_count: int, conflict_count: int) -> None:
     """Insert `pair_count` policy pairs, of which the first `conflict_count` have an open conflict."""
-    context, cipher = env.backend.context, env.backend.context.cipher
+    context = env.backend.context
+    cipher = env.backend.context.cipher
     rows = []
     for id_ in range(1, pair_count + 1):
         fields = {

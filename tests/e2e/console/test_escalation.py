@@ -63,7 +63,8 @@ async def stop_emias(systems: Systems, service: MedmostService) -> None:
 
 @pytest.mark.timeout(300)
 async def test_outage_escalates_to_second_contact(tmp_path: Path) -> None:
-    duty, senior = MailHandler(), MailHandler()
+    duty = MailHandler()
+    senior = MailHandler()
     with mail_server(duty) as duty_port, mail_server(senior) as senior_port:
         async with simulator_process(tmp_path, people=10, seed=4, apart=True, kinds=["policy"]) as systems:
             settings = systems.folder / "medmost.toml"
@@ -86,7 +87,8 @@ async def test_outage_escalates_to_second_contact(tmp_path: Path) -> None:
                 await wait_for_mail(duty, 3, "the all-clear")
                 await wait_for_mail(senior, 3, "the all-clear of the second contact")
                 assert await run_operation(systems, "notices.list") == []
-    outage_subject, recovery_subject = "medmost: ЕМИАС: нет связи", "medmost: ЕМИАС: связь восстановлена"
+    outage_subject = "medmost: ЕМИАС: нет связи"
+    recovery_subject = "medmost: ЕМИАС: связь восстановлена"
     assert (
         subjects(duty)
         == subjects(senior)

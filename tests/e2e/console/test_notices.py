@@ -40,7 +40,8 @@ class NotifierHarness:
 
     def __init__(self, contacts: ContactSettings = DUTY, **settings: Any) -> None:
         self.failed_attempts = 0
-        self.contacts, self.settings = contacts, settings
+        self.contacts = contacts
+        self.settings = settings
         self.now = START
         self.stored: bytes | None = None
         self.saves = 0

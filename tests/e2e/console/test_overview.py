@@ -87,7 +87,8 @@ async def test_safety_stop_and_pause_have_different_banners(env: ConsoleEnv) -> 
 async def test_overview_has_three_figures_and_systems_has_the_queue(env: ConsoleEnv) -> None:
     await start_outage(env, 3)
     async with env.browser("viewer") as client:
-        overview, systems = await fetch_page(client, "/?lang=en"), await fetch_page(client, "/systems")
+        overview = await fetch_page(client, "/?lang=en")
+        systems = await fetch_page(client, "/systems")
     _, outdated, review = texts(overview, r'data-figure="\w+">(.*?)</div>')
     in_sync, waiting, oldest = texts(systems, r'data-figure="\w+">(.*?)</div>')
     assert (in_sync, waiting) == ("In sync 25.0 % 1 of 4 records", "Waiting 3 of which failed: 0")

@@ -26,7 +26,8 @@ from support.memory.patients import document, result
 
 PATIENTS = 1000 if os.environ.get("MEDMOST_FULL") else 6
 RESULTS_PER_PATIENT = 50
-MAX_STATEMENTS, MAX_DECRYPTIONS = 70, 250
+MAX_STATEMENTS = 70
+MAX_DECRYPTIONS = 250
 """The limits for a page of 50 records, each of which has several encrypted columns."""
 
 
@@ -37,7 +38,8 @@ def policy_of(number: int, **changes: Any) -> dict[str, Any]:
 
 
 async def receive(env: ConsoleEnv, kind: str, docs: list[dict[str, Any]], refs: list[str]) -> None:
-    emias, context = env.backend.emias, env.backend.context
+    emias = env.backend.emias
+    context = env.backend.context
     for start in range(0, len(docs), 500):
         records = [
             context.map_observation(await emias.read(kind, emias.put(kind, docs[index], refs[index])))
@@ -71,7 +73,8 @@ async def add_patients(env: ConsoleEnv, indexes: range) -> None:
 async def test_page_costs_do_not_grow_with_the_held_records(
     tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, backend: str
 ) -> None:
-    calls, database = Counter[str](), None
+    calls = Counter[str]()
+    database = None
     if backend == "postgresql":
         database = await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open()
 

@@ -79,7 +79,8 @@ async def test_page_size_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPa
                 lambda tx, table=table, overrides=overrides: copy_rows(tx, table, overrides)
             )
         pages, _ = user_routes(env.console)
-        remaining, oversized = dict(pages), {}
+        remaining = dict(pages)
+        oversized = {}
         for role in (Role.SENIOR, Role.ADMIN, Role.LINK_OFFICER, Role.AUDITOR, Role.DOCTOR):
             async with env.browser(role.value) as client:
                 routes = [route for route, permission in remaining.items() if permission in RIGHTS[role]]

@@ -79,7 +79,8 @@ async def test_review_export_names_the_record_field_reason_and_clinic(tmp_path: 
 
 async def test_history_names_the_system_and_fields_of_a_webhook(tmp_path: Path) -> None:
     async with console_env(tmp_path) as env:
-        emias, context = env.backend.emias, env.backend.context
+        emias = env.backend.emias
+        context = env.backend.context
         ref = emias.put("policy", policy(1))
         await env.backend.synchronize()
         emias.put("policy", policy(1) | {"lastName": "Стрижова"}, ref)
@@ -126,7 +127,8 @@ async def test_security_officer_follows_an_incident_to_its_record_and_report(tmp
 
 async def test_letter_has_every_error_of_one_clinic_and_no_personal_values(tmp_path: Path) -> None:
     async with console_env(tmp_path) as env, env.browser("operator") as client:
-        clinic, oid = Clinic(env.backend, ManualClock()), "1.2.643.5.1.13.13.12.2.77.1"
+        clinic = Clinic(env.backend, ManualClock())
+        oid = "1.2.643.5.1.13.13.12.2.77.1"
         await clinic.register(FIRST, ANNA)
         await clinic.link(FIRST)
         for ref, fields in {

@@ -43,7 +43,8 @@ def state_counts(result: CommandResult) -> dict[str, dict[str, int]]:
 
 
 async def test_recorded_session_is_replayed_without_systems(tmp_path: Path) -> None:
-    mask, tapes = Mask(b"one key for both systems"), {name: tmp_path / f"{name}.tape" for name in SYSTEMS}
+    mask = Mask(b"one key for both systems")
+    tapes = {name: tmp_path / f"{name}.tape" for name in SYSTEMS}
     async with (
         simulator_process(tmp_path, people=14, seed=3) as systems,
         contextlib.AsyncExitStack() as recording,

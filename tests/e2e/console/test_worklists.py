@@ -70,7 +70,8 @@ async def test_list_is_filtered_by_field_clinic_and_age(
 async def test_pagination_returns_each_row_once_in_every_order(env: ConsoleEnv) -> None:
     all_ids = await conflict_ids(env)
     for order in ("oldest", "newest", "field"):
-        rows, after = [], None
+        rows = []
+        after = None
         while True:
             _, page = await env.operate("conflicts.page", order=order, limit=2, after=after)
             rows += [(row["field"], row["id"]) for row in page["rows"]]

@@ -36,7 +36,8 @@ async def list_documents(systems: Systems, state: str) -> list[dict[str, Any]]:
 
 async def sign(systems: Systems, directory: Path, document: dict[str, Any]) -> None:
     """Sign the document as the doctor named in it."""
-    file, signature = directory / "document.xml", directory / "document.sig"
+    file = directory / "document.xml"
+    signature = directory / "document.sig"
     assert (await command(systems, "documents", "show", str(document["id"]), "--file", str(file))).code == 0
     snils = (
         file.read_text().partition("<legalAuthenticator>")[2].partition('1.2.643.100.3" extension="')[2][:14]

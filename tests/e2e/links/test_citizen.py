@@ -105,7 +105,8 @@ async def test_parent_links_the_childs_policy(deployment: Deployment) -> None:
 
 
 async def test_citizen_links_policy_and_records_synchronize(deployment: Deployment) -> None:
-    citizen, number = deployment.citizen(), ""
+    citizen = deployment.citizen()
+    number = ""
     number = citizen["policy_number"]
     async with deployment.browser() as browser:
         start = await browser.get("/link")
@@ -211,11 +212,10 @@ async def test_forged_forms_and_anonymous_requests_are_rejected(deployment: Depl
 
 async def test_citizen_cannot_access_another_citizens_policy(deployment: Deployment) -> None:
     """Request every personal route as another citizen, with the same parameters."""
-    citizen, neighbour = deployment.citizen(), deployment.citizen()
-    number, routes = (
-        citizen["policy_number"],
-        [line for line in lines("one's own") if "/link/" in line["route"]],
-    )
+    citizen = deployment.citizen()
+    neighbour = deployment.citizen()
+    number = citizen["policy_number"]
+    routes = [line for line in lines("one's own") if "/link/" in line["route"]]
     assert len(routes) == 10
     async with deployment.browser() as owner_browser, deployment.browser() as other:
         await owner_browser.sign_in(citizen)

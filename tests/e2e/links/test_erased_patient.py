@@ -49,8 +49,11 @@ class DataLocations:
 
     def __init__(self, folder: Path, brokers: Mapping[str, Path]) -> None:
         """Set the locations. `brokers` maps each broker to its data directory."""
-        self.settings, self.temporary = folder / "medmost", folder / "temporary"
-        self.copies, self.log, self.brokers = folder / "copies", folder / "medmost.log", brokers
+        self.settings = folder / "medmost"
+        self.temporary = folder / "temporary"
+        self.copies = folder / "copies"
+        self.log = folder / "medmost.log"
+        self.brokers = brokers
         self._search = cache(traces)  # most files do not change between searches
 
     def traces(self, person: Canary, key_file: Path | None = None) -> dict[str, list[str]]:
@@ -106,11 +109,9 @@ async def test_erased_patient_leaves_no_traces(tmp_path: Path) -> None:
     """Use RabbitMQ until medmost is killed, and Kafka afterward."""
     urls = {name: broker(name) for name in ("rabbitmq", "kafka")}
     homes = {name: Path(entry_of(name)["home"]) for name in urls}
-    locations, old_keys, certificate = (
-        DataLocations(tmp_path, homes),
-        tmp_path / "former.people",
-        tmp_path / "act.html",
-    )
+    locations = DataLocations(tmp_path, homes)
+    old_keys = tmp_path / "former.people"
+    certificate = tmp_path / "act.html"
     for directory in (locations.temporary, locations.copies):
         directory.mkdir()
     prefix = f"erased-{token_hex(4)}"

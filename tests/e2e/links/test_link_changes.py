@@ -25,7 +25,9 @@ from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from support.memory.app import MemoryEnv, mappings, memory_env
 from support.memory.citizen import citizen_pages
 
-NUMBER, CORRECTED, OLD = "7756410834123459", "7748410896000058", "7752410895000045"
+NUMBER = "7756410834123459"
+CORRECTED = "7748410896000058"
+OLD = "7752410895000045"
 ANNA: dict[str, Any] = {
     "last_name": "Воробьёва",
     "first_name": "Алёна",
@@ -122,7 +124,8 @@ async def test_renewed_consent_delivers_missed_records(tmp_path: Path) -> None:
 
 async def test_second_account_takes_over_without_new_writes(tmp_path: Path) -> None:
     async with make_scenario(tmp_path, NUMBER) as anna:
-        first, second = anna.sign_in(NUMBER), anna.sign_in(NUMBER, oid="1000000002")
+        first = anna.sign_in(NUMBER)
+        second = anna.sign_in(NUMBER, oid="1000000002")
         await anna.give_consent(first)
         assert await anna.gets_analysis("d-1")
         written = len(anna.env.gosuslugi.written())

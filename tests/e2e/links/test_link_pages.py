@@ -34,10 +34,12 @@ async def test_api_returns_all_links_or_one_page(tmp_path: Path, monkeypatch: py
     async with console_env(tmp_path) as env, env.browser("link-officer") as client:
         assert (await client.request("GET", "/api/v1/links"))[1] == []
         await _link_many(env)
-        rows, after = [], 0
+        rows = []
+        after = 0
         while page := (await client.request("GET", f"/api/v1/links?after={after}"))[1]:
             assert len(page) <= 50
-            rows, after = rows + page, page[-1]["id"]
+            rows = rows + page
+            after = page[-1]["id"]
         assert len({row["id"] for row in rows}) == COUNT
         assert (await client.request("GET", "/api/v1/links?limit=7"))[1] == rows[:7]
         assert (await client.request("GET", "/api/v1/links?after=5&limit=7"))[1] == rows[5:12]
@@ -52,7 +54,8 @@ async def test_api_returns_all_links_or_one_page(tmp_path: Path, monkeypatch: py
 async def test_console_paginates_links(tmp_path: Path) -> None:
     async with console_env(tmp_path) as env, env.browser("link-officer") as client:
         await _link_many(env)
-        inserted, address = 0, "/links"
+        inserted = 0
+        address = "/links"
         for size in (50, 50, 20):
             text = (await client.request("GET", address))[1].decode()
             assert text.count("data-link=") == size
@@ -95,10 +98,8 @@ async def test_a_temporary_certificate_is_linked(tmp_path: Path, method: str) ->
         else:
             _, result = await env.operate("link.import", rows=[row | {"consent": {"text": "на бумаге"}}])
             assert result["refused"] == []
-        ((link,), pairs) = (
-            (await env.operate("link.list"))[1],
-            (await env.operate("pairs.find", policy_number=TEMPORARY))[1],
-        )
+        (link,) = (await env.operate("link.list"))[1]
+        pairs = (await env.operate("pairs.find", policy_number=TEMPORARY))[1]
         assert link["policy_number"] == "*****5678"
         assert [pair["kind"] for pair in pairs] == ["policy"]
 

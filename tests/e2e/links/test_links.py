@@ -106,12 +106,11 @@ def stored_pairs(systems: Systems, policy_number: str | None = None) -> list[pai
     cipher = cipher_of(config)
     with closing(sqlite3.connect(f"file:{config.state.path}?mode=ro", uri=True)) as state:
         if policy_number is None:
-            query, args = "SELECT id FROM pair WHERE state = 'no_consent'", ()
+            query = "SELECT id FROM pair WHERE state = 'no_consent'"
+            args = ()
         else:
-            query, args = (
-                "SELECT id FROM pair WHERE patient_index = ?",
-                (cipher.blind("patient", policy_number),),
-            )
+            query = "SELECT id FROM pair WHERE patient_index = ?"
+            args = (cipher.blind("patient", policy_number),)
         ids = [row[0] for row in state.execute(query, args)]
         pair_rows = pairs.by_ids(state, cipher, ids).values()
     return [row for row in pair_rows if row.pair.kind in PERSONAL]
@@ -164,7 +163,8 @@ async def test_unlinked_bodies_are_never_stored(linking: Linking) -> None:
 
 @pytest.mark.smoke
 async def test_backlog_is_delivered_after_the_link(linking: Linking) -> None:
-    systems, citizen = linking.systems, linking.citizen()
+    systems = linking.systems
+    citizen = linking.citizen()
     number = citizen["policy_number"]
     document = await linking.unread(number)
     assert document not in await results_at_gosuslugi(systems, number)
@@ -179,7 +179,9 @@ async def test_backlog_is_delivered_after_the_link(linking: Linking) -> None:
 
 
 async def test_duplicate_policy_or_account_is_rejected(linking: Linking) -> None:
-    systems, holder, other = linking.systems, linking.citizen(), linking.citizen()
+    systems = linking.systems
+    holder = linking.citizen()
+    other = linking.citizen()
     await linking.link(holder)
     arguments = (
         "--oid",
@@ -220,7 +222,8 @@ async def test_list_masks_numbers_by_default(linking: Linking) -> None:
 
 
 async def test_import_links_valid_rows_and_reports_rejected_rows(linking: Linking) -> None:
-    systems, file = linking.systems, linking.systems.folder.parent / "many.csv"
+    systems = linking.systems
+    file = linking.systems.folder.parent / "many.csv"
     selected = [linking.citizen() for _ in range(3)]
     with file.open("w", newline="", encoding="utf-8-sig") as lines:
         writer = csv.writer(lines)
@@ -261,7 +264,8 @@ async def test_import_links_valid_rows_and_reports_rejected_rows(linking: Linkin
 
 async def test_policy_unknown_to_emias_is_not_linked(linking: Linking) -> None:
     """Check rows with and without a birth date. A rejected row must not block the other rows."""
-    systems, citizen = linking.systems, linking.citizen()
+    systems = linking.systems
+    citizen = linking.citizen()
     consent = {"text": "на бумаге"}
     unknown = {"policy_number": "7799999999999990", "consent": consent}
     rows = [
@@ -286,7 +290,8 @@ async def test_policy_unknown_to_emias_is_not_linked(linking: Linking) -> None:
 
 
 async def test_link_requires_consent(linking: Linking) -> None:
-    systems, citizen = linking.systems, linking.citizen()
+    systems = linking.systems
+    citizen = linking.citizen()
     names = {"oid": citizen["oid"], "policy_number": citizen["policy_number"]}
     for consent in (
         {},
@@ -308,8 +313,10 @@ async def test_link_requires_consent(linking: Linking) -> None:
 
 
 async def test_revocation_stops_queued_deliveries(linking: Linking) -> None:
-    systems, citizen = linking.systems, linking.citizen()
-    number, oid = citizen["policy_number"], (await find_record(systems, "emias", "schedules") or {})["lpuOid"]
+    systems = linking.systems
+    citizen = linking.citizen()
+    number = citizen["policy_number"]
+    oid = (await find_record(systems, "emias", "schedules") or {})["lpuOid"]
     link = await linking.link(citizen)
     await linking.running.wait_until_idle()
     await systems.faults(
@@ -361,7 +368,8 @@ async def test_revoking_unknown_link_reports_error(linking: Linking) -> None:
 
 
 async def test_import_can_be_repeated_during_emias_outage(linking: Linking) -> None:
-    systems, citizen = linking.systems, linking.citizen()
+    systems = linking.systems
+    citizen = linking.citizen()
     policies = (await systems.export("emias", "policies")).values()
     born = next(
         record["birthDate"] for record in policies if record["policyNumber"] == citizen["policy_number"]
@@ -378,7 +386,8 @@ async def test_import_can_be_repeated_during_emias_outage(linking: Linking) -> N
 
 
 async def test_backlog_is_delivered_after_outage(linking: Linking) -> None:
-    systems, citizen = linking.systems, linking.citizen()
+    systems = linking.systems
+    citizen = linking.citizen()
     number = citizen["policy_number"]
     document = await linking.unread(number)
     await systems.faults("emias", {"effect": "status", "code": 503, "path": "/api/v1/*"})

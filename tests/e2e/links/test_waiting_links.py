@@ -8,7 +8,8 @@ from typing import Any
 from medmost.features.links.bulk_import_service import link_waiting
 from support.console.server import ConsoleEnv, console_env
 
-KNOWN, UNKNOWN = "7756410834123459", "7756410834123467"
+KNOWN = "7756410834123459"
+UNKNOWN = "7756410834123467"
 
 
 def row(number: int, policy: str = KNOWN, born: str = "08.11.1979") -> dict[str, Any]:
@@ -84,7 +85,8 @@ async def test_revoked_consent_stops_waiting(tmp_path: Path) -> None:
         await create_policy(env)
         env.backend.emias.start_outage()
         await env.operate("link.import", rows=[row(1)], wait=True)
-        ((link,), _) = (await env.operate("link.list"))[1], None
+        (link,) = (await env.operate("link.list"))[1]
+        _ = None
         await env.operate("link.revoke", id=link["id"])
         env.backend.emias.end_outage()
         assert await link_waiting(env.app) == 0

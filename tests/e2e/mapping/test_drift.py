@@ -278,7 +278,8 @@ async def test_patched_name_requires_no_reread(tmp_path: Path) -> None:
         refs = await create_policies(env)
         reshape(env, rename_field("policyNumber", "omsNumber"), refs[:6])
         await env.synchronize()
-        overlay, systems = await write_patch(env, tmp_path), env.systems
+        overlay = await write_patch(env, tmp_path)
+        systems = env.systems
     async with policy_env(tmp_path, overlay=overlay, systems=systems) as env:
         await check_mapping_versions(env.context, env.database)
         await env.database.write(lambda tx: approve(tx, env.context, ["policy"], "ivanov"))
@@ -299,7 +300,8 @@ async def test_patch_restores_synchronization(tmp_path: Path, name: str) -> None
         fields = {**POLICY, "policy_number": "7756410834199999", "snils": None}
         env.gosuslugi.put("policy", env.context.mappings["policy"].write(Side.GOSUSLUGI, fields, None))
         await env.synchronize()
-        overlay, systems = await write_patch(env, tmp_path), env.systems
+        overlay = await write_patch(env, tmp_path)
+        systems = env.systems
     async with policy_env(tmp_path, overlay=overlay, systems=systems) as env:
         assert await check_mapping_versions(env.context, env.database) == ["policy"]
         assert await held_fields(env) == []

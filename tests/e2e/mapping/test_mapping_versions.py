@@ -196,7 +196,8 @@ async def test_more_permissive_mapping_needs_no_approval(tmp_path: Path, overlay
         env.emias.put("policy", mapping.write(Side.EMIAS, fields, None))
         await env.synchronize()
         assert await env.states("policy") == {"level": 3, "invalid": 1}
-        systems, sent = env.systems, len(env.gosuslugi.written())
+        systems = env.systems
+        sent = len(env.gosuslugi.written())
     async with memory_env(tmp_path, systems=systems) as env:
         assert await check_mapping_versions(env.context, env.database) == []
         assert await env.database.read(safety_stops.active) == []
@@ -207,7 +208,9 @@ async def test_more_permissive_mapping_needs_no_approval(tmp_path: Path, overlay
 
 
 RENAMED = "extends: policy\nfields:\n  - name: phone\n    emias: {at: phoneNumber}\n"
-OLD, EMIAS_PHONE, GOSUSLUGI_PHONE = "+79160000000", "+79161112233", "+79164445566"
+OLD = "+79160000000"
+EMIAS_PHONE = "+79161112233"
+GOSUSLUGI_PHONE = "+79164445566"
 
 
 async def test_edits_made_during_a_hold_survive_the_new_name(tmp_path: Path, overlay: Path) -> None:

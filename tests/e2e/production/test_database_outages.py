@@ -68,7 +68,8 @@ async def test_workers_survive_a_restart_and_a_long_outage(
 
         async with simulator_process(tmp_path, people=10, seed=41) as systems:
             systems.environ["MEDMOST_STATE__URL"] = server["url"]
-            load, workers = Load(systems, await link_and_migrate(systems)), two_workers(systems)
+            load = Load(systems, await link_and_migrate(systems))
+            workers = two_workers(systems)
             async with running(*workers):
                 async with load.applied():
                     await load.is_delivered()
@@ -98,7 +99,8 @@ async def test_workers_follow_a_failover(tmp_path: Path) -> None:
     with cluster() as servers:
         async with simulator_process(tmp_path, people=10, seed=42) as systems:
             systems.environ["MEDMOST_STATE__URL"] = servers.url
-            load, workers = Load(systems, await link_and_migrate(systems)), two_workers(systems)
+            load = Load(systems, await link_and_migrate(systems))
+            workers = two_workers(systems)
             async with running(*workers):
                 async with load.applied():
                     await asyncio.to_thread(servers.stop_replication)

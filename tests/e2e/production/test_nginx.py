@@ -31,7 +31,8 @@ from support.e2e.production import TIMEOUT_SECONDS, own_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 PASSWORD = "Stand-pult-1"
-FEDERAL, OUTSIDER = "127.0.0.1", "127.0.0.2"
+FEDERAL = "127.0.0.1"
+OUTSIDER = "127.0.0.2"
 """Client addresses. nginx treats both as public, and only the first is allowed to call the SOAP endpoints."""
 SOAP_PATHS = ("/remd", "/fer/ErWebService")
 
@@ -64,7 +65,8 @@ async def test_every_kind_of_client_works_through_nginx(tmp_path: Path, nginx: d
     async with simulator_process(
         tmp_path, people=30, arguments=flags, variables={"SSL_CERT_FILE": nginx["ca"]}
     ) as systems:
-        systems.console, systems.environ = f"http://127.0.0.1:{nginx['upstream']}", settings
+        systems.console = f"http://127.0.0.1:{nginx['upstream']}"
+        systems.environ = settings
         results = (await systems.export("emias", "results")).values()
         citizens = [person for person in await systems.citizens() if person["trusted"]]
         numbers = {person["policy_number"] for person in citizens}
@@ -118,7 +120,8 @@ async def staff_sign_in_and_receive_events(nginx: dict[str, Any], systems: Syste
             (nginx["url"], "expired", 403),
             ("https://other.example", token, 403),
         ):
-            form, headers = {"act": "resume", "_csrf": submitted}, {"Origin": origin}
+            form = {"act": "resume", "_csrf": submitted}
+            headers = {"Origin": origin}
             assert await status(staff, "POST", "/systems/emias/pause", data=form, headers=headers) == expected
         async with staff.get("/events") as stream, asyncio.timeout(60):
             assert stream.content_type == "text/event-stream"

@@ -274,7 +274,8 @@ async def test_no_false_positives_under_load(tmp_path: Path):
         await env.link(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
         env.emias.put("organization", {"oid": CLINIC, "nameFull": "Клиника", "lpuShortName": "К"})
         await env.synchronize(6)
-        stop, rng = asyncio.Event(), random.Random(5)
+        stop = asyncio.Event()
+        rng = random.Random(5)
         engine_task = asyncio.create_task(env.engine.run(stop))
         activity_task = asyncio.create_task(_simulate_activity(env, stop, rng))
         reports = [await run_audit(env, *ACTIVE_KINDS, pauses=(0.0, 0.5, 1.5)) for _ in range(2)]

@@ -205,7 +205,8 @@ async def test_clerk_reviews_only_own_organization(team: Clerks) -> None:
     await team.read()
     await team.expire_grace_period()
     (comparison,) = await team.comparisons()
-    context, database = team.env.context, team.env.database
+    context = team.env.context
+    database = team.env.database
     with pytest.raises(Fatal, match="MM-ENTRY-NONE"):
         await database.write(
             lambda tx: review.record_verdict(

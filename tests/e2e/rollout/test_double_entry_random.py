@@ -26,7 +26,8 @@ class DataEntryDay:
     """
 
     def __init__(self, people: Clerks, seed: int) -> None:
-        self.clerks, self.rng = people, random.Random(seed)
+        self.clerks = people
+        self.rng = random.Random(seed)
         self.matching: list[dict[Side, str]] = []
         self.planted: dict[str, set[str]] = {}
         self.number = 0

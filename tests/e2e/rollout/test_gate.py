@@ -87,7 +87,8 @@ async def test_thresholds_are_journaled_before_trial_starts(tmp_path: Path) -> N
 
 async def test_promotion_requires_second_user(tmp_path: Path) -> None:
     async with clerks(tmp_path, TWO_APPROVERS) as team:
-        env, settings = team.env, team.settings
+        env = team.env
+        settings = team.settings
 
         async def approve(actor: str) -> Any:
             return await env.database.write(
@@ -187,7 +188,8 @@ async def test_only_rollout_percentage_is_written(tmp_path: Path) -> None:
             team.enter(Side.EMIAS, "policy", policy_number=f"77564108341{number:05}", snils=None)
         await team.env.synchronize()
         written = len(team.env.gosuslugi.refs("policy")) - REQUIRED_MATCHES
-        context, numbers = team.env.context, [f"77564108341{number:05}" for number in range(300, 400)]
+        context = team.env.context
+        numbers = [f"77564108341{number:05}" for number in range(300, 400)]
         results = [
             await team.env.database.read(partial(needed, context=context, policy_number=policy_number))
             for policy_number in numbers

@@ -206,7 +206,8 @@ async def run_in_terminal(directory: Path, replies: dict[str, str]) -> tuple[str
 
     Each prompt gets the matching value from `replies`, or an empty line if there is none.
     """
-    replies, output = dict(replies), ""
+    replies = dict(replies)
+    output = ""
     leader, follower = pty.openpty()
     attributes = termios.tcgetattr(follower)
     attributes[3] &= ~termios.ECHO  # disable echo to capture only the program's output

@@ -48,7 +48,8 @@ def api_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
         await env.create_conflicts(6)
         await env.operate("bulk.propose", act="conflicts.resolve", take="emias", reason="Рыбова")
         _, page = await env.operate("conflicts.page")
-        ids, pairs = [row["id"] for row in page["rows"]], [row["pair"] for row in page["rows"]]
+        ids = [row["id"] for row in page["rows"]]
+        pairs = [row["pair"] for row in page["rows"]]
         return ApiServer(
             env.url, {"id_": ids, "pair": pairs, "kind": ["policy", "visit"], "name": ["viewer"]}
         )
@@ -71,7 +72,8 @@ def api_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
 def test_api_conforms_to_openapi_schema(
     api_server: ApiServer, roles: tuple[Role, ...], mode: GenerationMode
 ) -> None:
-    bodies, case_numbers = {role: list[str]() for role in roles}, itertools.count()
+    bodies = {role: list[str]() for role in roles}
+    case_numbers = itertools.count()
 
     def call(case: Any) -> Any:
         number = next(case_numbers)

@@ -76,10 +76,8 @@ async def test_lockout_does_not_affect_other_addresses(tmp_path: Path) -> None:
     async with opened(tmp_path, secure=True) as env, env.browser() as client:
 
         async def attempt(address: str, password: str) -> int:
-            form, headers = (
-                {"name": "operator", "password": password},
-                {"X-Forwarded-For": f"10.0.0.7, {address}"},
-            )
+            form = {"name": "operator", "password": password}
+            headers = {"X-Forwarded-For": f"10.0.0.7, {address}"}
             async with client.post("/sign-in", data=form, headers=headers, allow_redirects=False) as response:
                 return response.status
 

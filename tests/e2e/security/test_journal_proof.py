@@ -43,11 +43,9 @@ def journal_finding(result: CommandResult) -> dict[str, Any]:
 async def test_third_party_can_verify_exported_journal(tmp_path: Path) -> None:
     auditor_dir = tmp_path / "elsewhere"  # simulates a machine without configuration or database
     auditor_dir.mkdir()
-    file, key, checkpoint_file = (
-        auditor_dir / "journal.txt",
-        auditor_dir / "key.pem",
-        tmp_path / "outside.txt",
-    )
+    file = auditor_dir / "journal.txt"
+    key = auditor_dir / "key.pem"
+    checkpoint_file = tmp_path / "outside.txt"
     with time_stamps(tmp_path / "stamps") as service:
         environ = journal_environ(tmp_path, service)
         async with simulator_process(tmp_path, people=10, kinds=["policy"]) as systems:
@@ -99,7 +97,9 @@ async def test_third_party_can_verify_exported_journal(tmp_path: Path) -> None:
 
 
 async def test_checkpoint_failure_and_digest_are_emailed(tmp_path: Path) -> None:
-    inbox, environ, file = MailHandler(), journal_environ(tmp_path), tmp_path / "journal.txt"
+    inbox = MailHandler()
+    environ = journal_environ(tmp_path)
+    file = tmp_path / "journal.txt"
     (tmp_path / "outside.txt").unlink()
     with mail_server(inbox) as port:
         contacts = [
@@ -135,7 +135,8 @@ async def test_incident_stays_open_until_checkpoint_is_fully_published(
     private_key = Ed25519PrivateKey.generate().private_bytes(
         Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()
     )
-    checkpoint_file, events = tmp_path / "outside.txt", list[str]()
+    checkpoint_file = tmp_path / "outside.txt"
+    events = list[str]()
     with time_stamps(tmp_path / "stamps") as service:
         settings = JournalSettings(
             key=private_key.decode(), file=str(checkpoint_file), stamps=service.url, every=1.0
@@ -146,7 +147,8 @@ async def test_incident_stays_open_until_checkpoint_is_fully_published(
                 events.append(f"{event.kind} {event.code}")
 
             env.app.notifier.event = record_event  # type: ignore[method-assign]
-            service.failing, stop = True, asyncio.Event()
+            service.failing = True
+            stop = asyncio.Event()
             task = asyncio.create_task(
                 run_job(env.app, Job(anchoring.CheckpointService(env.app).step, every=0.05), stop)
             )

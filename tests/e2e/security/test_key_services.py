@@ -174,7 +174,8 @@ async def test_journal_checkpoints_are_signed_with_external_keys(
         "    made.generate_keypair(label='journal', store=True)"
     )
     subprocess.run([sys.executable, "-c", script, str(SOFTHSM)], check=True, capture_output=True, timeout=60)
-    file, public_key = tmp_path / "journal.txt", tmp_path / "key.pem"
+    file = tmp_path / "journal.txt"
+    public_key = tmp_path / "key.pem"
     for number, reference in enumerate(
         (
             vault_reference(systems.folder, signing_vault, "journal-ed25519"),

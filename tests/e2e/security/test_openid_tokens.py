@@ -43,8 +43,10 @@ class FakeProvider:
             "exp": NOW + 60,
             "nonce": "n",
         }
-        self.header, self.key = {"alg": "RS256", "kid": "one"}, PROVIDER_KEY
-        self.published_keys, self.extra_metadata = [PROVIDER_KEY], dict[str, Any]()
+        self.header = {"alg": "RS256", "kid": "one"}
+        self.key = PROVIDER_KEY
+        self.published_keys = [PROVIDER_KEY]
+        self.extra_metadata = dict[str, Any]()
         self.rejection: tuple[int, str] | None = None
 
     async def discovery(self, _: web.Request) -> web.Response:
@@ -74,7 +76,8 @@ class FakeProvider:
 @pytest.fixture
 async def fake_provider() -> AsyncIterator[FakeProvider]:
     port = free_port()
-    fake, app = FakeProvider(f"http://127.0.0.1:{port}"), web.Application()
+    fake = FakeProvider(f"http://127.0.0.1:{port}")
+    app = web.Application()
     app.router.add_get("/.well-known/openid-configuration", fake.discovery)
     app.router.add_get("/jwks_uri", fake.keys)
     app.router.add_post("/token_endpoint", fake.token)

@@ -40,7 +40,8 @@ ROUTE_VARIANTS = {
 """Routes that require a different right for each value of `what`."""
 SIGN_OUT_ROUTES = ("/sign-out", "/api/v1/session")
 MISSING_PAIR_ID = 1_000_000
-OWN_ORG, OTHER_ORG = "1.2.643.5.1.13.13.12.2.77.1", "1.2.643.5.1.13.13.12.2.77.2"
+OWN_ORG = "1.2.643.5.1.13.13.12.2.77.1"
+OTHER_ORG = "1.2.643.5.1.13.13.12.2.77.2"
 
 
 class SoapBackend(BusyBackend):
@@ -77,7 +78,9 @@ async def test_role_access_matches_matrix(tmp_path: Path, role: str) -> None:
     async with opened(tmp_path, context=SoapBackend()) as console, console.browser() as client:
         headers: dict[str, str] = {}
         for line in sorted(TABLE, key=lambda line: line["route"] in SIGN_OUT_ROUTES):
-            method, path, allowed = line["method"], address(line["route"]), line[role] == "yes"
+            method = line["method"]
+            path = address(line["route"])
+            allowed = line[role] == "yes"
             body = {} if method != "GET" else None
             if role != "stranger" and (not headers or line["route"] in SIGN_OUT_ROUTES):
                 assert await sign_in(client, role) == 303
@@ -151,7 +154,8 @@ async def test_clerk_accesses_only_own_organization(env: ConsoleEnv) -> None:
     ids = await env.backend.database.write(add_comparisons)
     async with env.browser("clerk") as client:
         for line in sorted(lines("own organization's"), key=lambda line: "{id_:int}" in line["route"]):
-            method, route = line["method"], line["route"]
+            method = line["method"]
+            route = line["route"]
             if "{id_:int}" in route:
                 assert (await send_request(client, method, address(route, ids[OTHER_ORG]), verdict="emias"))[
                     0
@@ -183,10 +187,8 @@ async def test_user_cannot_approve_own_proposal(env: ConsoleEnv, line: dict[str,
             )
             number = proposal["id"]
         else:
-            number, stage_proposal = (
-                0,
-                Proposal(kind="policy", stage="shadow", proposed_by=proposer, proposed_at=1.0),
-            )
+            number = 0
+            stage_proposal = Proposal(kind="policy", stage="shadow", proposed_by=proposer, proposed_at=1.0)
             await env.backend.database.write(
                 lambda tx, stage_proposal=stage_proposal: trials.propose(tx, stage_proposal)
             )

@@ -29,7 +29,8 @@ class Authenticator:
     """A TOTP authenticator app. Call `advance` to move on to a new code."""
 
     def __init__(self, env: ConsoleEnv, secret: str) -> None:
-        self.clock, self.auth = env.backend.context.clock, env.console.state.auth
+        self.clock = env.backend.context.clock
+        self.auth = env.console.state.auth
         self.offset_seconds = 0
         self.auth._now = self.now
         self.totp = TOTP(b32decode(secret.replace(" ", "")), 6, SHA1(), 30)  # noqa: S303  # as in TOTP apps

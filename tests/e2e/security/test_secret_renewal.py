@@ -28,7 +28,8 @@ from support.console.server import ConsoleEnv, console_env
 from support.e2e.empty_simulator import ORGANIZATION
 from support.e2e.processes import Systems, simulator_process
 
-KEY, CLIENT = "systems.emias.api_key", "medmost-5"
+KEY = "systems.emias.api_key"
+CLIENT = "medmost-5"
 Call = Callable[..., Awaitable[Any]]
 
 
@@ -54,7 +55,8 @@ async def integration_point(systems: Systems) -> AsyncIterator[Call]:
 
 async def issue_secrets(systems: Systems, call: Call) -> str:
     """Issue a new EMIAS client secret and API key, and write them to the secret files. Return the key ID."""
-    secret, key = await call("POST", "/secret"), await call("POST", "/api-keys")
+    secret = await call("POST", "/secret")
+    key = await call("POST", "/api-keys")
     for name, text in (("client-secret", secret["client_secret"]), ("api-key", key["api_key"])):
         (systems.folder / f"secrets/emias.{name}").write_text(text)
     return str(key["id"])
@@ -69,7 +71,8 @@ async def test_new_secrets_are_used_without_a_restart(tmp_path: Path) -> None:
         old_key_id = await issue_secrets(systems, call)
         environ = {**os.environ, **systems.environ, "MEDMOST_SYSTEMS__EMIAS__CLIENT_ID": CLIENT}
         async with open_app(load_config(systems.folder, environ)) as app:
-            emias, renewal = app.systems[Side.EMIAS], SecretReloader(app)
+            emias = app.systems[Side.EMIAS]
+            renewal = SecretReloader(app)
             assert (await emias.probe()).trouble is None
             assert not await renewal.check()
             await issue_secrets(systems, call)
@@ -95,7 +98,8 @@ async def test_partially_written_secret_is_ignored(tmp_path: Path) -> None:
 async def test_old_webhook_secret_is_valid_during_grace_period(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    old_secret, new_secret = "whsec_Zm9ybWVyIHNlY3JldCBvZiBvdXJz", "whsec_bmV3IHNlY3JldCBvZiBvdXJzISE="
+    old_secret = "whsec_Zm9ybWVyIHNlY3JldCBvZiBvdXJz"
+    new_secret = "whsec_bmV3IHNlY3JldCBvZiBvdXJzISE="
     async with console_env(tmp_path) as env:
         context = env.backend.context
         receiver = Receiver(

@@ -42,7 +42,8 @@ PAGES = ("/", "/?lang=en", "/fragments/status", "/link", "/nowhere", "/api/v1/no
 
 async def cause_failures(env: CanaryEnv, portal: str) -> None:
     """Cause lost responses, an invalid record, a name conflict, malformed responses and an outage."""
-    systems, emias = env.systems, env.proxies["emias"]
+    systems = env.systems
+    emias = env.proxies["emias"]
     lost = {"effect": "answer-lost", "count": 2, "method": "PUT"}
     await systems.faults("emias", lost)
     await systems.change("gosuslugi", "policies", portal, Телефон="+7(999)2876543")
@@ -130,7 +131,8 @@ async def human_log(systems: Systems) -> bytes:
     process = await prefork.start("medmost.cli.main", ["run"], environ, write_fd, write_fd)
     os.close(write_fd)
     os.set_blocking(read_fd, False)
-    output, deadline = b"", time.monotonic() + 40
+    output = b""
+    deadline = time.monotonic() + 40
     while len(output) < 600 and time.monotonic() < deadline:  # it starts, polls and logs errors
         output += _chunk(read_fd)
         await asyncio.sleep(0.1)

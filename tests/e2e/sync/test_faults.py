@@ -20,7 +20,8 @@ from support.e2e.every_fault import FAULT_PARAMETERS, SETTINGS, FaultEnv, every_
 from support.e2e.processes import SYSTEMS, Body, Systems, link_all_citizens, medmost, simulator_process
 from support.e2e.user_actions import plain, policies_at_both
 
-SECONDS, MIXTURE = 3.0, 20.0
+SECONDS = 3.0
+MIXTURE = 20.0
 BEFORE = 10
 """Number of faults injected in the first environment, before the combined run.
 

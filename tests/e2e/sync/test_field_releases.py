@@ -149,9 +149,11 @@ async def test_each_journal_entry_is_visited_once(tmp_path: Path) -> None:
 
         def written(tx: Any) -> list[set[int]]:
             for number in range(1, 9):
-                writer, at = "ab"[number % 2], 10.0 + number // 4
+                writer = "ab"[number % 2]
+                at = 10.0 + number // 4
                 journal.append(tx, writer, at, {"act": "test", "pairs": {str(number): "level"}}, [])
-            pair_ids, position = [], JournalPosition(10.0)
+            pair_ids = []
+            position = JournalPosition(10.0)
             while position is not None:
                 batch, position = journal.pairs_after(tx, position, 11.5, 2)
                 pair_ids.append(batch)

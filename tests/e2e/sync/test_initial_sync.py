@@ -55,7 +55,8 @@ async def sync_run(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Sy
 
 
 async def test_initial_differences_match_seeded_data(sync_run: SyncRun) -> None:
-    seeded_gosuslugi, seeded_emias = sync_run.planted["gosuslugi"], sync_run.planted["emias"]
+    seeded_gosuslugi = sync_run.planted["gosuslugi"]
+    seeded_emias = sync_run.planted["emias"]
     for collection, diff in sync_run.before.items():
         unpaired = len(diff.only["gosuslugi"]) + len(diff.rejected)
         assert unpaired == seeded_gosuslugi[collection]["one_sided"] + len(
@@ -73,10 +74,8 @@ async def test_initial_differences_match_seeded_data(sync_run: SyncRun) -> None:
 async def test_only_seeded_problems_remain_after_migration(sync_run: SyncRun) -> None:
     assert sync_run.migrate.code == 0, str(sync_run.migrate)
     for collection, diff in sync_run.after.items():
-        seeded_gosuslugi, seeded_emias = (
-            sync_run.planted["gosuslugi"][collection],
-            sync_run.planted["emias"][collection],
-        )
+        seeded_gosuslugi = sync_run.planted["gosuslugi"][collection]
+        seeded_emias = sync_run.planted["emias"][collection]
         assert diff.unreadable == {
             "gosuslugi": set(seeded_gosuslugi["invalid"]),
             "emias": set(seeded_emias["invalid"]),

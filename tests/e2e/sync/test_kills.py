@@ -10,7 +10,8 @@ import pytest
 from support.e2e.kills import run_kills
 from support.e2e.processes import simulator_process
 
-KILLS, IN_FLIGHT_KILLS = 30, 10
+KILLS = 30
+IN_FLIGHT_KILLS = 10
 pytestmark = pytest.mark.slow
 
 

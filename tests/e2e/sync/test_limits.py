@@ -52,7 +52,8 @@ async def sends(client: Client, path: str, **form: Any) -> tuple[int, str]:
 
 
 async def test_changed_limits_apply_immediately_and_persist(harness: ConsoleEnv) -> None:
-    engine, context = harness.backend.engine, harness.backend.context
+    engine = harness.backend.engine
+    context = harness.backend.context
     async with harness.browser("senior") as client:
         assert (await sends(client, "poll", min="6", max="7,5"))[0] == 303
         assert (await sends(client, "emias", per_minute="900", reason="просит ЕМИАС"))[0] == 303
@@ -101,7 +102,8 @@ async def test_every_worker_applies_changed_limit(fresh_postgresql: FreshDatabas
 
 async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) -> None:
     """Check that the hold and release of the phone field by one process apply to the other."""
-    url, field_key = fresh_postgresql(), (Side.EMIAS, "policy")
+    url = fresh_postgresql()
+    field_key = (Side.EMIAS, "policy")
     first_db, second_db = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
     systems = {side: MemorySystem(side) for side in BOTH}
     first, engine = [
@@ -154,8 +156,10 @@ async def test_out_of_range_limit_is_rejected(
 
 
 async def test_one_time_maintenance_window_can_be_added_and_removed(harness: ConsoleEnv) -> None:
-    context, now = harness.backend.context, datetime.now(UTC).astimezone(MOSCOW)
-    start, end = now - timedelta(minutes=5), now + timedelta(minutes=5)
+    context = harness.backend.context
+    now = datetime.now(UTC).astimezone(MOSCOW)
+    start = now - timedelta(minutes=5)
+    end = now + timedelta(minutes=5)
     night = {"day": "daily", "date": f"{start:%Y-%m-%d}", "begin": f"{start:%H:%M}", "end": f"{end:%H:%M}"}
     async with harness.browser("senior") as client:
         assert (await sends(client, "emias", per_minute="60000", **night))[0] == 303

@@ -20,7 +20,8 @@ from medmost.sync.matching.link_extension import SEARCH
 from support.console.server import ConsoleEnv, console_env
 from support.memory.app import mappings
 
-OLD, NEW = "7756410834123459", "7748410896000058"
+OLD = "7756410834123459"
+NEW = "7748410896000058"
 ANNA: dict[str, Any] = {
     "last_name": "Воробьёва",
     "first_name": "Алёна",
@@ -37,7 +38,8 @@ def _example(kind: str) -> dict[str, Any]:
 
 class Clinic:
     def __init__(self, env: ConsoleEnv) -> None:
-        self.env, self.backend = env, env.backend
+        self.env = env
+        self.backend = env.backend
 
     def policy(self, number: str, *, sides: tuple[Side, ...] = (Side.EMIAS,), **other: Any) -> str:
         """Create a policy for Anna with the overrides in `other`, and return its ref on the last side."""

@@ -48,7 +48,8 @@ class Outage:
 
 async def run_outage(directory: Path, failed_system: str) -> Outage:
     """Kill one system during user activity and restart it with its stored data."""
-    other_system, letters = OTHER[failed_system], MailHandler()
+    other_system = OTHER[failed_system]
+    letters = MailHandler()
     with mail_server(letters) as port:
         async with simulator_process(directory, people=10, seed=17, apart=True) as systems:
             add_contact(systems, mailbox(port))

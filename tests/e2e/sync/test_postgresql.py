@@ -38,7 +38,8 @@ async def assert_only_planted_differences(systems: Systems) -> None:
 
 async def one_write_per_difference(systems: Systems) -> None:
     for system in SYSTEMS:
-        planted, effects = await systems.planted(system), await systems.effects(system)
+        planted = await systems.planted(system)
+        effects = await systems.effects(system)
         writes = Counter(effect["collection"] for effect in effects)
         assert {collection_name: writes[collection_name] for collection_name in COLLECTIONS} == {
             collection_name: planted[collection_name]["writes"] for collection_name in COLLECTIONS

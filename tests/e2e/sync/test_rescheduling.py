@@ -95,7 +95,8 @@ async def test_visit_moved_twice_keeps_portal_record_if_last_move_arrives_first(
         hours = [datetime.combine(date(2030, 1, 14), time(hour), MOSCOW) for hour in (10, 11, 12)]
         env.emias.put("visit", booked | {"startTime": hours[0].isoformat()}, "1")
         await env.synchronize()
-        (before,), portal = _on_that_day(env, number), env.gosuslugi.written("visit")[-1].ref
+        (before,) = _on_that_day(env, number)
+        portal = env.gosuslugi.written("visit")[-1].ref
         cancellation = {"status": "CANCELLED", "movedTo": "3", "movedFrom": "1"}
         env.emias.put("visit", booked | {"startTime": hours[2].isoformat(), "movedFrom": "2"}, "3")
         env.emias.put("visit", booked | cancellation | {"startTime": hours[1].isoformat()}, "2")

@@ -26,7 +26,8 @@ def renamed_field(system: MemorySystem, old: str, new: str) -> Iterator[None]:
 
     If `new` is empty, the field is not returned, and a write that omits it clears it.
     """
-    original, write = system._to_observation, system.write
+    original = system._to_observation
+    write = system.write
 
     def renamed(kind: str, stored: Any) -> Observation:
         observation = original(kind, stored)

@@ -19,7 +19,8 @@ from support.e2e.hub_workers import StatusReceiver
 from support.e2e.processes import Body, Systems, medmost, simulator_process, until
 
 pytestmark = pytest.mark.slow
-DEADLINE_SECONDS, TOLERANCE_SECONDS = 2.0, 0.5
+DEADLINE_SECONDS = 2.0
+TOLERANCE_SECONDS = 0.5
 """The response deadline and the tolerance, in seconds. Time spent waiting for a CPU does not count."""
 SETTINGS = {
     "MEDMOST_DELIVER__DEADLINE": "3",
@@ -74,7 +75,8 @@ class Citizen:
     """
 
     def __init__(self, hub: Hub, medmost_pid: int) -> None:
-        self._hub, self._pids = hub, (medmost_pid, os.getpid())
+        self._hub = hub
+        self._pids = (medmost_pid, os.getpid())
         self.booked: dict[str, bool] = {}
         self.numbers: dict[str, str] = {}
         self.took: dict[str, float] = {}
@@ -93,7 +95,8 @@ class Citizen:
         self.booked[slot] = response.findtext(".//{*}Status_Code") != "SUCCESS"
 
     async def _timed(self, method: str, fields: str, fault: str):
-        before, started_at = cpu_waits(*self._pids), time.monotonic()
+        before = cpu_waits(*self._pids)
+        started_at = time.monotonic()
         try:
             return await self._hub.call(method, fields)
         finally:
@@ -114,11 +117,14 @@ async def test_hub_gets_timely_and_correct_response_despite_emias_faults(tmp_pat
             }
             async with medmost(systems, poll=(3, 3), **BY_HUB, **settings) as service:
                 await until(lambda: everything_read(service), "everything read", 60)
-                hub, before = Hub(service), set(await visits(systems))
+                hub = Hub(service)
+                before = set(await visits(systems))
                 await hub.call("GetPatientInfo", await patient(systems))
-                times, citizen = iter(await hub.free_times()), Citizen(hub, service.process.pid)
+                times = iter(await hub.free_times())
+                citizen = Citizen(hub, service.process.pid)
                 for fault in FAULTS:
-                    first, second = next(times), next(times)
+                    first = next(times)
+                    second = next(times)
                     await until(
                         lambda slot=first: citizen.book(slot, "well"), f"booked before it {fault}", 60
                     )

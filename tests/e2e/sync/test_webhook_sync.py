@@ -70,7 +70,8 @@ async def measure(description: str, check: Callable[[], Awaitable[Any]]) -> Any:
 
 @pytest.mark.smoke
 async def test_visit_booked_at_gosuslugi_appears_at_emias(env: WebhookEnv) -> None:
-    hour, number = env.hour(), env.linked[0]["policy_number"]
+    hour = env.hour()
+    number = env.linked[0]["policy_number"]
     await env.systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
     expected = {
         "policyNumber": number,
@@ -88,7 +89,9 @@ async def test_visit_booked_at_gosuslugi_appears_at_emias(env: WebhookEnv) -> No
 
 @pytest.mark.smoke
 async def test_cancellation_in_emias_reaches_gosuslugi(env: WebhookEnv) -> None:
-    systems, hour, number = env.systems, env.hour(), env.linked[1]["policy_number"]
+    systems = env.systems
+    hour = env.hour()
+    number = env.linked[1]["policy_number"]
     booked = await systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
     key = {"policyNumber": number, "startTime": hour.slot["startTime"]}
     emias_visit = await until(lambda: find_record(systems, "emias", "visits", **key), "the booking at EMIAS")
@@ -136,8 +139,10 @@ async def test_vaccination_reaches_the_citizens_page(env: WebhookEnv) -> None:
 
 
 async def test_booking_of_taken_slot_is_rejected(env: WebhookEnv) -> None:
-    systems, hour = env.systems, env.hour()
-    first, second = env.linked[5], env.linked[6]
+    systems = env.systems
+    hour = env.hour()
+    first = env.linked[5]
+    second = env.linked[6]
     # Drop the webhook so that the portal still shows the slot as free.
     await systems.faults("emias", {"effect": "webhook-lost"})
     await systems.as_user("emias", "POST", "visits", hour.at_emias(first["policy_number"]))
@@ -166,7 +171,8 @@ async def test_booking_of_taken_slot_is_rejected(env: WebhookEnv) -> None:
 
 
 async def test_duplicate_reordered_and_forged_webhooks_cause_no_extra_writes(env: WebhookEnv) -> None:
-    systems, service = env.systems, env.running
+    systems = env.systems
+    service = env.running
     await service.wait_until_idle()
     before = {system: await systems.last_effect(system) for system in SYSTEMS}
     metrics = await service.metrics()
@@ -236,7 +242,9 @@ async def test_polling_recovers_lost_webhooks(env: WebhookEnv) -> None:
         await systems.faults(system, {"effect": "webhook-lost", "share": 1})
     async with medmost(systems, poll=(5, 5), name="medmost-polling") as service:
         await wait_for_initial_sync(service)
-        hour, citizen, oid = env.hour(), env.linked[7], env.hours[0].schedule["lpuOid"]
+        hour = env.hour()
+        citizen = env.linked[7]
+        oid = env.hours[0].schedule["lpuOid"]
         number = citizen["policy_number"]
         booked = await systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
         await systems.as_user("emias", "POST", "results", analysis(number, oid))

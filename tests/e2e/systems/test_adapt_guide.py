@@ -82,7 +82,9 @@ async def test_guide_leads_from_a_specification_to_synchronization(
             return {row["Номер документа"]: row["Номер полиса"] for row in rows if "Номер документа" in row}
 
         async with serving(api) as url:
-            linked, output, initial = await prepare(systems, api, url), {}, await published()
+            linked = await prepare(systems, api, url)
+            output = {}
+            initial = await published()
             for line in lines:
                 if line.startswith("sed"):  # the simulator's configuration has every kind in the stage `full`
                     assert "MM-SYSTEM-GUESS" in await run(systems, "medmost system try emias --write", 1)
@@ -101,7 +103,8 @@ async def test_guide_leads_from_a_specification_to_synchronization(
                 output[line] = await run(systems, line, *codes)
             (systems.folder / "consents.csv").unlink()  # the directory is searched for personal data
 
-            tried, patient = output["medmost system try emias"], api.tables["patients"][min(linked)]
+            tried = output["medmost system try emias"]
+            patient = api.tables["patients"][min(linked)]
             assert "GET /v2/patients/{patient_id}/results [kinds.result.list] → 200" in tried
             assert not [value for value in (patient["enp"], patient["surname"]) if value in tried]
             assert "access_label (confidentialityCode)" in output["medmost migrate --dry-run"]
@@ -115,10 +118,8 @@ async def test_guide_leads_from_a_specification_to_synchronization(
             set_stages(systems.folder, "full")
             await run(systems, "medmost sync")
             # The simulator damages a few records on purpose.
-            read, source = (
-                load_mappings()["result"].reader(Side.EMIAS),
-                await systems.export("emias", "results"),
-            )
+            read = load_mappings()["result"].reader(Side.EMIAS)
+            source = await systems.export("emias", "results")
             results = {
                 ref: row
                 for ref, row in api.tables["results"].items()

@@ -20,7 +20,8 @@ FILES = ROOT / "tests" / "contract" / "unusual_clinics"
 
 def install_clinic(systems: Systems, url: str) -> None:
     """Install the system file, its kinds and the settings in the documented locations."""
-    systems_dir, settings = systems.folder / "systems", systems.folder / "systems.toml"
+    systems_dir = systems.folder / "systems"
+    settings = systems.folder / "systems.toml"
     systems_dir.mkdir()
     shutil.copyfile(FILES / "register.yaml", systems_dir / "register.yaml")
     shutil.copytree(FILES / "register" / "kinds", systems_dir / "register" / "kinds")

@@ -52,10 +52,8 @@ async def test_custom_kind_and_renamed_field_synchronize(tmp_path: Path) -> None
 
 
 async def prescriptions_go_both_ways(systems: Systems) -> None:
-    emias_records, gosuslugi_records = (
-        await by_number(systems, "emias"),
-        await by_number(systems, "gosuslugi"),
-    )
+    emias_records = await by_number(systems, "emias")
+    gosuslugi_records = await by_number(systems, "gosuslugi")
     number = next(
         record
         for record in emias_records
@@ -78,10 +76,8 @@ async def prescriptions_go_both_ways(systems: Systems) -> None:
     new_record = fresh | {"prescriptionNumber": "77Р-9999999", "status": "ACTIVE"}
     await systems.as_user("emias", "POST", "prescriptions", new_record)
     await run_json(systems, "sync")
-    emias_records, gosuslugi_records = (
-        await by_number(systems, "emias"),
-        await by_number(systems, "gosuslugi"),
-    )
+    emias_records = await by_number(systems, "emias")
+    gosuslugi_records = await by_number(systems, "gosuslugi")
     assert emias_records[number]["patientComment"] == "Получу сам"
     assert (gosuslugi_records[number]["Способ применения"], gosuslugi_records[number]["Статус"]) == (
         "по схеме",

@@ -19,7 +19,8 @@ from support.paths import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 CODE = ROOT / "tests" / "support" / "django_clinic"
-PASSWORD, OID = "Clinic-pass-1", "1.2.643.5.1.13.13.12.2.77.99001"
+PASSWORD = "Clinic-pass-1"
+OID = "1.2.643.5.1.13.13.12.2.77.99001"
 DAY = datetime.now(UTC).date() + timedelta(days=10)
 LIMIT_SECONDS = 12
 
@@ -42,7 +43,10 @@ class Clinic:
     """The clinic's staff, who use its API, and its database."""
 
     def __init__(self, url, database, session):
-        self.url, self.database, self.session, self.headers = url, database, session, {}
+        self.url = url
+        self.database = database
+        self.session = session
+        self.headers = {}
 
     async def call(self, method, path, **body):
         url = f"{self.url}/api/{path}"
@@ -83,7 +87,8 @@ class Clinic:
 
 @asynccontextmanager
 async def django_clinic(folder):
-    port, database = free_port(), folder / "clinic.db"
+    port = free_port()
+    database = folder / "clinic.db"
     with (folder / "stand-clinic.log").open("wb") as log:
         environment = os.environ | {"CLINIC_DB": str(database), "PYTHONDONTWRITEBYTECODE": "1"}
         server = await asyncio.create_subprocess_exec(
@@ -109,7 +114,8 @@ async def django_clinic(folder):
 
 
 def connect(systems, clinic, name):
-    secret, settings = systems.folder / "secrets" / "clinic", systems.folder / "systems.toml"
+    secret = systems.folder / "secrets" / "clinic"
+    settings = systems.folder / "systems.toml"
     secret.write_text(PASSWORD)
     secret.chmod(0o600)
     table = f'[emias]\nsystem = "{name}"\nbase_url = "{clinic.url}"\nenvironment = "stand"\n'

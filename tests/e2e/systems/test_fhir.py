@@ -19,7 +19,9 @@ from support.e2e.fhir_kills import run_scenario
 from support.e2e.processes import command
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
-KILLS, POPULATION, SEED = 10, 30, 5
+KILLS = 10
+POPULATION = 30
+SEED = 5
 """The tests run sequentially and share one data set per server, because two would share schedules."""
 KINDS = {
     "organization": "Organization",
@@ -80,7 +82,8 @@ async def test_clinic_data_round_trips_through_third_party_server(
                     "identifier": by_reference[target]["identifier"][0],
                     **names,
                 }
-    shipped, fhir = load_mappings(), load_mappings(FHIR_KINDS)
+    shipped = load_mappings()
+    fhir = load_mappings(FHIR_KINDS)
     records = await clinic_records(population, seed)
     for kind, resource in KINDS.items():
         assert len(records[shipped[kind].kind.collection]) == counts[resource] > 0

@@ -102,7 +102,8 @@ async def test_simulator_responses_match_official_schema(tmp_path: Path) -> None
                 f"<c:externalRequestId>q</c:externalRequestId>{content}</m:{name}>"
             )
             envelope = f'<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body>{body}</s:Body></s:Envelope>'
-            url, headers = systems.urls["gosuslugi"] + ADDRESS, {"X-Auth-Token": token}
+            url = systems.urls["gosuslugi"] + ADDRESS
+            headers = {"X-Auth-Token": token}
             async with systems.session.post(url, data=envelope.encode(), headers=headers) as response:
                 return etree.fromstring(await response.read()).find("{*}Body")[0]
 
@@ -132,7 +133,8 @@ async def test_pages_show_register_result(tmp_path: Path) -> None:
     async with console_env(tmp_path) as env:
         await env.create_conflicts(2)
         await env.backend.link(number)
-        register, backend = Register(), env.backend
+        register = Register()
+        backend = env.backend
         register.responses[number] = person((number, False), ("7756410834100001", True))
         emias = backend.engine.pollers[Side.EMIAS]
         checker = PolicyChecker(backend.context, backend.database, emias, register, every=DAY, per_minute=60)

@@ -199,7 +199,8 @@ async def console_env(
         )
         app = app_of(env, folder, msgspec.structs.replace(CONFIG, console=console, **settings))
 
-        stop, bound = asyncio.Event(), asyncio.get_running_loop().create_future()
+        stop = asyncio.Event()
+        bound = asyncio.get_running_loop().create_future()
         console_app = make_console(console_ports(app))
         server_task = asyncio.create_task(serve(console_app, "127.0.0.1", port, stop, bound=bound.set_result))
         await bound

@@ -31,7 +31,11 @@ class SignInEnv:
     """A running console with a real database and a controllable clock."""
 
     def __init__(self, url: str, clock: Clock, state: Path, app: Litestar, operations: list[str]) -> None:
-        self.url, self.clock, self.state, self.app, self.operations = url, clock, state, app, operations
+        self.url = url
+        self.clock = clock
+        self.state = state
+        self.app = app
+        self.operations = operations
 
     @asynccontextmanager
     async def browser(self) -> AsyncIterator[aiohttp.ClientSession]:
@@ -50,10 +54,12 @@ class SignInEnv:
 async def opened(
     directory: Path, *, secure: bool = False, context: FakeBackend | None = None
 ) -> AsyncIterator[SignInEnv]:
-    clock, context = Clock(), context or FakeBackend()
+    clock = Clock()
+    context = context or FakeBackend()
     async with auth_with_accounts(directory, clock.now, secure=secure) as auth:
         context.auth = auth
-        stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
+        stop = asyncio.Event()
+        port = asyncio.get_running_loop().create_future()
         app = make_console(context.ports())
         server_task = asyncio.create_task(serve(app, "127.0.0.1", 0, stop, bound=port.set_result))
         url = f"http://127.0.0.1:{await port}"

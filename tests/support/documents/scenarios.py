@@ -35,7 +35,9 @@ from support.memory.app import ManualClock, MemoryEnv, mappings
 from support.memory.visits import ANNA
 from support.stored_links import all_links
 
-LINKED, WITHDRAWN, UNLINKED = ANNA, "7756410834100002", "7756410834100003"
+LINKED = ANNA
+WITHDRAWN = "7756410834100002"
+UNLINKED = "7756410834100003"
 FAULT_PROBABILITY = 0.2
 """The probability of each fault, at each point where it can occur."""
 KILL_PROBABILITY = 0.03
@@ -68,8 +70,10 @@ class _Process:
     """One run of medmost. It crashes at a random step, after which every step raises `Killed`."""
 
     def __init__(self, env: MemoryEnv, day: ScenarioResult, rng: random.Random, register: Register) -> None:
-        self.dead, self.kills_disabled = False, False
-        self._day, self._rnd = day, rng
+        self.dead = False
+        self.kills_disabled = False
+        self._day = day
+        self._rnd = rng
         database: Any = env.database
         self._write = database.write
         database.write = self._commit
@@ -159,8 +163,13 @@ def _digits(number: str) -> str:
 
 async def run_scenario(seed: int, folder: Path, steps: int = 40) -> ScenarioResult:
     """Run one scenario."""
-    rng, clock, day, register = random.Random(seed), ManualClock(), ScenarioResult(), Register()
-    patients, codes, faults_disabled = _Patients(rng), sorted(load_error_actions()), False
+    rng = random.Random(seed)
+    clock = ManualClock()
+    day = ScenarioResult()
+    register = Register()
+    patients = _Patients(rng)
+    codes = sorted(load_error_actions())
+    faults_disabled = False
 
     def has_fault(fault: str) -> bool:
         injected = not faults_disabled and rng.random() < FAULT_PROBABILITY
@@ -171,9 +180,12 @@ async def run_scenario(seed: int, folder: Path, steps: int = 40) -> ScenarioResu
         if patient not in patients.consenting:
             day.errors.append(f"the registry received data of {patient}")
 
-    register.has_fault, register.on_receive = has_fault, check_consent
+    register.has_fault = has_fault
+    register.on_receive = check_consent
     register.rejection_code = lambda: rng.choice(codes) if has_fault("refusal") else ""
-    remd, systems, number = register.at(folder), None, 0
+    remd = register.at(folder)
+    systems = None
+    number = 0
     while True:
         async with clinic(folder, clock=clock, remd=remd, systems=systems) as env:
             if systems is None:
@@ -236,11 +248,15 @@ def _release(tx: Transaction, env: MemoryEnv) -> None:
 def main(first: int, days: int, report: Callable[[str], None]) -> int:
     """Run `days` scenarios, report each failure with its seed, and return the exit code."""
     structlog.configure(processors=[_drop_log_event])
-    faults, kills, failed = Counter[str](), Counter[str](), 0
+    faults = Counter[str]()
+    kills = Counter[str]()
+    failed = 0
     for seed in range(first, first + days):
         with TemporaryDirectory() as folder:
             day = asyncio.run(run_scenario(seed, Path(folder)))
-        faults, kills, failed = faults + day.faults, kills + day.kills, failed + bool(day.errors)
+        faults = faults + day.faults
+        kills = kills + day.kills
+        failed = failed + bool(day.errors)
         if day.errors:
             report("\n".join([f"seed {seed}:", *day.errors, *day.history]))
     report(f"faults: {dict(faults)}\nkilled: {dict(kills)}\n{days} days from seed {first}, {failed} failed")

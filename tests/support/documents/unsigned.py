@@ -14,7 +14,8 @@ from support.console.server import ConsoleEnv
 from support.memory.app import mappings
 from support.memory.visits import ANNA, register_anna
 
-ZVEREV, LISIN = "08765430300", "11223344595"
+ZVEREV = "08765430300"
+LISIN = "11223344595"
 MINIMAL_FILE = b'<ClinicalDocument><effectiveTime value="202611011200+0300"/></ClinicalDocument>'
 DAY = 86_400.0
 CLINICS = ("1.2.643.5.1.13.13.12.2.77.10425", "1.2.643.5.1.13.13.12.2.77.8075")

@@ -21,7 +21,8 @@ DOCTOR = "08765430300"
 
 async def waiting_document(env: ConsoleEnv) -> int:
     """Create an unsigned document for Anna's lab result and return its ID."""
-    backend, drafts = env.backend, env.app.drafts
+    backend = env.backend
+    drafts = env.app.drafts
     await register_anna(backend)
     mapping = mappings()["result"]
     result_doc = mapping.rule.sample.wire_value(Side.EMIAS) | {

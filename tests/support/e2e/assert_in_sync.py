@@ -91,7 +91,8 @@ async def wait_until_in_sync(
     Raises:
         AssertionError: There was no progress for `within` seconds.
     """
-    started_at, deadline = time.monotonic(), ProgressTimeout(within)
+    started_at = time.monotonic()
+    deadline = ProgressTimeout(within)
     while True:
         status = await service.status()
         behind = {kind: counts["behind"] for kind, counts in status["kinds"].items() if counts["behind"]}

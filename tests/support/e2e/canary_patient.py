@@ -61,7 +61,8 @@ class CanaryEnv:
 async def cage(directory: Path, **environ: str) -> AsyncIterator[CanaryEnv]:
     """Start the test environment, with additional `MEDMOST_…` settings from `environ`."""
     async with AsyncExitStack() as stack:
-        letters, state_arguments = MailHandler(), ("--state", str(directory / "kept.db"))
+        letters = MailHandler()
+        state_arguments = ("--state", str(directory / "kept.db"))
         port = stack.enter_context(mail_server(letters))
         systems = await stack.enter_async_context(
             simulator_process(directory, people=10, seed=31, arguments=state_arguments)
@@ -108,8 +109,10 @@ async def register_canary(env: CanaryEnv) -> str:
 
 async def create_personal_records(env: CanaryEnv) -> None:
     """Create every kind of personal record in the system where it originates."""
-    systems, hours = env.systems, await free_slots(env.systems, 4)
-    number, oid = CANARY.policy_number, hours[0].schedule["lpuOid"]
+    systems = env.systems
+    hours = await free_slots(env.systems, 4)
+    number = CANARY.policy_number
+    oid = hours[0].schedule["lpuOid"]
     document = analysis(number, oid) | {"conclusion": CANARY.conclusion}
     document["observations"][0] |= {
         "name": CANARY.observation,

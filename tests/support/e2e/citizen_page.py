@@ -51,7 +51,9 @@ class Browser:
                 return result
             target = result.headers["Location"]
             origin = "{0.scheme}://{0.netloc}".format(urlsplit(url))
-            method, url, more = "GET", target if target.startswith("http") else origin + target, {}
+            method = "GET"
+            url = target if target.startswith("http") else origin + target
+            more = {}
 
     async def sign_in(self, citizen: Body, return_url: str = "") -> PageResponse:
         """Sign in through ESIA as `citizen`, and grant all requested permissions."""

@@ -83,7 +83,8 @@ class Clerks:
     """The clerks. `planted` maps the last digits of a policy number to the wrong field and its source."""
 
     def __init__(self, systems: Systems, seed: int) -> None:
-        self.systems, self.chance = systems, random.Random(seed)
+        self.systems = systems
+        self.chance = random.Random(seed)
         self.planted: dict[str, tuple[str, str]] = {}
         self._next = seed % 1000 * 10_000
 
@@ -104,7 +105,8 @@ class Clerks:
                 number = self._new_number()
             docs = policy(number)
             if index in typo_indexes:
-                field, side = self.chance.choice(sorted(TYPOS)), self.chance.choice(SYSTEMS)
+                field = self.chance.choice(sorted(TYPOS))
+                side = self.chance.choice(SYSTEMS)
                 docs[side] |= TYPOS[field][side]
                 self.planted[number[-4:]] = (field, side)
             elif wrong_field:

@@ -30,7 +30,8 @@ def compare(collection: str, gosuslugi: Mapping[str, Body], emias: Mapping[str, 
     gosuslugi_by_key = _by_key("gosuslugi", collection, gosuslugi, diff)
     emias_by_key = _by_key("emias", collection, emias, diff)
     for key in gosuslugi_by_key.keys() | emias_by_key.keys():
-        left, right = dict(gosuslugi_by_key.get(key, {})), dict(emias_by_key.get(key, {}))
+        left = dict(gosuslugi_by_key.get(key, {}))
+        right = dict(emias_by_key.get(key, {}))
         for ref, fields in list(left.items()):
             match = next((other for other, emias_fields in right.items() if emias_fields == fields), None)
             if match is not None:
@@ -42,7 +43,8 @@ def compare(collection: str, gosuslugi: Mapping[str, Body], emias: Mapping[str, 
             del left[ref]
             diff.rejected.add(ref)
         while left and right:
-            (gosuslugi_ref, gosuslugi_fields), (emias_ref, emias_fields) = left.popitem(), right.popitem()
+            (gosuslugi_ref, gosuslugi_fields) = left.popitem()
+            (emias_ref, emias_fields) = right.popitem()
             diff.differing[gosuslugi_ref, emias_ref] = sorted(
                 name for name in gosuslugi_fields if gosuslugi_fields[name] != emias_fields[name]
             )

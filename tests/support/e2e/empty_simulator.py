@@ -19,7 +19,9 @@ OPERATOR = "ГБУЗ «Городская поликлиника № 5 ДЗМ»,
 @asynccontextmanager
 async def empty_simulator(folder: Path, *, people: int = 40, seed: int = 1) -> AsyncIterator[Systems]:
     """Start the simulator without registered clients, and run `medmost init` for `folder`/medmost."""
-    config, ports, console = folder / "medmost", {name: free_port() for name in SYSTEMS}, free_port()
+    config = folder / "medmost"
+    ports = {name: free_port() for name in SYSTEMS}
+    console = free_port()
     process = Process(
         "stand",
         [

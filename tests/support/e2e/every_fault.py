@@ -137,7 +137,8 @@ async def inject_faults(
 
     If `left` is not empty, wait until the systems have recovered from the faults that it lists.
     """
-    systems, activity_rate = env.systems, env.life
+    systems = env.systems
+    activity_rate = env.life
     before = {system: await systems.last_effect(system) for system in SYSTEMS}
     for system in SYSTEMS:
         await systems.faults(system, *(rule(system, effect, seed) for effect in effects))
@@ -189,7 +190,8 @@ async def release_holds(systems: Systems, reviewed: list[str], *, audits: bool) 
     If `audits` is true, also run a repairing audit, as the runbook advises after a system has returned
     wrong data. Polling cannot repair such records, because their versions have not changed.
     """
-    pause_seconds, started_at = 1.0, time.monotonic()
+    pause_seconds = 1.0
+    started_at = time.monotonic()
     pending_audits: list[tuple[float, Body]] = (
         [(0, {"kind": "policy"}), (FULL_AUDIT_SECONDS, {})] if audits else []
     )

@@ -66,7 +66,8 @@ class Clinic:
 
     def __init__(self, session: aiohttp.ClientSession, url: str) -> None:
         """`session` must request uncached responses."""
-        self._session, self._url = session, url
+        self._session = session
+        self._url = url
 
     async def _call(self, method: str, path: str, body: Body | None = None) -> Body:
         async with self._session.request(method, f"{self._url}/{path}", json=body) as response:
@@ -122,7 +123,8 @@ def replace_emias(systems: Systems, server: str, url: str) -> None:
     if server == "medplum":
         (systems.folder / "systems").mkdir()
         shutil.copyfile(Path(__file__).with_name("medplum.yaml"), systems.folder / "systems" / "medplum.yaml")
-    name, file = {"hapi": "fhir-r4"}.get(server, server), systems.folder / "systems.toml"
+    name = {"hapi": "fhir-r4"}.get(server, server)
+    file = systems.folder / "systems.toml"
     before, table, emias = file.read_text().partition("[emias]\n")
     file.write_text(before + table + re.sub("base_url = .*", f'system = "{name}"\nbase_url = "{url}"', emias))
 
@@ -144,7 +146,10 @@ class Round:
     """A series of kills with two edits before each, and the checks of their outcome."""
 
     def __init__(self, systems: Systems, clinic: Clinic, policies: dict[str, str], number: int) -> None:
-        self._systems, self._clinic, self._policies, self._number = systems, clinic, policies, number
+        self._systems = systems
+        self._clinic = clinic
+        self._policies = policies
+        self._number = number
         self.phones: dict[str, str] = {}
         self.emails: dict[str, str] = {}
         self._before = 0
@@ -192,7 +197,9 @@ async def run_scenario(
     folder: Path, server: str, url: str, *, people: int, kills: int, seed: int
 ) -> RunResult:
     """Fill the empty server, synchronize both systems, and then kill medmost `kills` times."""
-    stats, rng, started_at = RunResult(), random.Random(seed), time.monotonic()
+    stats = RunResult()
+    rng = random.Random(seed)
+    started_at = time.monotonic()
     await fill(url, people, seed)
     fresh = {"Cache-Control": "no-cache"}
     async with (

@@ -22,7 +22,8 @@ class Hub:
         body = f'<{method}Request xmlns="{V2}"><Session_ID>one</Session_ID>{fields}</{method}Request>'
         envelope = f'<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body>{body}</s:Body></s:Envelope>'
         headers = {"Content-Type": "text/xml", "SOAPAction": method}
-        address, timeout = f"{self._running.url}/fer/ErWebService", aiohttp.ClientTimeout(total=seconds)
+        address = f"{self._running.url}/fer/ErWebService"
+        timeout = aiohttp.ClientTimeout(total=seconds)
         async with self._running.session.post(
             address, data=envelope, headers=headers, timeout=timeout
         ) as response:

@@ -41,7 +41,9 @@ SETTINGS = {
     "MEDMOST_SYSTEMS__GOSUSLUGI__FER__ANSWER_WITHIN": "5",
 }
 ROLES = ("poll,deliver,schedule,audit,notify,console", "poll,deliver,schedule,receive")
-PATIENTS, HOURS, CITIZENS = 6, 10, 12
+PATIENTS = 6
+HOURS = 10
+CITIZENS = 12
 QUIET_SECONDS = 120.0
 CallOutcome = Literal["yes", "no", "nothing"]
 """The response that the hub receives. It is "nothing" if the worker died and the call was not retried."""
@@ -74,7 +76,8 @@ class Worker:
     def __init__(self, systems: Systems, number: int, environ: dict[str, str]) -> None:
         port = free_port()
         self.url = f"http://127.0.0.1:{port}"
-        self.port, self.ready = port, False
+        self.port = port
+        self.ready = False
         environment = {
             **os.environ,
             "MEDMOST_CONFIG": str(systems.folder),
@@ -141,7 +144,8 @@ async def call(
         reader, writer = await asyncio.open_connection("127.0.0.1", worker.port)
     except OSError:
         raise NoResponse from None
-    read_task, hung_up = asyncio.create_task(reader.read()), False
+    read_task = asyncio.create_task(reader.read())
+    hung_up = False
     try:
         writer.write(head.encode() + content)
         await writer.drain()
@@ -170,7 +174,8 @@ class StatusReceiver:
 
     @asynccontextmanager
     async def served(self) -> AsyncIterator[str]:
-        app, port = web.Application(), free_port()
+        app = web.Application()
+        port = free_port()
         app.router.add_post("/fer", self._take)
         runner = web.AppRunner(app)
         await runner.setup()
@@ -196,8 +201,11 @@ class BookingScenario:
     def __init__(
         self, systems: Systems, worker_pair: list[Worker], seed: int, callbacks: StatusReceiver
     ) -> None:
-        self.systems, self.both, self.receiver = systems, worker_pair, callbacks
-        self.chance, self.result = random.Random(seed), RunResult()
+        self.systems = systems
+        self.both = worker_pair
+        self.receiver = callbacks
+        self.chance = random.Random(seed)
+        self.result = RunResult()
         self._busy: set[tuple[str, str]] = set()
         self._patients: dict[str, str] = {}
         self._times: list[str] = []
@@ -235,7 +243,8 @@ class BookingScenario:
     async def _free_times(self) -> list[str]:
         """Follow the booking steps until a doctor has enough free slots, and return the slots."""
         await self._know_patients()
-        worker, session = self.both[0], next(iter(self._patients), "")
+        worker = self.both[0]
+        session = next(iter(self._patients), "")
         if not session or not await self._identify(worker, session):
             return []
 
@@ -299,7 +308,8 @@ class BookingScenario:
     async def _citizen(self, deadline: float) -> None:
         while time.monotonic() < deadline:
             await asyncio.sleep(self.chance.uniform(0, 0.5))
-            patient, slot = self.chance.choice(list(self._patients)), self.chance.choice(self._times)
+            patient = self.chance.choice(list(self._patients))
+            slot = self.chance.choice(self._times)
             if (patient, slot) in self._busy:
                 continue
             self._busy.add((patient, slot))
@@ -322,7 +332,8 @@ class BookingScenario:
         if len(numbers) > 1:
             self.result.errors.append(f"one booking has the numbers {numbers}")
         if numbers:
-            self.result.outcomes[patient, slot], self.result.bookings[patient, slot] = "yes", numbers.pop()
+            self.result.outcomes[patient, slot] = "yes"
+            self.result.bookings[patient, slot] = numbers.pop()
         elif self.result.outcomes.get((patient, slot), "no") in (
             "no",
             "cancelled",

@@ -205,7 +205,8 @@ async def lost_changes(systems: Systems, user_edits: list[TrackedChange]) -> tup
         for item in await systems.effects(system):
             if item["client"] == "person":
                 later[system, str(item["id"])] = int(item["version"])
-    followed, lost = 0, []
+    followed = 0
+    lost = []
     for item in user_edits:
         if later.get((item.system, item.ref), 0) > item.version:
             continue  # a later edit has replaced the value
@@ -226,7 +227,10 @@ async def run_kills(systems: Systems, *, kills: int, seconds: float, seed: int) 
 
     The run continues until it has `kills` kills and as many traceable edits, and `seconds` have passed.
     """
-    started_at, stats, rng, wire = time.monotonic(), RunResult(), random.Random(seed), WriteMonitor(systems)
+    started_at = time.monotonic()
+    stats = RunResult()
+    rng = random.Random(seed)
+    wire = WriteMonitor(systems)
     linked = [str(citizen["policy_number"]) for citizen in await link_all_citizens(systems)]
     user_edits: list[TrackedChange] = []
     environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ, **SETTINGS}

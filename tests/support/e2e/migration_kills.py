@@ -74,7 +74,8 @@ async def migrate(
 
     Pass `alone` to measure its memory and time without the preloaded modules.
     """
-    rng, stats = random.Random(seed), RunResult()
+    rng = random.Random(seed)
+    stats = RunResult()
     linked = {str(item["policy_number"]) for item in await link_all_citizens(systems)}
     reimport = await command(
         systems, "link", "import", str(systems.folder.parent / "links.csv"), within=IMPORT_TIMEOUT_SECONDS
@@ -82,7 +83,9 @@ async def migrate(
     if (reimport.code, reimport.json()["present"]) != (0, len(linked)):
         stats.errors.append(f"an import of consents cannot be repeated: {reimport}")
     before = {system: await systems.last_effect(system) for system in SYSTEMS}
-    process, step, started_at = _medmost(systems, "migrate", alone=alone), "", time.monotonic()
+    process = _medmost(systems, "migrate", alone=alone)
+    step = ""
+    started_at = time.monotonic()
     while stats.kills < kills and step != ENDED:
         await process.start()
         if not await _monitor(process, STARTUP_SECONDS[alone] + rng.uniform(0, longest), stats):
@@ -111,7 +114,9 @@ async def migrate(
 
 async def audit(systems: Systems) -> str:
     """Run an audit and return a summary of its time and memory use."""
-    process, stats, started_at = _medmost(systems, "audit", alone=True), RunResult(), time.monotonic()
+    process = _medmost(systems, "audit", alone=True)
+    stats = RunResult()
+    started_at = time.monotonic()
     await process.start()
     await _monitor(process, float("inf"), stats)
     seconds = time.monotonic() - started_at

@@ -43,7 +43,8 @@ class Program:
     def __init__(self, pid: int, replies: socket.socket) -> None:
         self.pid = pid
         self.returncode: int | None = None
-        self._replies, self._exited = replies, asyncio.Event()
+        self._replies = replies
+        self._exited = asyncio.Event()
         self._loop = asyncio.get_running_loop()
         self._loop.add_reader(replies, self._read_exit_code)
 

@@ -189,7 +189,8 @@ def _run(module: str, arguments: list[str], environ: dict[str, str], folder: str
     sys.stdout = open(1, "w", encoding="utf-8", buffering=1, closefd=False)  # noqa: SIM115  # as above
     sys.stderr = open(2, "w", encoding="utf-8", buffering=1, closefd=False)  # noqa: SIM115  # as above
     output = sys.modules["medmost.terminal.output"]  # its consoles detect a terminal when they are created
-    output.out.__dict__, output.err.__dict__ = vars(output._console()), vars(output._console(stderr=True))
+    output.out.__dict__ = vars(output._console())
+    output.err.__dict__ = vars(output._console(stderr=True))
     sys.argv = [module, *arguments]
     exec(environ.get(SETUP_VARIABLE, ""), {})  # noqa: S102  # code from the test that starts the program
     try:

@@ -75,13 +75,15 @@ class ProgressTimeout:
     """A timeout that restarts whenever there is progress, so that a busy machine does not cause a failure."""
 
     def __init__(self, seconds: float) -> None:
-        self._seconds, self._since = seconds, time.monotonic()
+        self._seconds = seconds
+        self._since = time.monotonic()
         self._fewest: Any = None
 
     def expired(self, left: Any) -> bool:
         """Return whether the timeout has expired. `left` is any comparable measure of the remaining work."""
         if self._fewest is None or left < self._fewest:
-            self._fewest, self._since = left, time.monotonic()
+            self._fewest = left
+            self._since = time.monotonic()
         return time.monotonic() - self._since > self._seconds
 
 
@@ -101,8 +103,11 @@ class Process:
     ) -> None:
         """If `alone` is true, start `python` instead of forking the preloaded interpreter."""
         self._python = python
-        self.name, self.log, self._alone = name, log, alone
-        self._arguments, self._environ = arguments, dict(environ)
+        self.name = name
+        self.log = log
+        self._alone = alone
+        self._arguments = arguments
+        self._environ = dict(environ)
         self._process: prefork.Program | asyncio.subprocess.Process | None = None
 
     @property
@@ -340,7 +345,8 @@ async def simulator_process(
 
 def _stop_kinds(settings: Path, kinds: Iterable[str]) -> None:
     for kind in kinds:
-        text, line = settings.read_text(encoding="utf-8"), f'\n{kind} = "full"\n'
+        text = settings.read_text(encoding="utf-8")
+        line = f'\n{kind} = "full"\n'
         assert line in text, kind
         settings.write_text(text.replace(line, line.replace("full", "stopped")), encoding="utf-8")
 

@@ -85,7 +85,8 @@ class Load:
     """Changes with unique values in both systems, and the check that each one arrives exactly once."""
 
     def __init__(self, systems: Systems, linked: list[str]) -> None:
-        self._systems, self._linked = systems, linked
+        self._systems = systems
+        self._linked = linked
         self._chance = random.Random(1)
         self.changes: list[TrackedChange] = []
 

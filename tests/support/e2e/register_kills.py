@@ -56,7 +56,8 @@ def faults(share: float, seed: int) -> list[dict]:
         {"effect": f"document-{name}", "share": share, "seed": seed + index}
         for index, name in enumerate(WRONG)
     ]
-    rules[-2]["ms"], rules[-1]["code"] = 2000, "CANT_REG_VERSION"
+    rules[-2]["ms"] = 2000
+    rules[-1]["code"] = "CANT_REG_VERSION"
     return [*rules, {"effect": "answer-lost", "path": "/emdr", "share": share}]
 
 
@@ -72,11 +73,13 @@ async def run_scenario(folder: Path, *, patients: int, kills: int, share: float,
         results = await analyses(systems)
         logins = await trusted_logins(systems)
         known = sorted(set(results.values()) & logins.keys())
-        linked, unlinked = set(known[:patients]), known[patients]
+        linked = set(known[:patients])
+        unlinked = known[patients]
         results = {ref: patient for ref, patient in results.items() if patient in linked | {unlinked}}
         await link_all_citizens(systems, logins.keys() - linked)
         await systems.faults("gosuslugi", *faults(share, seed))
-        kill_count, conclusions = 0, dict[str, str]()
+        kill_count = 0
+        conclusions = dict[str, str]()
 
         async def strikes() -> bool:
             return await systems.fired("gosuslugi") > kill_count
@@ -123,7 +126,8 @@ async def main() -> int:
     parser.add_argument("--patients", type=int, default=10)
     parser.add_argument("--share", type=float, default=0.2, help="of the documents that each fault strikes")
     parser.add_argument("--seed", type=int, default=1)
-    args, start = parser.parse_args(), time.monotonic()
+    args = parser.parse_args()
+    start = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="medmost-register-") as name:
         errors = await run_scenario(Path(name), **vars(args))
     for line in errors:

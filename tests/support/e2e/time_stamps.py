@@ -48,7 +48,8 @@ def openssl(*arguments: str | Path) -> None:
 @contextmanager
 def time_stamps(folder: Path) -> Iterator[TimeStamps]:
     folder.mkdir()
-    settings, certificate = folder / "openssl.cnf", folder / "certificate.pem"
+    settings = folder / "openssl.cnf"
+    certificate = folder / "certificate.pem"
     settings.write_text(SETTINGS.format(folder=folder))
     (folder / "serial").write_text("01\n")
     openssl(
@@ -59,7 +60,8 @@ def time_stamps(folder: Path) -> Iterator[TimeStamps]:
 
     class Service(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
-            query, reply = folder / "query", folder / "reply"
+            query = folder / "query"
+            reply = folder / "reply"
             query.write_bytes(self.rfile.read(int(self.headers["Content-Length"])))
             openssl("ts", "-reply", "-config", settings, "-queryfile", query, "-out", reply)
             body = reply.read_bytes()

@@ -77,7 +77,8 @@ async def free_slots(systems: Systems, count: int) -> list[FreeSlot]:
     }
     visits = (await systems.export("gosuslugi", "visits")).values()
     free -= {(row.get("Расписание"), row.get("Начало приёма")) for row in visits}
-    earliest, available = datetime.now(MOSCOW) + timedelta(days=1), []
+    earliest = datetime.now(MOSCOW) + timedelta(days=1)
+    available = []
     for slot in (await systems.export("emias", "slots")).values():
         if slot.get("status") != "FREE" or len(available) == count:
             continue

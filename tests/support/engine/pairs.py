@@ -23,7 +23,8 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import MASTER_KEY, ManualClock, mappings
 from support.memory.database import empty_database
 
-ANNA, BORIS = "7756410834123459", "7752410895000045"
+ANNA = "7756410834123459"
+BORIS = "7752410895000045"
 
 
 @pytest.fixture(scope="module")

@@ -9,8 +9,10 @@ from medmost.domain.record import Observation, Side
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.systems.http.limits import PURPOSE
 
-OWN_ORIGIN, OTHER_ORIGIN = "our mark", "another mark"
-STARTED, LEASE = 1_000.0, 60.0
+OWN_ORIGIN = "our mark"
+OTHER_ORIGIN = "another mark"
+STARTED = 1_000.0
+LEASE = 60.0
 """The start time of each test, and the lease duration in seconds."""
 
 

@@ -17,13 +17,15 @@ import orjson
 from aiohttp import web
 from tools.ports import free_port
 
-NAME, PASSWORD = "medmost", "clinic-password"
+NAME = "medmost"
+PASSWORD = "clinic-password"
 
 
 class ClinicError(Exception):
     def __init__(self, code: str, text: str) -> None:
         super().__init__(text)
-        self.code, self.text = code, text
+        self.code = code
+        self.text = text
 
 
 class ClinicServer:
@@ -64,7 +66,9 @@ class ClinicServer:
         return {"session": f"s-{len(self.sessions) - 1}", "lives": 1800}
 
     def list(self, body: dict[str, Any]) -> Any:
-        since, page, size = body.get("changed_from", ""), int(body["page"]), int(body["rows"])
+        since = body.get("changed_from", "")
+        page = int(body["page"])
+        size = int(body["rows"])
         rows = sorted(
             (row for row in self.patients.values() if row["changed"] >= since), key=lambda row: row["changed"]
         )
@@ -100,7 +104,8 @@ class ClinicServer:
     async def handle(self, request: web.Request) -> web.Response:
         """Validate the session, dispatch the request and wrap the result in the envelope."""
         self.calls.append(request.path)
-        name, body = request.path.rsplit("/", 1)[-1], orjson.loads(await request.read())
+        name = request.path.rsplit("/", 1)[-1]
+        body = orjson.loads(await request.read())
         if name != "login" and request.headers.get("X-Session") not in self.sessions:
             return web.json_response(
                 {"ok": False, "error": {"code": "NO_SESSION", "text": "sign in"}}, status=401
@@ -119,7 +124,9 @@ def _now() -> str:
 @asynccontextmanager
 async def clinic_server() -> AsyncIterator[tuple[ClinicServer, str]]:
     """Run the server and yield it with its URL."""
-    clinic, app, port = ClinicServer(), web.Application(), free_port()
+    clinic = ClinicServer()
+    app = web.Application()
+    port = free_port()
     app.router.add_post("/{path:.*}", clinic.handle)
     runner = web.AppRunner(app)
     await runner.setup()

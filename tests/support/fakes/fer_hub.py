@@ -36,10 +36,13 @@ from medmost.systems.soap.envelope import IncomingCall, SoapResponse, Templates,
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 from support.memory.systems import both_systems
 
-V1, V2 = "http://www.rt-eu.ru/med/er/", "http://www.rt-eu.ru/med/er/v2_0"
+V1 = "http://www.rt-eu.ru/med/er/"
+V2 = "http://www.rt-eu.ru/med/er/v2_0"
 CHANNELS = dict.fromkeys(("organization", "schedule", "slot", "visit"), "fer")
-CLINIC, OTHER_CLINIC = "1.2.643.5.1.13.13.12.2.77.10425", "1.2.643.5.1.13.13.12.2.77.10426"
-ANNA, BORIS = "7756410834100001", "7756410834100019"
+CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
+OTHER_CLINIC = "1.2.643.5.1.13.13.12.2.77.10426"
+ANNA = "7756410834100001"
+BORIS = "7756410834100019"
 DOCTOR = "08765430300"
 
 
@@ -167,7 +170,8 @@ def connect_hub(
     bookings = BookingHandler(
         env.context, env.database, directory, env.engine.deliverers[Side.EMIAS], env.engine.wakeup
     )
-    renderer, throttle = ResponseRenderer(Templates(), load_codes()), AttemptThrottle(env.context.clock.now)
+    renderer = ResponseRenderer(Templates(), load_codes())
+    throttle = AttemptThrottle(env.context.clock.now)
     endpoint = FerEndpoint(
         env.context,
         env.database,
@@ -198,7 +202,8 @@ async def booking_env(
 
     To simulate a restart, pass the `systems` of a previous environment.
     """
-    line, channels = FakeHubClient(), dict[str, FerChannel]()
+    line = FakeHubClient()
+    channels = dict[str, FerChannel]()
     memory = systems or both_systems()
     env_options = options | ({} if clock is None else {"clock": clock})
     routed_systems = {

@@ -32,7 +32,8 @@ from support.fakes.fer_hub import HubCalls, HubResponse, booking_env, record
 from support.memory.app import ManualClock, MemoryEnv
 
 PATIENTS = [f"775641083420{number:04d}" for number in range(6)]
-HOURS, WITHIN = 24, 2.0
+HOURS = 24
+WITHIN = 2.0
 ROUNDS = (100, 30, 30, 30, 30, 30)
 """Concurrent calls per round. Later rounds run only if the machine was too busy to confirm a booking."""
 LIVE = ("BOOKED", "ARRIVED")
@@ -75,7 +76,9 @@ async def medmosts(
 
 async def run_scenario(seed: int, open_databases: OpenDatabases | None = None) -> ScenarioResult:
     """Run one scenario. `open_databases` yields a connection to a shared database for each medmost."""
-    rng, clock, day = random.Random(seed), ManualClock(), ScenarioResult()
+    rng = random.Random(seed)
+    clock = ManualClock()
+    day = ScenarioResult()
     async with medmosts(clock, open_databases) as instances:
         env: MemoryEnv = instances[0][0]
         for number, person in enumerate(PATIENTS):
@@ -118,7 +121,9 @@ class _Emias:
     """A fault injector for EMIAS, which adds delays, losses and outages and rejects occupied slots."""
 
     def __init__(self, env: MemoryEnv, rng: random.Random) -> None:
-        self.system, self._rnd, self._write = env.emias, rng, env.emias.write
+        self.system = env.emias
+        self._rnd = rng
+        self._write = env.emias.write
         self.system.reject_writes("visit", "SIM_SLOT_TAKEN", "Это время уже занято", self._is_occupied)
         self.system.write = self._slowly  # type: ignore[method-assign]
 
@@ -150,7 +155,8 @@ async def _citizen(
     day: ScenarioResult, instances: Any, emias: _Emias, rng: random.Random, slots: list[str], busy: set[Any]
 ) -> None:
     """Book a slot, sometimes with two concurrent requests, and sometimes cancel it."""
-    patient, slot = rng.choice(PATIENTS), rng.choice(slots)
+    patient = rng.choice(PATIENTS)
+    slot = rng.choice(slots)
     await asyncio.sleep(rng.random() * 0.5)
     if (patient, slot) in busy:
         return
@@ -163,7 +169,8 @@ async def _citizen(
         outcomes = await asyncio.gather(*calls)
         day.history.append(f"{patient[-1]} {slot[-6:]} books: {outcomes}")
         if booked := [booking for outcome, booking in outcomes if outcome == "yes"]:
-            day.outcomes[patient, slot], day.bookings[patient, slot] = "yes", booked[0]
+            day.outcomes[patient, slot] = "yes"
+            day.bookings[patient, slot] = booked[0]
         # Otherwise, a previous booking may remain.
         elif day.outcomes.get((patient, slot), "no") in ("no", "cancelled"):
             day.outcomes[patient, slot] = "nothing" if ("nothing", "") in outcomes else "no"
@@ -187,7 +194,8 @@ async def _book(
 
     Return the outcome ("yes", "no", or "nothing" after a crash) and the booking ID or error code.
     """
-    disconnected, timeout_seconds = asyncio.Event(), rng.choice([None] * 8 + [0.0, 0.005, 0.03])
+    disconnected = asyncio.Event()
+    timeout_seconds = rng.choice([None] * 8 + [0.0, 0.005, 0.03])
     call = asyncio.create_task(hub.book(slot, session=patient, gone=disconnected))
     if rng.random() < 0.004:
         await asyncio.sleep(rng.random() * 0.05)
@@ -241,7 +249,8 @@ async def _run_idle(clock: ManualClock, envs: list[MemoryEnv]) -> None:
 
 def _check_invariants(day: ScenarioResult, envs: list[MemoryEnv], slots: list[str]) -> None:
     """Compare the reported outcomes with EMIAS. Any instance may have notified the hub of a cancellation."""
-    env, notifications = envs[0], [entry for instance in envs for entry in _notifications(instance)]
+    env = envs[0]
+    notifications = [entry for instance in envs for entry in _notifications(instance)]
     bookings = Counter[tuple[str, int]]()
     for ref in env.emias.refs("visit"):
         doc = env.emias.doc("visit", ref)
@@ -280,7 +289,9 @@ def main() -> int:
     if options.workers:
         return hub_workers.main(options.workers, options.seed, verbose=options.story)
     structlog.configure(processors=[_drop_log_event])
-    outcomes, failed, killed = Counter[str](), 0, 0
+    outcomes = Counter[str]()
+    failed = 0
+    killed = 0
     for seed in range(options.seed, options.seed + options.days):
         day = asyncio.run(run_scenario(seed))
         outcomes.update(day.outcomes.values())

@@ -37,7 +37,8 @@ class ListServer:
         url = urlsplit(request.url)
         self.requests.append(f"{url.netloc}{url.path}?{url.query}")
         start = int(parse_qs(url.query).get("at", ["0"])[0])
-        rows, after = RECORDS[start : start + 2], start + 2 if start + 2 < len(RECORDS) else None
+        rows = RECORDS[start : start + 2]
+        after = start + 2 if start + 2 < len(RECORDS) else None
         body, headers = self.build_response(rows, after)
         return HttpResponse(
             200, {"Content-Type": "application/json", "Date": self.date, **headers}, orjson.dumps(body)

@@ -60,7 +60,8 @@ class MixedApi:
         self.writes: list[str] = []
 
     def store(self, name: str, ref: str, row: Row) -> Row:
-        renamed, table = RESOURCES[name].renamed, self.tables[name]
+        renamed = RESOURCES[name].renamed
+        table = self.tables[name]
         version = renamed.get("version", "version")
         metadata = {renamed["id"]: ref, version: table.get(ref, {}).get(version, 0) + 1}
         table[ref] = row | metadata | {"updatedAt": datetime.now(UTC).isoformat()}

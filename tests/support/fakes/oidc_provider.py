@@ -75,7 +75,9 @@ class Code(AuthorizationCodeMixin):  # type: ignore[misc]  # untyped
 @contextmanager
 def openid_provider(users: list[Person]) -> Iterator[str]:
     """Run the provider and yield its issuer URL. A client logs in by posting a user's `sub` to `/in`."""
-    app, codes, issuer = Flask(__name__), dict[str, Code](), [""]
+    app = Flask(__name__)
+    codes = dict[str, Code]()
+    issuer = [""]
     users_by_sub = {person.sub: person for person in users}
     key = RSAKey.generate_key(2048, {"use": "sig", "kid": "one"})
 

@@ -28,7 +28,11 @@ class PagedApi:
 
     def __init__(self, times, *, style="page", by_time=False, cap=1000, total_at=None, top=False):
         self.rows = {100 + 2 * n: (time, 1) for n, time in enumerate(times)}  # ID -> second, version
-        self.style, self.by_time, self.cap, self.total_at, self.top = style, by_time, cap, total_at, top
+        self.style = style
+        self.by_time = by_time
+        self.cap = cap
+        self.total_at = total_at
+        self.top = top
         self.now = max(times, default=0) + 1000
         self.calls = 0
         self.before_call = lambda number: None
@@ -46,7 +50,8 @@ class PagedApi:
         query = dict(parse_qsl(urlsplit(request.url).query))
         since = (datetime.fromisoformat(query["since"]) - START).total_seconds() if "since" in query else 0
         keys = sorted((time * self.by_time, id_) for id_, (time, _) in self.rows.items() if time >= since)
-        total, requested = len(keys), int(query.get("size", self.cap))
+        total = len(keys)
+        requested = int(query.get("size", self.cap))
         size = self.cap if self.top else min(requested, self.cap)
         keys = keys[:requested] if self.top else keys
         start = self._start(query, keys, size)

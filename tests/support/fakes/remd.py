@@ -47,7 +47,9 @@ class Register:
         self.cards: dict[str, tuple[str, SoapMessage]] = {}
         self.received: list[str] = []
         self.registered: dict[str, bytes] = {}
-        self.searched, self.searches, self.returns_numbers = 0, True, False
+        self.searched = 0
+        self.searches = True
+        self.returns_numbers = False
         self.one_patient_at_a_time = False
         self.unreachable = self.drops_responses = self.calls_back_early = self.silent = False
         self.has_fault: Callable[[str], bool] = lambda _: False
@@ -222,7 +224,8 @@ def _patient_of(file: bytes) -> tuple[str, ...]:
     root = etree.fromstring(file)
     role = root.find("{*}recordTarget/{*}patientRole")
     name = role.find("{*}patient/{*}name")
-    born, snils = role.find("{*}patient/{*}birthTime").get("value"), role.findall("{*}id")[1].get("extension")
+    born = role.find("{*}patient/{*}birthTime").get("value")
+    snils = role.findall("{*}id")[1].get("extension")
     day = f"{born[:4]}-{born[4:6]}-{born[6:8]}"
     digits = snils.replace("-", "").replace(" ", "")
     return text_of(name, "family"), text_of(name, "given"), text_of(name, "Patronymic"), day, digits

@@ -21,8 +21,10 @@ from tools.ports import free_port
 
 from support.fakes.mixed_api import MixedApi
 
-NAME, PASSWORD = "medmost", "clinic-password"
-MOSCOW, URALS = ZoneInfo("Europe/Moscow"), ZoneInfo("Asia/Yekaterinburg")
+NAME = "medmost"
+PASSWORD = "clinic-password"
+MOSCOW = ZoneInfo("Europe/Moscow")
+URALS = ZoneInfo("Asia/Yekaterinburg")
 Doc = dict[str, Any]
 
 
@@ -31,7 +33,8 @@ class ClinicError(Exception):
 
     def __init__(self, code: int | str, status: int = 400) -> None:
         super().__init__(str(code))
-        self.code, self.status = code, status
+        self.code = code
+        self.status = status
 
 
 class Patients:
@@ -57,7 +60,8 @@ class Patients:
         The delay makes timestamps unique to the millisecond without moving them into the future. A polling
         cycle would defer a change with a future timestamp to the next cycle.
         """
-        self.rows[number], self.times[number] = row, datetime.now(UTC)
+        self.rows[number] = row
+        self.times[number] = datetime.now(UTC)
         self.versions[number] = self.versions.get(number, 0) + 1
         time.sleep(0.002)
         return number
@@ -125,7 +129,8 @@ class Register(Patients):
         at = datetime.fromtimestamp(params["from"] / 1000, UTC) if "from" in params else None
         deleted = [n for n, when in self.deleted.items() if at is None or when >= at]
         rows = sorted(map(self._serialize, [*self.since(at), *deleted]), key=lambda row: row["ts"])
-        start, size = params["skip"], params["take"]
+        start = params["skip"]
+        size = params["take"]
         more = "Y" if len(rows) > start + size else "N"
         return {"page": {"rows": rows[start : start + size], "more": more}, "now": _ms(datetime.now(UTC))}
 
@@ -171,7 +176,9 @@ class Cabinet(Patients):
             return web.json_response({"errors": [{"id": error.code, "text": "refused"}]}, status=error.status)
 
     async def _route(self, request: web.Request) -> web.Response:
-        raw, query, path = await request.read(), request.query, request.path
+        raw = await request.read()
+        query = request.query
+        path = request.path
         if path == "/login":
             form = {name: values[0] for name, values in parse_qs(raw.decode()).items()}
             session = self.open_session(form.get("user"), form.get("pass"))
@@ -214,7 +221,9 @@ class Cabinet(Patients):
             )
         since = query.get("after")
         at = datetime.strptime(since, "%d.%m.%Y %H:%M").replace(tzinfo=URALS) if since else None
-        numbers, page, size = self.since(at), int(query["page"]), int(query["per"])
+        numbers = self.since(at)
+        page = int(query["page"])
+        size = int(query["per"])
         rows = [self._serialize(n) for n in numbers[(page - 1) * size : page * size]]
         return web.json_response(rows, headers={"X-Total-Count": str(len(numbers))})
 
@@ -237,12 +246,15 @@ class Journal(Patients):
     def _data(self, request: web.Request, raw: bytes) -> Any:
         if request.headers.get("X-Key") != PASSWORD:
             raise ClinicError(1)
-        path, query, body = request.path, request.query, orjson.loads(raw) if raw else {}
+        path = request.path
+        query = request.query
+        body = orjson.loads(raw) if raw else {}
         if path == "/card/changed":
             since = (
                 datetime.fromisoformat(query["since"]).replace(tzinfo=MOSCOW) if "since" in query else None
             )
-            numbers, start = sorted(self.since(since)), int(query["start"]) - 1
+            numbers = sorted(self.since(since))
+            start = int(query["start"]) - 1
             return {"cards": [{"card_id": n} for n in numbers[start : start + 2]], "all": len(numbers)}
         if path == "/card/by-policy":
             return next(
@@ -282,9 +294,12 @@ class Archive(Patients):
     def _data(self, request: web.Request, body: Doc) -> Doc | None:
         if request.headers.get("X-Auth-Token") != PASSWORD:
             raise ClinicError("AccessDeniedException", 401)
-        path, query = request.path.removeprefix("/rest/patient/"), request.query
+        path = request.path.removeprefix("/rest/patient/")
+        query = request.query
         if path == "list":
-            since, first, limit = int(query.get("from", 0)), int(query["first"]), int(query["most"])
+            since = int(query.get("from", 0))
+            first = int(query["first"])
+            limit = int(query["most"])
             rows = [self._serialize(number) for number in (*self.rows, *self.deleted)]
             rows = sorted(
                 (row for row in rows if row["ts"] >= since), key=lambda row: (row["ts"], row["uid"])
@@ -334,7 +349,8 @@ class Archive(Patients):
 @asynccontextmanager
 async def serving(clinic: Register | Cabinet | Journal | Archive | MixedApi) -> AsyncIterator[str]:
     """Serve a clinic on a free port and yield its URL."""
-    app, port = web.Application(), free_port()
+    app = web.Application()
+    port = free_port()
     app.router.add_route("*", "/{path:.*}", clinic.handle)
     runner = web.AppRunner(app)
     await runner.setup()

@@ -82,7 +82,8 @@ class MemoryEnv:
 
         Operations call that method, so without this, a delay of a minute makes the test take a minute.
         """
-        clock, run_until_idle = self.context.clock, self.engine.run_until_idle
+        clock = self.context.clock
+        run_until_idle = self.engine.run_until_idle
         assert isinstance(clock, SkippingClock)
 
         async def run_without_waiting(timeout: float | None = None) -> None:
@@ -96,7 +97,8 @@ class MemoryEnv:
 
     async def link(self, *policies: str) -> None:
         """Link these policies, as if their holders had given consent, and read their records."""
-        cipher, now = self.context.cipher, self.context.clock.now()
+        cipher = self.context.cipher
+        now = self.context.clock.now()
 
         def add(tx: Any) -> None:
             for number in policies:

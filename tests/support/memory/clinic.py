@@ -22,7 +22,9 @@ from support.memory.app import ManualClock, MemoryEnv, mappings
 from support.memory.patients import document, records, result, results
 
 KINDS = ["policy", "visit", "result"]
-FIRST, SECOND, THIRD = "7756410834123459", "7752410895000045", "7754240826000015"
+FIRST = "7756410834123459"
+SECOND = "7752410895000045"
+THIRD = "7754240826000015"
 ANNA: dict[str, Any] = {
     "last_name": "Ольхова",
     "first_name": "Анна",
@@ -44,7 +46,9 @@ class Clinic:
     """Actions at EMIAS and at medmost. Each action is followed by a synchronization."""
 
     def __init__(self, env: MemoryEnv, clock: ManualClock) -> None:
-        self.env, self.clock, self.cards = env, clock, dict[str, dict[str, Any]]()
+        self.env = env
+        self.clock = clock
+        self.cards = dict[str, dict[str, Any]]()
         run_until_idle = env.engine.run_until_idle
         env.engine.run_until_idle = lambda *_: run_until_idle(0.0)  # the manual clock never ends a wait
         self.app: Any = SimpleNamespace(
@@ -81,7 +85,8 @@ class Clinic:
 
     def renumber(self, side: Side, person: dict[str, Any], number: str) -> None:
         """Change the number of a person's policy in one system, without synchronizing."""
-        system, mapping = self.env.systems[side], mappings()["policy"]
+        system = self.env.systems[side]
+        mapping = mappings()["policy"]
         for ref in system.refs("policy"):
             fields = mapping.read(side, stored := system.doc("policy", ref)).fields
             if fields["birth_date"] == person["birth_date"]:
@@ -153,7 +158,8 @@ class Clinic:
         await self.sync()
 
     async def erase(self, number: str) -> None:
-        cipher, now = self.env.context.cipher, self.clock.now()
+        cipher = self.env.context.cipher
+        now = self.clock.now()
         patient = links.patient_index(cipher, number)
         await self.env.database.write(
             lambda tx: erasure.erase(tx, cipher, [patient], name="1", at=now, by="officer")

@@ -35,7 +35,8 @@ class Clerks:
     """Users who enter records in both systems and review the mismatches."""
 
     def __init__(self, env: MemoryEnv, settings: GateSettings) -> None:
-        self.env, self.settings = env, settings
+        self.env = env
+        self.settings = settings
         self.trials = TrialMonitor(env.engine, settings)
 
     def doc(self, side: Side, kind: str, **fields: Any) -> dict[str, Any]:

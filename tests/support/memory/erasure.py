@@ -9,7 +9,9 @@ from medmost.store.controls import bulk_proposals
 from medmost.store.controls.bulk_proposals import BulkProposal
 from support.memory.app import MemoryEnv, mappings
 
-ANNA, BORIS, RENUMBERED = "7756410834123459", "7752410895000045", "7754240826000015"
+ANNA = "7756410834123459"
+BORIS = "7752410895000045"
+RENUMBERED = "7754240826000015"
 NAMES = {ANNA: "Журавушкина", BORIS: "Чайкин"}
 SNILS = {ANNA: "11223344595", BORIS: "08765430300"}
 

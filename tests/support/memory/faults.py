@@ -40,10 +40,12 @@ class Faults:
 
     def start_outage(self, calls: int | None = None) -> None:
         """Fail with a connection error for the next `calls` calls, or until `end_outage` is called."""
-        self.down, self._down_calls = True, calls
+        self.down = True
+        self._down_calls = calls
 
     def end_outage(self) -> None:
-        self.down, self._down_calls = False, None
+        self.down = False
+        self._down_calls = None
 
     def drop_responses(self, count: int = 1) -> None:
         """Apply the next `count` writes, but drop their responses."""
@@ -93,7 +95,8 @@ class Faults:
     # Hooks that `MemorySystem` calls while it handles a request.
     def _enter(self, call: Call) -> None:
         self.calls[call] += 1
-        scheduled, self._callbacks = self._callbacks, []
+        scheduled = self._callbacks
+        self._callbacks = []
         for trigger, callback, times in scheduled:
             if trigger == call:
                 callback()

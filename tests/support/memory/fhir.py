@@ -59,7 +59,8 @@ class FhirServer:
 
     def put(self, resource: Resource, ref: str | None = None) -> Resource:
         self._last_id += 1
-        type_, ref = resource["resourceType"], ref or resource.get("id") or str(self._last_id)
+        type_ = resource["resourceType"]
+        ref = ref or resource.get("id") or str(self._last_id)
         stored = {**resource, "id": ref, "meta": {**resource.get("meta", {}), **self._next_meta(type_, ref)}}
         self.records.setdefault(type_, {})[ref] = stored
         self.versions[type_, ref].append(stored)
@@ -179,7 +180,8 @@ class FhirServer:
             entries += [
                 {"resource": resource} for resource in self.versions.get((type_, ref), []) if resource
             ]
-        start, length = int(parameters.get("_offset", 0)), len(entries)
+        start = int(parameters.get("_offset", 0))
+        length = len(entries)
         if "_since" not in parameters:
             length = self._history_lengths.setdefault(url.partition("?")[0], length)
         following = f"{url.partition('&_offset')[0]}&_offset={start + self.page_size}"

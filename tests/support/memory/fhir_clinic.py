@@ -28,9 +28,12 @@ from support.memory.systems import MemorySystem
 FILE = shipped("fhir-r4")
 FOLDERS = KindFolders(of_systems=(FHIR_KINDS,), supported=frozenset(FILE.collections or ()))
 MAPPINGS = load_mappings(FOLDERS)
-POLICY, OTHER_POLICY = "7756410834123459", "7799000000000017"
-CLINIC, DOCTOR = "1.2.643.5.1.13.13.12.2.77.10425", "08765430300"
-START, END = "2030-03-04T10:00:00+03:00", "2030-03-04T10:15:00+03:00"
+POLICY = "7756410834123459"
+OTHER_POLICY = "7799000000000017"
+CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
+DOCTOR = "08765430300"
+START = "2030-03-04T10:00:00+03:00"
+END = "2030-03-04T10:15:00+03:00"
 BOOKING: Fields = {
     "policy_number": POLICY,
     "organization_oid": CLINIC,

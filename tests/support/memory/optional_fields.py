@@ -11,7 +11,8 @@ from support.memory.drift import (
     POLICY,
 )
 
-COUNT, WITH_FIELD = 60, 12
+COUNT = 60
+WITH_FIELD = 12
 
 
 async def create_policies_with_field(
@@ -19,7 +20,8 @@ async def create_policies_with_field(
 ) -> list[str]:
     """Create `count` policies, of which `with_field` have the field, and return the EMIAS refs of those."""
     await check_mapping_versions(env.context, env.database)
-    mapping, refs = env.context.mappings["policy"], []
+    mapping = env.context.mappings["policy"]
+    refs = []
     for number in range(count):
         fields = {**POLICY, "policy_number": f"77564108341{number:05}", "snils": None}
         if number % (count // with_field):

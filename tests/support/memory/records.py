@@ -98,10 +98,12 @@ class Records:
 
     def back_up(self) -> Callable[[], None]:
         """Return a function that restores the records and the ID counter to their current state."""
-        records, ids = copy.deepcopy(self._records), self._ids
+        records = copy.deepcopy(self._records)
+        ids = self._ids
 
         def restore() -> None:
-            self._records, self._ids = copy.deepcopy(records), ids
+            self._records = copy.deepcopy(records)
+            self._ids = ids
 
         return restore
 
@@ -146,7 +148,8 @@ class Records:
         return stored
 
     def _to_observation(self, kind: str, stored: Stored) -> Observation:
-        names, doc = METADATA_FIELDS[self.side], None
+        names = METADATA_FIELDS[self.side]
+        doc = None
         if (kind, stored.ref) in self._mixed_up:
             ref, keep_id = self._mixed_up[kind, stored.ref]
             other = self._of(kind)[ref]

@@ -44,7 +44,8 @@ class MemorySystem(Records, Faults):
 
     # The `System` contract.
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
-        seq, first = int((cursor or {}).get("seq", 0)), True
+        seq = int((cursor or {}).get("seq", 0))
+        first = True
         while True:
             self._enter("page")
             if kind in self._list_errors:
@@ -59,7 +60,8 @@ class MemorySystem(Records, Faults):
             batch = changed[: self.page]
             if not batch and not first:
                 return
-            seq, first = (batch[-1].seq if batch else seq), False
+            seq = batch[-1].seq if batch else seq
+            first = False
             observations = tuple(self._to_observation(kind, stored) for stored in batch)
             yield Page(observations, {"seq": seq}, len(self._of(kind)))
             if len(changed) <= self.page:

@@ -22,7 +22,8 @@ NEXT_WEEK = "2026-11-25"
 
 @pytest.fixture
 async def clinic(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Clinic]:
-    clock, database = ManualClock(), None
+    clock = ManualClock()
+    database = None
     if getattr(request, "param", "") == "postgresql":
         database = await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open()
     async with memory_env(tmp_path, clock=clock, patient_keys=True, database=database) as env:

@@ -21,8 +21,11 @@ CONSENT: dict[str, Any] = {
     "purposes": [{"sysname": "APIPGU"}],
     "scopes": [{"sysname": API_ORDER}],
 }
-DEPARTMENTAL, OTHER, SIGNED = "10000000109", "90000000001", "90000000002"
-TRANSPORT, BUSINESS = "req.xml", "piev_epgu.xml"
+DEPARTMENTAL = "10000000109"
+OTHER = "90000000001"
+SIGNED = "90000000002"
+TRANSPORT = "req.xml"
+BUSINESS = "piev_epgu.xml"
 XML = b"<?xml version='1.0'?><a><SNILS>112-233-445 95</SNILS></a>"
 FILES = {TRANSPORT: XML, BUSINESS: XML, "spravka.pdf": b"%PDF-1.4"}
 

@@ -91,7 +91,10 @@ class SteppedSystem(MemorySystem):
         watch: Watch,
     ) -> None:
         super().__init__(side, stamps, page=4)
-        self.pending, self.mappings, self.behavior, self.watch = pending, mappings, behavior, watch
+        self.pending = pending
+        self.mappings = mappings
+        self.behavior = behavior
+        self.watch = watch
         self._bodies: dict[str, Doc | None] = {}
         self._webhook_count = 0
 

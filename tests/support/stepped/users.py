@@ -94,7 +94,8 @@ class Users:
     """A factory of valid documents and edits, built with the production mappings."""
 
     def __init__(self, mappings: dict[str, KindMapping], lineage: Lineage) -> None:
-        self.mappings, self.lineage = mappings, lineage
+        self.mappings = mappings
+        self.lineage = lineage
         self.slot_count = 0
 
     # ------------------------------------------------------------ new records
@@ -123,7 +124,8 @@ class Users:
         """Return the start and end of a new slot, or of the slot `back` positions before the newest one."""
         self.slot_count += not back
         at = max(1, self.slot_count - back)
-        day, hour = 1 + at // 10 % 28, 8 + at % 10
+        day = 1 + at // 10 % 28
+        hour = 8 + at % 10
         return {
             "starts_at": f"2026-12-{day:02d}T{hour:02d}:{at // 280 % 60:02d}:00+03:00",
             "ends_at": f"2026-12-{day:02d}T{hour:02d}:{at // 280 % 60 + 12:02d}:00+03:00",

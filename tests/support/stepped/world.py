@@ -138,8 +138,11 @@ class World:
     """The systems, database and workers of one test."""
 
     def __init__(self, directory: Path, behavior: Behavior) -> None:
-        self.directory, self.behavior = directory, behavior
-        self.clock, self.ledger, self.lineage = ManualClock(), Ledger(), Lineage()
+        self.directory = directory
+        self.behavior = behavior
+        self.clock = ManualClock()
+        self.ledger = Ledger()
+        self.lineage = Lineage()
         self.context = Context(dict(MAPPINGS), CIPHER, self.clock)
         self.users = Users(dict(MAPPINGS), self.lineage)
         self.pending = PendingEvents(self.clock.now)
@@ -233,7 +236,8 @@ class World:
 
     def commit_results(self) -> None:
         """Commit all received results in one transaction, as the deliverer does."""
-        outcomes, self.results = self.results, []
+        outcomes = self.results
+        self.results = []
         if not outcomes:
             return
         self.ledger.trace += [
@@ -330,7 +334,8 @@ class World:
     def _check_effect(
         self, system: SteppedSystem, kind: str, stored: Stored, effect: Effect, before: Doc | None
     ) -> None:
-        side, mapping = system.side, MAPPINGS[kind]
+        side = system.side
+        mapping = MAPPINGS[kind]
         fields = mapping.read(side, stored.doc).fields if stored.doc is not None else {}
         previous = mapping.read(side, before).fields if before is not None else {}
         for name in synced_fields(mapping.kind):

@@ -79,7 +79,8 @@ def test_response_is_valid_only_once(passkeys: Passkeys) -> None:
 
 
 def test_invalid_foreign_or_expired_response_is_rejected(passkeys: Passkeys) -> None:
-    key, other = SoftwareKey(), SoftwareKey(b"other")
+    key = SoftwareKey()
+    other = SoftwareKey(b"other")
     options = passkeys.registration_options("vera", [])
     assert passkeys.verify_registration(key.register(options, "https://medmost.example.net"), "") is None
     passkey = passkeys.verify_registration(key.register(options), "")

@@ -21,7 +21,8 @@ class FakeClock:
     """A clock that the test advances. It records sleeps instead of waiting."""
 
     def __init__(self) -> None:
-        self.now, self.sleeps = 0.0, list[float]()
+        self.now = 0.0
+        self.sleeps = list[float]()
 
     async def sleep(self, seconds: float) -> None:
         self.sleeps.append(seconds)

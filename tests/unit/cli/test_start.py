@@ -42,7 +42,8 @@ def test_invoked_command_is_fully_loaded_and_others_are_listed(called: list[str]
         (name, command.help) for name, command in FULL_PROGRAM.commands.items()
     ]
     for name in called:
-        command, expected = program.commands[name], FULL_PROGRAM.commands[name]
+        command = program.commands[name]
+        expected = FULL_PROGRAM.commands[name]
         assert [parameter.opts for parameter in command.params] == [
             parameter.opts for parameter in expected.params
         ]

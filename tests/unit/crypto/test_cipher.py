@@ -9,7 +9,8 @@ from hypothesis import strategies as st
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
 
-CIPHER, OTHER = Cipher(bytes(range(32))), Cipher(bytes(32))
+CIPHER = Cipher(bytes(range(32)))
+OTHER = Cipher(bytes(32))
 BODY = "Воробьёва Алёна".encode()
 
 

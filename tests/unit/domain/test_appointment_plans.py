@@ -20,8 +20,10 @@ from support.memory.app import mappings
 
 VISIT = mappings()["visit"].kind
 AGREED = {field.name: field.example for field in mappings()["visit"].rule.fields} | {"cancel_reason": None}
-BEFORE, AFTER = 1_795_000_000.0, 1_796_000_000.0
-NEVER, DELETED = "never", "deleted"
+BEFORE = 1_795_000_000.0
+AFTER = 1_796_000_000.0
+NEVER = "never"
+DELETED = "deleted"
 ELEVEN, NOON = ({"starts_at": f"2026-11-23T{hour}:00:00+03:00"} for hour in (11, 12))
 TEN, DOCTOR = ({name: AGREED[name]} for name in ("starts_at", "doctor_snils"))
 OTHER_DOCTOR = {"doctor_snils": "11223344595"}
@@ -36,7 +38,8 @@ def rejected(reason):
 
 def visit(portal=(), clinic=(), agreed=(), **flags):
     """Return a pair that was in sync, with the values `agreed`, before these changes."""
-    pair, baseline = Pair(id=1, kind="visit", **flags), AGREED | dict(agreed)
+    pair = Pair(id=1, kind="visit", **flags)
+    baseline = AGREED | dict(agreed)
     for side, change in zip(BOTH, (portal, clinic), strict=True):
         state = SideState(version=2, baseline=None if NEVER in (portal, clinic) else dict(baseline))
         if change != NEVER:
@@ -299,7 +302,8 @@ def test_only_the_slot_of_an_upcoming_booking_survives_a_withdrawal(clinic, now,
 
 
 def test_only_a_record_that_decides_a_booking_is_read_again():
-    unknown_visit, unknown_booking = visit(), visit({}, NEVER)
+    unknown_visit = visit()
+    unknown_booking = visit({}, NEVER)
     unknown_visit.emias.current = unknown_booking.gosuslugi.current = None
     assert unknown_sides(unknown_visit, VISIT, is_linked=False) == [Side.EMIAS]
     assert [unknown_sides(unknown_booking, VISIT, is_linked=linked) for linked in (True, False)] == [

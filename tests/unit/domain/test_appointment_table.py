@@ -28,7 +28,8 @@ class World:
     """Two visits that compete for three slots. Both systems reject a slot that is taken."""
 
     def __init__(self, rng, table):
-        self.rng, self.table = rng, table
+        self.rng = rng
+        self.table = table
         booked = [Appointment(Phase.BOOKED, slot) for slot in SLOTS[:2]]
         self.visits = [Visit(value, value, value) if rng.random() < 0.7 else Visit() for value in booked]
 
@@ -61,7 +62,8 @@ class World:
             and self.table(visit.clinic, visit.portal, visit.agreed, visit.flow, unconfirmed=True)
             is Action.READ_BACK
         ):
-            (side, value), visit.sent = visit.sent, None
+            (side, value) = visit.sent
+            visit.sent = None
             visit.agreed = value if getattr(visit, side) == value else visit.agreed
             return True
         if visit.portal == visit.clinic != visit.agreed:
@@ -85,7 +87,8 @@ class World:
 
     def act(self, visit, side):
         """Book, move, cancel or attend as a user, and return the new value, or None if it is impossible."""
-        current, slot = getattr(visit, side), self.rng.choice(SLOTS)
+        current = getattr(visit, side)
+        slot = self.rng.choice(SLOTS)
         is_new = current == NONE and (side == "clinic" or visit.agreed == NONE)
         choices = [Appointment(Phase.BOOKED, slot)] * 2 if is_new or current.phase is Phase.BOOKED else [None]
         if current.phase is Phase.BOOKED:
@@ -116,7 +119,8 @@ class World:
 def run_interleaving(rng, table):
     world = World(rng, table)
     for _ in range(rng.randint(1, 12)):
-        visit, event = rng.choice(world.visits), rng.random()
+        visit = rng.choice(world.visits)
+        event = rng.random()
         if event < 0.5:
             world.act(visit, rng.choice(("portal", "clinic")))
         elif event < 0.6:

@@ -114,7 +114,8 @@ async def test_hanging_kind_does_not_block_others(tmp_path: Path) -> None:
         policies(env, 40)
         example = {rule.name: rule.example for rule in MAPPINGS["organization"].rule.fields}
         await env.engine.poll_once()
-        original_write, hanging = env.gosuslugi.write, asyncio.Event()
+        original_write = env.gosuslugi.write
+        hanging = asyncio.Event()
         peak = 0
 
         async def slow(write: Write) -> Any:
@@ -125,7 +126,8 @@ async def test_hanging_kind_does_not_block_others(tmp_path: Path) -> None:
             return await original_write(write)
 
         env.gosuslugi.write = slow  # type: ignore[method-assign]  # same signature, with a delay
-        stop, deliverer = asyncio.Event(), env.engine.deliverers[Side.GOSUSLUGI]
+        stop = asyncio.Event()
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
         delivery_task = asyncio.create_task(deliverer.run(stop))
         async with asyncio.timeout(30):
             while peak < 12:

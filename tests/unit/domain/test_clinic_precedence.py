@@ -14,7 +14,8 @@ from medmost.domain.states import Hold, Presence
 from medmost.domain.visibility import Consent, visibility
 from support.memory.app import mappings
 
-BEFORE_VISIT, AFTER_VISIT = 1_795_000_000.0, 1_796_000_000.0
+BEFORE_VISIT = 1_795_000_000.0
+AFTER_VISIT = 1_796_000_000.0
 
 
 def edited(name, portal, clinic, **options):
@@ -86,6 +87,7 @@ def test_two_numbers_of_a_patient_match_on_the_first_comparison():
 @pytest.mark.parametrize(("reread", "operations"), [("expected", []), ("suspect", []), ("other", ["delete"])])
 def test_quarantined_copy_is_deleted_once_another_patient_is_confirmed(reread, operations):
     pair, kind = edited("result", {}, {}, holds={Hold.QUARANTINED})
-    pair.gosuslugi.reread, pair.emias.reread = "expected", reread
+    pair.gosuslugi.reread = "expected"
+    pair.emias.reread = reread
     writes = plan_retractions(pair, kind, visibility(pair, kind, Consent.GIVEN), BEFORE_VISIT)
     assert [write.op for write in writes.values()] == operations

@@ -13,7 +13,9 @@ from medmost.domain.consent_papers import dates_in, paper_key, signing_day, stat
 from medmost.domain.identity import compare_with_consenter, completed, shares_snils_with_consenter
 from support.people import ALENA, OTHER_SNILS, variant
 
-OWN, PARENT, PAPER = {"by": "esia"}, {"by": "esia", "representative": "1000"}, {"by": "operator"}
+OWN = {"by": "esia"}
+PARENT = {"by": "esia", "representative": "1000"}
+PAPER = {"by": "operator"}
 
 
 @pytest.mark.parametrize(
@@ -126,7 +128,8 @@ def test_age_increases_at_midnight_in_moscow() -> None:
 
 
 def test_consent_expires_at_midnight_in_moscow() -> None:
-    midnight, consent = datetime(2026, 12, 1, 21, tzinfo=UTC).timestamp(), {"last_day": "2026-12-01"}
+    midnight = datetime(2026, 12, 1, 21, tzinfo=UTC).timestamp()
+    consent = {"last_day": "2026-12-01"}
     assert [has_expired(consent, at) for at in (midnight - 1, midnight)] == [False, True]
     assert not has_expired({}, midnight)
 

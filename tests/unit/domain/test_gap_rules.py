@@ -26,7 +26,8 @@ def test_gap_yields_only_to_the_owner(
     side: Side, name: str, reason: str, other_value: str, writes: Any
 ) -> None:
     pair = in_sync()
-    pair.side(side).current, pair.side(side).gaps = STORED | {name: None}, (Problem(name, reason, ""),)
+    pair.side(side).current = STORED | {name: None}
+    pair.side(side).gaps = (Problem(name, reason, ""),)
     pair.side(side.other).current = STORED | {name: other_value}
     assert outcome(pair) == (writes, [])
 

@@ -85,7 +85,8 @@ def test_none_and_empty_history_are_in_sync() -> None:
 
 
 def test_shared_row_is_taken_from_first_history() -> None:
-    first, second = row("1") | {"title": "mine"}, row("9", origin="1") | {"title": "theirs"}
+    first = row("1") | {"title": "mine"}
+    second = row("9", origin="1") | {"title": "theirs"}
     assert [entry["title"] for entry in merge_rows([first], [second])] == ["mine"]
 
 

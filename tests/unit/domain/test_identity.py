@@ -324,7 +324,8 @@ def test_lookup_key_without_snils_is_birth_date_and_name() -> None:
     ],
 )
 def test_matched_records_may_be_different_patients(other: dict[str, Any], suspect: bool) -> None:
-    stored, remote = msgspec.structs.asdict(ALENA), msgspec.structs.asdict(variant(**other))
+    stored = msgspec.structs.asdict(ALENA)
+    remote = msgspec.structs.asdict(variant(**other))
     assert may_be_different_patients(True, stored, remote) is suspect
     assert not may_be_different_patients(False, stored, remote)
     assert not may_be_different_patients(True, stored, None)
@@ -332,5 +333,6 @@ def test_matched_records_may_be_different_patients(other: dict[str, Any], suspec
 
 
 def test_birth_date_mismatch_without_snils_is_suspect() -> None:
-    stored, remote = variant(snils=None), variant(snils=None, birth_date="1985-03-16")
+    stored = variant(snils=None)
+    remote = variant(snils=None, birth_date="1985-03-16")
     assert may_be_different_patients(True, msgspec.structs.asdict(stored), msgspec.structs.asdict(remote))

@@ -64,7 +64,9 @@ class Population:
         self.count = 0
 
     def enp(self, born: str, sex: str, serial: int) -> str:
-        year, month, day = int(born[:4]), int(born[5:7]), int(born[8:])
+        year = int(born[:4])
+        month = int(born[5:7])
+        day = int(born[8:])
         month += 0 if year > 2000 else 40 if year > 1950 else 20
         digits = f"{month:02d}", f"{year:04d}"[::-1], f"{day + 50 * (sex == 'male'):02d}"
         body = "77" + "".join(digits).translate(COMPLEMENT) + f"{serial:05d}"
@@ -81,7 +83,8 @@ class Population:
 
     def person(self, relative: Truth | None = None, **overrides: Any) -> Truth:
         """Generate a person, copying the shared fields from `relative`."""
-        draw, self.count = self.draw, self.count + 1
+        draw = self.draw
+        self.count = self.count + 1
         sex = draw.choice(("male", "female"))
         values = {
             "birth_date": f"{draw.randint(1935, 2025)}-{draw.randint(1, 12):02d}-{draw.randint(1, 28):02d}",
@@ -107,7 +110,8 @@ class Population:
         respell = self.draw.choice(SPELLINGS)
         for name in ("last_name", "first_name", "patronymic"):
             fields[name] = normalized_name(respell(fields[name])) if fields[name] else None
-        number, snils = fields["policy_number"], fields["snils"]
+        number = fields["policy_number"]
+        snils = fields["snils"]
         if number and self.draw.random() < 0.5:
             number = f"{number[:4]} {number[4:8]} {number[8:12]} {number[12:]}".rstrip()
         if snils and self.draw.random() < 0.5:
@@ -179,10 +183,8 @@ def changed_number(population: Population) -> Iterator[Case]:
     """Yield cases with a new ENP: a known change, an unknown change and a prior temporary certificate."""
     a = population.person()
     new = population.enp(a.fields["birth_date"], a.fields["sex"], (population.count + 50_000) % 100_000)
-    old, renewed = (
-        population.written(a),
-        population.written(a, previous=[a.fields["policy_number"]], policy_number=new),
-    )
+    old = population.written(a)
+    renewed = population.written(a, previous=[a.fields["policy_number"]], policy_number=new)
     yield Case(old, renewed, similar=True, clean=True)
     yield Case(msgspec.structs.replace(old, snils=None), renewed, similar=True, clean=True)
     yield Case(old, msgspec.structs.replace(renewed, former=frozenset()), similar=True)
@@ -203,7 +205,8 @@ def changed_name(population: Population) -> Iterator[Case]:
 
 
 def one_mistake(population: Population) -> Iterator[Case]:
-    a, b = population.person(), population.person()
+    a = population.person()
+    b = population.person()
     for name in ("birth_date", "snils", "first_name", "last_name", "patronymic"):
         yield Case(population.written(a), population.written(a, **{name: b.fields[name]}), similar=True)
         yield Case(population.written(a), population.written(b, **{name: a.fields[name]}), similar=False)
@@ -241,7 +244,8 @@ SCENARIOS: tuple[Callable[[Population], Iterator[Case]], ...] = (
 
 
 def test_no_false_match_in_100_000_comparisons(capsys: pytest.CaptureFixture[str]) -> None:
-    population, values = Population(2026), Counter[str]()
+    population = Population(2026)
+    values = Counter[str]()
     while values["cases"] < CASES:
         for scenario in SCENARIOS:
             for case in scenario(population):

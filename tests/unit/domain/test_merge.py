@@ -305,7 +305,9 @@ def row(number: int, origin: str | None = None) -> dict[str, Any]:
 
 
 def test_new_rows_are_sent_in_both_directions() -> None:
-    old, g_row, e_row = row(1), row(2), row(3)
+    old = row(1)
+    g_row = row(2)
+    e_row = row(3)
     pair = Pair(
         id=1,
         kind="thing",
@@ -572,10 +574,11 @@ def test_in_sync_fields_update_their_baselines() -> None:
         {"f": "a", "g": "b", "h": "old"},
         {"f": "a", "g": "b"},
     )
-    pair.review_fields, pair.pending_decisions = (
-        ["f", "h"],
-        {"g": PendingDecision("z", [Side.GOSUSLUGI]), "h": PendingDecision("z", [Side.EMIAS])},
-    )
+    pair.review_fields = ["f", "h"]
+    pair.pending_decisions = {
+        "g": PendingDecision("z", [Side.GOSUSLUGI]),
+        "h": PendingDecision("z", [Side.EMIAS]),
+    }
     update_baselines(pair, merge(pair, fields))
     assert (pair.review_fields, set(pair.pending_decisions)) == (["h"], {"h"})
     untouched = Pair(id=1, kind="thing", gosuslugi=live({"f": "a"}), emias=live({"f": "b"}))
@@ -642,7 +645,8 @@ def test_invalid_or_unread_side_is_not_merged() -> None:
         pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "b"}, BASE), emias=live(BASE, BASE))
         pair.side(side).current = None
         assert merge(pair, PLAIN) == MergeResult()
-        pair.side(side).current, pair.side(side).problems = BASE, (Problem("f", "format", "text"),)
+        pair.side(side).current = BASE
+        pair.side(side).problems = (Problem("f", "format", "text"),)
         assert merge(pair, PLAIN) == MergeResult()
 
 
@@ -668,7 +672,8 @@ def test_trailing_zeros_of_amount_are_ignored() -> None:
 
 
 def test_authoritative_side_receives_no_history_rows() -> None:
-    first, second = {"id": "1", "at": "2026-11-23T10:00"}, {"id": "2", "at": "2026-11-23T11:00"}
+    first = {"id": "1", "at": "2026-11-23T10:00"}
+    second = {"id": "2", "at": "2026-11-23T11:00"}
     pair = Pair(id=1, kind="thing", gosuslugi=live({"f": [first, second]}), emias=live({"f": [first]}))
     assert merge(pair, kind(Field(name="f", style=Style.GROW))).writes.keys() == {Side.EMIAS}
     assert merge(pair, kind(Field(name="f", style=Style.GROW), source=Side.EMIAS)).writes == {}

@@ -14,6 +14,7 @@ from support.merge_cases import Bench, Spec
 def test_source_overwrites_a_reviewed_field_except_in_a_policy(name, conflicts, targets):
     bench = Bench()
     kind = bench.kind((Spec("f", owner="person"),), "emias", clinical=False)
-    bench.pair.gosuslugi.current, bench.pair.emias.current = {"f": "Анна"}, {"f": "Вера"}
+    bench.pair.gosuslugi.current = {"f": "Анна"}
+    bench.pair.emias.current = {"f": "Вера"}
     merged = merge(bench.pair, msgspec.structs.replace(kind, name=name))
     assert (list(merged.conflicts), list(merged.writes)) == (conflicts, targets)

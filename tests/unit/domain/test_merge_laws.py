@@ -47,7 +47,10 @@ def sides(draw: st.DrawFn) -> SideState:
     baseline = None if draw(st.booleans()) else draw(st.fixed_dictionaries({}, optional=values))
     state = SideState(presence=presence, baseline=None if presence == "never" else baseline)
     if presence == "here":
-        state.ref, state.version, state.current, state.doc = "r", 1, draw(st.fixed_dictionaries(values)), {}
+        state.ref = "r"
+        state.version = 1
+        state.current = draw(st.fixed_dictionaries(values))
+        state.doc = {}
     return state
 
 
@@ -141,9 +144,11 @@ def test_merge_converges_after_applying_writes(case: tuple[Pair, Kind]) -> None:
     pair, kind = case
     merged = merge(pair, kind)
     for side, plan in merged.writes.items():
-        state, other = pair.side(side), pair.side(side.other)
+        state = pair.side(side)
+        other = pair.side(side.other)
         if plan.op == "delete":
-            state.presence, state.current = "gone", None
+            state.presence = "gone"
+            state.current = None
             continue
         state.presence, state.current = "here", {**(state.current or {}), **plan.fields}
         for name in plan.fields:

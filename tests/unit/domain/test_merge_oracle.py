@@ -95,11 +95,9 @@ def test_sampled_three_fields_match_oracle(bench: cases.Bench) -> None:
         first, second = (rng.choice(variants) for _ in range(2))
         third = rng.choice(followers) if rng.random() < 0.3 else cases.named(rng.choice(variants), "h")
         selected = (first, cases.named(second, "g"), third)
-        later, source, clinical = (
-            rng.choice((G, E, None)),
-            rng.choice((None, None, G, E)),
-            rng.random() < 0.5,
-        )
+        later = rng.choice((G, E, None))
+        source = rng.choice((None, None, G, E))
+        clinical = rng.random() < 0.5
         each = [
             variant.select(rng.choices(range(len(variant.states)), k=200), later, source)
             for variant in selected
@@ -162,10 +160,14 @@ def test_record_on_one_side_matches_oracle(record_property: Callable[[str, objec
                 name: PendingDecision(value, list(map(Side, todo))) for name, (value, todo) in wanted.items()
             },
         )
-        state, missing = pair.side(Side(present_side)), pair.side(Side(present_side).other)
-        state.presence, state.current, state.doc = "here", {"f": now, "g": g_now}, {}
+        state = pair.side(Side(present_side))
+        missing = pair.side(Side(present_side).other)
+        state.presence = "here"
+        state.current = {"f": now, "g": g_now}
+        state.doc = {}
         state.baseline = {"g": g_before, **({} if before == UNSET else {"f": before})} if ever else None
-        missing.presence, missing.sent = missing_presence, sent(op)
+        missing.presence = missing_presence
+        missing.sent = sent(op)
         fields = [(Spec("f"), now, before), (Spec("g", only=only), g_now, g_before)]
         expected = oracle.merge_one_sided(
             oracle.OneSided(
@@ -242,9 +244,11 @@ def test_blocked_pairs_are_not_merged() -> None:
             pair = Pair(id=1, kind="thing", **blocked.get(blocker, {}))
             for side, presence in ((Side.GOSUSLUGI, g), (Side.EMIAS, e)):
                 state = pair.side(side)
-                state.presence, state.current = presence, {"f": side.value} if presence == "here" else None
+                state.presence = presence
+                state.current = {"f": side.value} if presence == "here" else None
                 state.problems = (problem,) if blocker == side.value else ()
                 if blocker == f"unread {side.value}":
-                    state.presence, state.current = "here", None
+                    state.presence = "here"
+                    state.current = None
             merged = merge(pair, kind)
             assert merged == MergeResult()

@@ -81,7 +81,8 @@ def pending_pair(current: Any = "b", **overrides: Any) -> Pair:
 # ---------------------------------------------------------------- versions
 @given(st.lists(st.tuples(st.integers(1, 6), st.sampled_from("abc")), min_size=1, max_size=8))
 def test_newest_version_wins_in_any_order(versions: list[tuple[int, str]]) -> None:
-    pair, first = Pair(id=1, kind="thing"), dict(reversed(versions))
+    pair = Pair(id=1, kind="thing")
+    first = dict(reversed(versions))
     for version, value in versions:
         pairing.apply_version(pair, kind(), *make_observation(version, value))
     newest = max(first)
@@ -186,7 +187,8 @@ def test_response_confirms_sent_value_not_current_value() -> None:
 
 
 def test_valid_response_replaces_the_time_and_the_validation_errors() -> None:
-    pair, stamp = pending_pair(), datetime(2026, 11, 23, tzinfo=UTC)
+    pair = pending_pair()
+    stamp = datetime(2026, 11, 23, tzinfo=UTC)
     pair.emias.problems = (Problem("f", "format", "text"),)
     response, reading = make_observation(2, "b")
     pairing.apply_write_response(
@@ -292,7 +294,8 @@ UNCONFIRMED_CASES: dict[str, tuple[Owner, Any, Any, str]] = {
 def test_remote_value_resolves_unconfirmed_write(
     owner: Owner, observe_version: Any, source: Any, expected: str
 ) -> None:
-    data_kind, pair = kind(owner), pending_pair(current=source)
+    data_kind = kind(owner)
+    pair = pending_pair(current=source)
     pairing.apply_version(pair, data_kind, *make_observation(2, observe_version))
     assert pair.emias.sent is None
     merged = merge(pair, data_kind)
@@ -408,11 +411,9 @@ def test_decision_is_written_only_to_sides_that_differ(chosen_value: str) -> Non
 def test_accepted_difference_is_not_propagated() -> None:
     for presence, now in (("here", {"f": "y"}), ("gone", None)):
         pair = Pair(id=1, kind="thing", gosuslugi=side("x", ref="g1"), emias=side("y"), review_fields=["f"])
-        pair.emias.presence, pair.emias.current, pair.pending_decisions["f"] = (
-            presence,
-            now,
-            PendingDecision("z", [Side.EMIAS]),
-        )
+        pair.emias.presence = presence
+        pair.emias.current = now
+        pair.pending_decisions["f"] = PendingDecision("z", [Side.EMIAS])
         for _ in range(2):
             decisions.accept_difference(pair, "f")
         assert (pair.review_fields, pair.pending_decisions) == ([], {})
@@ -484,7 +485,8 @@ def test_value_dropped_by_write_is_sent_again() -> None:
     state.sent = msgspec.structs.replace(put(), op="create")
     pairing.record_dropped_fields(state, {"f": None})
     assert state.dropped_fields == ("f",)
-    state.current, state.omitted_fields = {"f": None}, ("f",)
+    state.current = {"f": None}
+    state.omitted_fields = ("f",)
     pairing.field_visible_again(pair, kind(), Side.EMIAS)
     assert (state.baseline, pair.gosuslugi.baseline, state.dropped_fields, pair.review_fields) == (
         {"f": None},
@@ -556,7 +558,8 @@ def test_only_writes_with_values_drop_fields(sent: Sent | None) -> None:
 )
 def test_resetting_side_clears_its_rejection(rejected: str | None, remaining: str | None) -> None:
     pair = pending_pair()
-    pair.rejection, pair.review_fields = rejected and Rejection.parse(rejected), ["f"]
+    pair.rejection = rejected and Rejection.parse(rejected)
+    pair.review_fields = ["f"]
     pairing.reset_side(pair, Side.EMIAS)
     assert (pair.emias.presence, pair.rejection, pair.review_fields) == (
         "never",
@@ -566,10 +569,8 @@ def test_resetting_side_clears_its_rejection(rejected: str | None, remaining: st
 
 
 def test_empty_baseline_opposite_a_value_means_never_stored() -> None:
-    gosuslugi_state, emias_state = (
-        SideState(baseline={"f": "a", "g": None, "i": "a"}),
-        SideState(baseline={"f": None, "g": None, "i": "a"}),
-    )
+    gosuslugi_state = SideState(baseline={"f": "a", "g": None, "i": "a"})
+    emias_state = SideState(baseline={"f": None, "g": None, "i": "a"})
     pair = Pair(id=1, kind="thing", gosuslugi=gosuslugi_state, emias=emias_state)
     assert pairing.was_never_stored(pair, Side.EMIAS, "f")
     assert not any(
@@ -621,7 +622,8 @@ def test_read_back_adds_no_review_if_unchanged_or_already_marked(
 
 
 def test_time_of_a_confirmed_write_is_stored() -> None:
-    by_response, by_poll = pair_with_update("b"), pair_with_update("b")
+    by_response = pair_with_update("b")
+    by_poll = pair_with_update("b")
     pairing.apply_write_response(by_response, kind(), Side.EMIAS, *make_observation(2, "b"))
     pairing.apply_version(by_poll, kind(), *make_observation(2, "b"))
     assert by_response.emias.sent_at == by_poll.emias.sent_at == 1_000

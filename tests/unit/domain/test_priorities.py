@@ -9,7 +9,8 @@ import pytest
 from medmost.domain.traffic.priorities import URGENT_RANK, Priority, Rotation, history_rank, lane_of
 from medmost.domain.traffic.rate_limits import SharedWindow
 
-NOW, DAY = 1_795_000_000.0, 86400
+NOW = 1_795_000_000.0
+DAY = 86400
 
 
 @pytest.mark.parametrize(
@@ -33,7 +34,9 @@ def test_lane_contains_the_rank_that_starts_it(rank: int, priority: Priority) ->
 
 def test_urgent_lanes_share_most_claims_and_no_lane_starves() -> None:
     ranks = {"visit": URGENT_RANK, "result": URGENT_RANK, "slot": 3, "policy": history_rank(0)}
-    lanes, rotation, claims = [lane_of(rank, kind, NOW) for kind, rank in ranks.items()], Rotation(), []
+    lanes = [lane_of(rank, kind, NOW) for kind, rank in ranks.items()]
+    rotation = Rotation()
+    claims = []
     for _ in range(100):
         rotation.record(lane := rotation.order(lanes, defaultdict(set))[0], lanes)
         claims.append(lane.kind)
@@ -43,7 +46,8 @@ def test_urgent_lanes_share_most_claims_and_no_lane_starves() -> None:
 
 def test_parent_precedes_a_child_that_became_due_with_it_and_then_takes_turns() -> None:
     lanes = [lane_of(1, "policy", NOW), lane_of(URGENT_RANK, "visit", NOW)]
-    rotation, claims = Rotation(), []
+    rotation = Rotation()
+    claims = []
     rotation.record(lanes[0], lanes[:1])  # the visits have gone without a claim for longer
     for _ in range(3):
         rotation.record(lane := rotation.order(lanes, {"visit": {"policy"}, "policy": set()})[0], lanes)

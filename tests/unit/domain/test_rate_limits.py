@@ -45,7 +45,9 @@ def test_recovery_after_outage_takes_under_a_minute() -> None:
 
 
 def test_permanently_failing_write_backs_off() -> None:
-    day, at, attempts = 86_400.0, 0.0, 0
+    day = 86_400.0
+    at = 0.0
+    attempts = 0
     while at < day:
         attempts += 1
         at += retry_delay(attempts, 0.5)
@@ -93,7 +95,9 @@ def test_half_open_breaker_allows_one_probe() -> None:
 
 
 def test_failed_probes_double_the_pause() -> None:
-    breaker, now, pauses = Breaker(), 0.0, []
+    breaker = Breaker()
+    now = 0.0
+    pauses = []
     for _ in range(10):
         breaker.record(False, now)
     for _ in range(5):
@@ -134,7 +138,9 @@ def test_late_failures_do_not_extend_the_pause() -> None:
     gaps=st.lists(st.floats(0, 30), max_size=200),
 )
 def test_no_calendar_minute_exceeds_the_limit(limit: int, gaps: list[float]) -> None:
-    window, now, call_times = CallWindow(limit), 0.0, []
+    window = CallWindow(limit)
+    now = 0.0
+    call_times = []
     for gap in gaps:
         now += gap
         while (wait := window.wait(now)) > 0:

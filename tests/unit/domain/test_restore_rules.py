@@ -81,7 +81,8 @@ def test_only_owner_can_reverse_status(side: Any, expected: Any) -> None:
 
 def test_copy_with_unsent_changes_is_not_recreated() -> None:
     pair = in_sync()
-    pair.emias.current, pair.gosuslugi.must_recreate = STORED | {"room": "2"}, True
+    pair.emias.current = STORED | {"room": "2"}
+    pair.gosuslugi.must_recreate = True
     assert outcome(pair) == ({"gosuslugi": "delete"}, [])
     pair.gosuslugi.current = STORED | {"phone": "2"}
     # Gosuslugi has rejected the update, so nothing is sent there until the copy can be replaced.
@@ -99,7 +100,8 @@ def test_field_left_empty_is_not_a_lost_write() -> None:
 
 def test_accepted_difference_marks_only_the_empty_side() -> None:
     pair = in_sync()
-    pair.emias.current, pair.emias.dropped_fields = STORED | {"phone": None}, ("room", "phone")
+    pair.emias.current = STORED | {"phone": None}
+    pair.emias.dropped_fields = ("room", "phone")
     decisions.accept_difference(pair, "phone")
     assert (pair.gosuslugi.left_empty, pair.emias.left_empty) == ((), ("phone",))
     assert pair.emias.dropped_fields == ("room",)
@@ -109,7 +111,8 @@ def test_copy_is_recreated_only_for_an_update_without_obstacles() -> None:
     pair = in_sync()
     pair.gosuslugi.must_recreate = True
     assert outcome(pair) == ({}, [])
-    pair.emias.current, pair.gosuslugi.current = STORED | {"room": "2"}, STORED | {"phone": "2"}
+    pair.emias.current = STORED | {"room": "2"}
+    pair.gosuslugi.current = STORED | {"phone": "2"}
     pair.review_fields = ["phone"]
     assert outcome(pair) == ({"gosuslugi": {"room": "2"}}, ["phone"])
     pair.review_fields = []
@@ -138,7 +141,8 @@ def test_reversed_status_is_followed_only_if_it_is_the_only_change(
     order = {"booked": ("arrived", "fulfilled"), "arrived": ("fulfilled",)}
     status = Field(name="status", owner=Owner.GOSUSLUGI, style=Style.FORWARD, order=order)
     pair = in_sync()
-    pair.gosuslugi.current, pair.emias.current = {"status": "booked"}, {"status": emias_status}
+    pair.gosuslugi.current = {"status": "booked"}
+    pair.emias.current = {"status": emias_status}
     pair.gosuslugi.baseline = {"status": "arrived"} if has_baseline else None
     pair.emias.baseline = {"status": "arrived"}
     assert outcome(pair, msgspec.structs.replace(KIND, fields=(status,))) == expected

@@ -395,7 +395,8 @@ def test_created_record_replaces_adopted_record(op: str | None) -> None:
     pair = make_pair(
         side("a", **own_record, incarnation=2, late_values={"f": ["z"]}), write(op) if op else None
     )
-    pair.review_fields, pair.rejection = ["f"], Rejection.parse("no")
+    pair.review_fields = ["f"]
+    pair.rejection = Rejection.parse("no")
     pair.pending_decisions = {"f": PendingDecision("x", [Side.GOSUSLUGI])}
     sent = pair.emias.sent
     assert pairing.replace_adopted(pair, Side.EMIAS, "ours") == SideState(

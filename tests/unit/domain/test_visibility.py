@@ -19,20 +19,23 @@ FIELDS = {
     "result": {"status": "final", "conclusion": "4.1"},
     "visit": {"status": "booked", "starts_at": "2027-01-11T09:00:00+03:00"},
 }
-CANCELLED, MOVED = {"status": "cancelled"}, {"starts_at": "2027-01-11T10:00:00+03:00"}
+CANCELLED = {"status": "cancelled"}
+MOVED = {"starts_at": "2027-01-11T10:00:00+03:00"}
 ENDED = CANCELLED | {"cancel_reason": CANCELLED_BY_CLINIC.ru}
 REQUEST = replace(VISIT, releases_key={})  # a two-way record that is not an appointment
 
 
 def delivered(kind, *, emias=(), gosuslugi=(), stored=True, **flags):
     """Return a pair that was in sync before these changes. If it is not `stored`, it has only summaries."""
-    pair, fields = Pair(id=1, kind=kind.name, **flags), FIELDS[kind.name]
+    pair = Pair(id=1, kind=kind.name, **flags)
+    fields = FIELDS[kind.name]
     for side, changes in zip(BOTH, (gosuslugi, emias), strict=True):
         state = SideState(
             version=2, presence=Presence.HERE, current=fields | dict(changes or ()), baseline=dict(fields)
         )
         if not stored:
-            state.summary, state.current = summary_of(kind, state), None
+            state.summary = summary_of(kind, state)
+            state.current = None
         pair.put(side, SideState(presence=Presence.GONE) if changes is None else state)
     return pair
 
@@ -118,7 +121,8 @@ def test_retraction_is_resolved_without_the_values_of_the_record(shown, baseline
     sent = pairing.record_pending_write(
         pair, Side.GOSUSLUGI, op="put", fields=CANCELLED, doc=None, key="", origin=None, until=0
     )
-    sent.for_retraction, sent.expected = True, 1
+    sent.for_retraction = True
+    sent.expected = 1
     pairing.resolve_unconfirmed_write(pair, VISIT, Side.GOSUSLUGI, in_flight=False, deadline_passed=False)
     assert (pair.gosuslugi.sent, pair.emias.baseline["status"]) == (None, baseline)
 

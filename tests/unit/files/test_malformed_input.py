@@ -240,7 +240,9 @@ async def test_malformed_pages_are_parsed_or_rejected() -> None:
         for kind, mapping in MAPPINGS.items()
         for side in BOTH
     ]
-    headers, valid_count, rng = {"Content-Type": "application/json"}, 0, random.Random(SEED)
+    headers = {"Content-Type": "application/json"}
+    valid_count = 0
+    rng = random.Random(SEED)
     for number, body in enumerate(inputs(*(sample.encode() for *_, sample in samples))):
         kind, side, sample = samples[number % len(samples)]
         malformed = json.dumps(with_odd_value(rng, json.loads(sample))).encode()
@@ -277,10 +279,8 @@ class Clock:
 
 
 def make_certificate() -> tuple[rsa.RSAPrivateKey, x509.Certificate]:
-    key, name = (
-        rsa.generate_private_key(65537, 2048),
-        x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "e")]),
-    )
+    key = rsa.generate_private_key(65537, 2048)
+    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "e")])
     now = datetime.now(UTC)
     builder = x509.CertificateBuilder(name, name, key.public_key(), 7, now, now + timedelta(days=9))
     return key, builder.sign(key, hashes.SHA256())
@@ -325,7 +325,8 @@ async def test_malformed_tokens_are_handled() -> None:
 
 async def test_malformed_certificate_archives_are_parsed_or_rejected() -> None:
     """ЕСИА distributes its token signing certificates in an archive."""
-    archive, (_, certificate) = io.BytesIO(), make_certificate()
+    archive = io.BytesIO()
+    (_, certificate) = make_certificate()
     with zipfile.ZipFile(archive, "w", zipfile.ZIP_DEFLATED) as files:
         files.writestr("esia.cer", certificate.public_bytes(Encoding.DER))
         files.writestr("esia.pem", certificate.public_bytes(Encoding.PEM))
@@ -360,7 +361,8 @@ async def test_malformed_certificates_are_parsed_or_rejected(tmp_path: Path) -> 
 # Files that users upload.
 async def test_malformed_consent_lists_are_parsed_or_rejected(tmp_path: Path) -> None:
     """Every accepted row contains valid identifiers."""
-    file, today = tmp_path / "list.csv", date(2026, 12, 1)
+    file = tmp_path / "list.csv"
+    today = date(2026, 12, 1)
     text = "oid;policy_number;consent;birth_date\n1000300010;7756410834123459;согласие № 5;15.03.1985\n"
     for data in inputs(text.encode(), text.encode("cp1251"), text.replace(";", ",").encode("utf-16")):
         file.write_bytes(data)
@@ -398,7 +400,8 @@ async def test_malformed_dictionaries_are_parsed_or_rejected(tmp_path: Path) -> 
 
 async def test_malformed_journal_exports_are_handled(tmp_path: Path) -> None:
     """Verification never accepts an entry that is not in the journal."""
-    state, file = tmp_path / "state.db", tmp_path / "given.txt"
+    state = tmp_path / "state.db"
+    file = tmp_path / "given.txt"
     upgrade.upgrade(state)
     with closing(sqlite3.connect(state)) as tx:
         for number in range(1, 9):

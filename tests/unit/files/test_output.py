@@ -37,7 +37,8 @@ def test_interrupted_transfer_leaves_the_previous_file(tmp_path: Path) -> None:
         yield b"half"
         raise ConnectionResetError
 
-    output, path = OutputFile("file", "MM-CLI-FILE", existing="replace"), tmp_path / "journal.txt"
+    output = OutputFile("file", "MM-CLI-FILE", existing="replace")
+    path = tmp_path / "journal.txt"
     output.write(path, [b"previous"])
     with pytest.raises(Fatal, match="MM-CLI-FILE"):
         output.write(path, interrupted())

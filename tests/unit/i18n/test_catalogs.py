@@ -32,7 +32,8 @@ def test_every_text_is_translated(path: Path) -> None:
     entries = messages(path)
     assert len(entries) > 30
     for entry in entries:
-        english, russian = str(entry.id), str(entry.string)
+        english = str(entry.id)
+        russian = str(entry.string)
         assert russian.strip(), f"not translated: {english}"
         assert not entry.fuzzy, f"the translation is marked fuzzy: {english}"
         assert not CYRILLIC.search(UNTRANSLATED_NAMES.sub("", english)), english

@@ -56,7 +56,8 @@ def catalog_texts(label: type[Label]) -> list[str]:
 
 def user_facing_text() -> str:
     """Return the text of errors, pages, reports and tables in both languages."""
-    mappings, findings = load_mappings(), FindingsBuilder(Side.EMIAS)
+    mappings = load_mappings()
+    findings = FindingsBuilder(Side.EMIAS)
     findings.add("REACH", "ok", Message("отвечает", "responds"))
     errors = [
         rejection_error(Side.EMIAS, RemoteError("X", "")),

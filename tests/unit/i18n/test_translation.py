@@ -52,7 +52,8 @@ def test_update_keeps_translations_and_removes_unused_messages() -> None:
 
 
 def test_edited_catalog_is_compiled_again(tmp_path: Path) -> None:
-    source, compiled = tmp_path / "test.po", tmp_path / "test.mo"
+    source = tmp_path / "test.po"
+    compiled = tmp_path / "test.mo"
     source.write_text(COMPLETE, encoding="utf-8")
     compile_catalogs(tmp_path)
     os.utime(compiled, (0, 0))

@@ -15,7 +15,9 @@ from medmost.mapping import load_mappings, mapping_hash
 
 MAPPINGS = load_mappings()
 CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
-SUBMITTED, FIRST, LAST = "2026-11-20T14:23:02", "2026-11-20T14:23:09", "2026-11-23T10:00:07"
+SUBMITTED = "2026-11-20T14:23:02"
+FIRST = "2026-11-20T14:23:09"
+LAST = "2026-11-23T10:00:07"
 
 DOCS: dict[str, dict[Side, dict[str, Any]]] = {
     "policy": {
@@ -322,7 +324,8 @@ def test_both_documents_map_to_same_fields(kind: str) -> None:
     by_side = {side: mapping.read(side, DOCS[kind][side]) for side in BOTH}
     assert by_side[Side.GOSUSLUGI].problems == by_side[Side.EMIAS].problems == ()
     for field in mapping.kind.fields:
-        g, e = by_side[Side.GOSUSLUGI].fields[field.name], by_side[Side.EMIAS].fields[field.name]
+        g = by_side[Side.GOSUSLUGI].fields[field.name]
+        e = by_side[Side.EMIAS].fields[field.name]
         assert history.in_sync(g, e) if field.style is Style.GROW else field.same(g, e), field.name
     assert (
         mapping.kind.key_of(by_side[Side.GOSUSLUGI].fields)
@@ -399,7 +402,8 @@ def test_alias_in_use_is_preserved() -> None:
 
 
 def test_rows_keep_unmapped_members() -> None:
-    mapping, doc = MAPPINGS["result"], DOCS["result"][Side.EMIAS]
+    mapping = MAPPINGS["result"]
+    doc = DOCS["result"][Side.EMIAS]
     rows = copy.deepcopy(mapping.read(Side.EMIAS, doc).fields["observations"])
     rows[0]["value"] = "140"
     rows.append({**rows[1], "code": "1", "name": "Лейкоциты", "value": "5.5"})
@@ -517,7 +521,8 @@ def test_dose_reaches_the_citizen_as_written(wire: Any, expected: str) -> None:
     ("kind", "name"), [("policy", "firstName"), ("policy", "lastName"), ("schedule", "lastName")]
 )
 def test_placeholder_for_missing_name_is_accepted(kind: str, name: str, placeholder: str | None) -> None:
-    mapping, doc = MAPPINGS[kind], copy.deepcopy(DOCS[kind][Side.EMIAS])
+    mapping = MAPPINGS[kind]
+    doc = copy.deepcopy(DOCS[kind][Side.EMIAS])
     (doc if name in doc else doc["doctor"])[name] = placeholder
     reading = mapping.read(Side.EMIAS, doc)
     assert reading.problems == ()

@@ -101,7 +101,8 @@ def records(kind: str, side: Side) -> st.SearchStrategy[dict[str, Any]]:
 def test_written_value_reads_back(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
     onto = mapping.write(side, data.draw(records(kind, side)), {"ownField": {"kept": [1]}})
-    before, original = read_unmarked(mapping, side, onto).fields, copy.deepcopy(onto)
+    before = read_unmarked(mapping, side, onto).fields
+    original = copy.deepcopy(onto)
     for name, value in data.draw(records(kind, side)).items():
         after = mapping.write(side, {name: value}, onto)
         assert read_unmarked(mapping, side, after).fields == {**before, name: value}

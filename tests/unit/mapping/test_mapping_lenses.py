@@ -56,7 +56,8 @@ def steps_to(field: FieldRule, leaf: RowField, side: Side) -> list[Any]:
 
 def put(node: Any, steps: list[Any], wire: Any) -> Any:
     """Return a copy with `wire` at the path `steps`, which has keys, indexes and row selectors."""
-    step, remaining_steps = steps[0], steps[1:]
+    step = steps[0]
+    remaining_steps = steps[1:]
     if isinstance(node, list):
         number = step if step == 0 else next(n for n, row in enumerate(node) if row[step[0]] == step[1])
         return [put(row, remaining_steps, wire) if n == number else row for n, row in enumerate(node)]
@@ -84,13 +85,16 @@ def by_format(lens: Lens, wire: Any) -> tuple[Any, bool]:
 
 @pytest.mark.parametrize(("kind", "side", "field", "leaf"), ALL_LEAVES, ids=IDS)
 def test_lens_laws_hold_for_field(kind: str, side: Side, field: FieldRule, leaf: RowField) -> None:
-    mapping, lens, location = MAPPINGS[kind], lens_of(leaf, side), leaf.location(side)
+    mapping = MAPPINGS[kind]
+    lens = lens_of(leaf, side)
+    location = leaf.location(side)
     assert lens is not None
     sample = mapping.rule.sample.wire_value(side)
     wire_codes = [wire for rule in leaf.codes.values() for wire in rule.wire(side)]
     form = location.form or ""
     missing_classes = classes_of(form)
-    law, steps = Law(mapping, side, field, leaf, lens), steps_to(field, leaf, side)
+    law = Law(mapping, side, field, leaf, lens)
+    steps = steps_to(field, leaf, side)
     values = draws(location.form, wire_codes, DRAWS, f"{kind} {side} {leaf.name}")
     for wire in {repr(value): value for value in values}.values():  # small domains repeat their values
         missing_classes -= {name for name in missing_classes if CLASSES[name][0](wire)}
@@ -104,7 +108,11 @@ class Law:
     def __init__(
         self, mapping: KindMapping, side: Side, field: FieldRule, leaf: RowField, lens: Lens
     ) -> None:
-        self.mapping, self.side, self.field, self.leaf, self.lens = mapping, side, field, leaf, lens
+        self.mapping = mapping
+        self.side = side
+        self.field = field
+        self.leaf = leaf
+        self.lens = lens
         self.grows = field.style is Style.GROW
         self.writes = field.location(side).writes and lens.writes
         self.base = mapping.read(side, mapping.rule.sample.wire_value(side)).fields
@@ -138,7 +146,8 @@ class Law:
 @pytest.mark.parametrize("kind", MAPPINGS)
 def test_invalid_field_does_not_affect_others(kind: str, side: Side) -> None:
     """The fast path for valid records and the field-by-field fallback must return the same values."""
-    mapping, rng = MAPPINGS[kind], Random(f"{kind} {side}")
+    mapping = MAPPINGS[kind]
+    rng = Random(f"{kind} {side}")
     sample = mapping.rule.sample.wire_value(side)
     base = mapping.read(side, sample).fields
     fields = [
@@ -158,7 +167,9 @@ def test_invalid_field_does_not_affect_others(kind: str, side: Side) -> None:
         for field in fields
     }
     for _ in range(DRAWS // 4):
-        doc, expected, problems = sample, dict(base), []
+        doc = sample
+        expected = dict(base)
+        problems = []
         selected = rng.sample(fields, min(3, len(fields)))
         for field in sorted(selected, key=fields.index):
             wire = rng.choice(values[field.name])

@@ -62,7 +62,8 @@ def overlay(tmp_path: Path) -> Path:
 
 def test_overlay_changes_only_what_it_names(overlay: Path) -> None:
     (overlay / "policy.yaml").write_text(RENAMED)
-    builtin, overlaid = load_mappings()["policy"], load_mappings(overlay)["policy"]
+    builtin = load_mappings()["policy"]
+    overlaid = load_mappings(overlay)["policy"]
     shipped = [field for field in builtin.rule.fields if field.name not in ("policy_number", "policy_type")]
     assert [field for field in overlaid.rule.fields if field in builtin.rule.fields] == shipped
     assert overlaid.rule.fields[-1].name == "blood_group"
@@ -80,7 +81,8 @@ def test_overlay_applies_to_list_rows(overlay: Path) -> None:
         "extends: result\nfields:\n  - name: observations\n    rows:\n"
         "      - name: unit\n        emias: {at: unitOfMeasure, as: text}\n"
     )
-    builtin, overlaid = load_mappings()["result"], load_mappings(overlay)["result"]
+    builtin = load_mappings()["result"]
+    overlaid = load_mappings(overlay)["result"]
     doc = {"observations": [{"code": "A", "name": "Глюкоза", "value": 5.5, "unitOfMeasure": "ммоль/л"}]}
     (row,) = overlaid.read(Side.EMIAS, doc).fields["observations"]
     assert row["unit"] == "ммоль/л"

@@ -28,8 +28,10 @@ PLANTED = sorted((Path(__file__).parent / "planted_mappings").glob("*.yaml"))
 
 def merged_file_text(overlay: Path, kind: str) -> str:
     """Return the built-in file with the overlay merged in, as if a user had edited it directly."""
-    text, yaml = StringIO(), YAML(typ="safe", pure=True)
-    yaml.default_flow_style, yaml.allow_unicode = False, True
+    text = StringIO()
+    yaml = YAML(typ="safe", pure=True)
+    yaml.default_flow_style = False
+    yaml.allow_unicode = True
     yaml.dump(layered(YamlSource(overlay), YamlSource(BUILTIN_DIR / f"{kind}.yaml")).plain, text)
     return text.getvalue()
 

@@ -138,7 +138,8 @@ def test_null_removes_inherited_keyword(tmp_path: Path) -> None:
     text = "extends: {}\nmoved_from: null\nmoved_to: null\nparents: {{organization_oid: null}}\n"
     (tmp_path / "visit.yaml").write_text(text.format("visit"), encoding="utf-8")
     (tmp_path / "result.yaml").write_text("extends: result\nparents: null\n", encoding="utf-8")
-    custom, builtin = load_mappings(tmp_path), load_mappings()
+    custom = load_mappings(tmp_path)
+    builtin = load_mappings()
     assert custom["result"].rule.parents == {}
     visit = custom["visit"].rule
     assert (visit.moved_from, visit.moved_to) == (None, None)

@@ -165,7 +165,8 @@ def sizing(*arguments: str) -> dict[str, float]:
 
 
 def test_sizing_follows_the_history_the_horizon_and_the_rate_limit() -> None:
-    default, hours = sizing(), "first migration, hours"
+    default = sizing()
+    hours = "first migration, hours"
     audit = "final audit by all processes, hours"
     assert default["of which unlinked patients, millions"] > 0
     assert sizing("--set", "results_a_year=60")[hours] > default[hours]

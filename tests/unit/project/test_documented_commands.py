@@ -37,7 +37,9 @@ def parse_error(program: str, args: list[str], *, complete: bool) -> str | None:
         except SystemExit as error:
             return "medmost-stand does not take it" if error.code else None
         return None
-    command, name, context = COMMAND, "medmost", None
+    command = COMMAND
+    name = "medmost"
+    context = None
     while hasattr(command, "commands") and args and args[0] not in ("--help", "--version"):
         context = command.make_context(name, args, parent=context)
         args = [*context._protected_args, *context.args]

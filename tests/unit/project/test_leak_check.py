@@ -45,7 +45,8 @@ def test_personal_data_is_detected_in_common_formats(text: str) -> None:
 
 def test_leak_is_detected_in_every_file_type(tmp_path: Path) -> None:
     """Cover a database's write-ahead log, a backup, a log, and audit data that spilled to disk."""
-    log, spilled = tmp_path / "medmost.log", tmp_path / "medmost-audit-1" / "duckdb_temp_storage"
+    log = tmp_path / "medmost.log"
+    spilled = tmp_path / "medmost-audit-1" / "duckdb_temp_storage"
     log.write_text('{"event": "written", "phone": "+79991765432"}\n')
     spilled.parent.mkdir()
     spilled.write_bytes(os.urandom(999) + b"\x107756410834123459" + os.urandom(999))
@@ -62,7 +63,8 @@ def test_leak_is_detected_in_every_file_type(tmp_path: Path) -> None:
 
 async def test_leak_is_detected_in_broker_traffic() -> None:
     """Detect a number even if it is split across two network reads."""
-    stream, port = Stream(KNOWN_PEOPLE), free_port()
+    stream = Stream(KNOWN_PEOPLE)
+    port = free_port()
 
     async def discard(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read()

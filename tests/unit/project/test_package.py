@@ -55,7 +55,8 @@ def test_package_works_with_lowest_versions(tmp_path: Path) -> None:
         assert not any(member.issym() for member in packed), "symbolic links would point outside the package"
         packed.extractall(tmp_path)  # noqa: S202  # this test built the archive
     source = tmp_path / archive.name.removesuffix(".tar.gz")
-    installed, python = create_environment(tmp_path / "venv"), tmp_path / "venv/bin/python"
+    installed = create_environment(tmp_path / "venv")
+    python = tmp_path / "venv/bin/python"
     # `lowest-direct` applies to the dependencies of a source directory, but not to those of a wheel.
     lowest = ("--resolution", "lowest-direct")
     run(UV, "pip", "install", "--quiet", "--python", python, *lowest, f"{source}[rules]")

@@ -63,7 +63,8 @@ def test_release_is_reproducible(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr("tools.libraries.newest_on", lambda *_: {})  # its result depends on today's date
     tree = tmp_path / "tree"
     subprocess.run(["git", "clone", "--quiet", "--shared", ROOT, tree], check=True)
-    project, changelog = tree / "pyproject.toml", tree / "CHANGELOG.md"
+    project = tree / "pyproject.toml"
+    changelog = tree / "CHANGELOG.md"
     project.write_text(re.sub(r'(?m)^version = ".*"$', 'version = "7.8.9"', project.read_text()))
     changelog.write_text(
         changelog.read_text().replace("## [Unreleased]", "## [Unreleased]\n\n## [7.8.9] - 2031-01-01")

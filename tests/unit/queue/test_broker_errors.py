@@ -36,8 +36,10 @@ async def test_closed_port_is_not_reported_as_a_wrong_password(backend, scheme: 
 
 
 def test_circular_exception_chain_ends() -> None:
-    reset, closed = ConnectionResetError(), RuntimeError()
-    reset.__cause__, closed.__context__ = closed, reset
+    reset = ConnectionResetError()
+    closed = RuntimeError()
+    reset.__cause__ = closed
+    closed.__context__ = reset
     assert "ConnectionResetError" in connection_failed("RabbitMQ", reset).en
 
 

@@ -24,7 +24,8 @@ async def send_command(
 
 
 async def test_running_command_completes_during_shutdown(tmp_path: Path) -> None:
-    started, may_finish = asyncio.Event(), asyncio.Event()
+    started = asyncio.Event()
+    may_finish = asyncio.Event()
 
     async def handler(operation: str, _: dict[str, Any], __: Progress) -> tuple[int, Any]:
         started.set()
@@ -42,7 +43,8 @@ async def test_running_command_completes_during_shutdown(tmp_path: Path) -> None
 async def test_long_command_ends_with_the_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The operation is canceled before the database closes, and the client gets an error so it can retry."""
     monkeypatch.setattr(control_socket, "GRACE_SECONDS", 0.05)
-    started, finished = asyncio.Event(), asyncio.Event()
+    started = asyncio.Event()
+    finished = asyncio.Event()
 
     async def handler(_: str, __: dict[str, Any], ___: Progress) -> tuple[int, Any]:
         started.set()
@@ -111,7 +113,8 @@ async def test_oversized_request_or_response_raises_an_error(
 
 @pytest.mark.parametrize("fails", [False, True])
 async def test_output_file_is_written_by_the_client(tmp_path: Path, fails: bool) -> None:
-    target, content = tmp_path / "act.txt", b"\n{}" * control_client.CHUNK_BYTES
+    target = tmp_path / "act.txt"
+    content = b"\n{}" * control_client.CHUNK_BYTES
     written: list[Path] = []
 
     async def handler(_: str, args: dict[str, Any], __: Progress) -> tuple[int, Any]:

@@ -38,7 +38,8 @@ HARMLESS = [
 @pytest.fixture(autouse=True)
 def _restore_logging():
     """Restore the logging configuration after the test."""
-    root, medmost_logger = logging.getLogger(), logging.getLogger("medmost")
+    root = logging.getLogger()
+    medmost_logger = logging.getLogger("medmost")
     before = root.handlers[:], root.level, medmost_logger.level
     yield
     root.handlers[:] = before[0]

@@ -79,6 +79,7 @@ def test_unlisted_label_counts_as_other() -> None:
 
 
 def test_two_registries_share_nothing() -> None:
-    first, second = Metrics(BUILTIN_KINDS), Metrics(BUILTIN_KINDS)
+    first = Metrics(BUILTIN_KINDS)
+    second = Metrics(BUILTIN_KINDS)
     first.webhook("emias", "accepted")
     assert value(second, "webhooks_total", system="emias", outcome="accepted") is None

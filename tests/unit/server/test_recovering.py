@@ -24,7 +24,8 @@ def _no_delay(monkeypatch: pytest.MonkeyPatch) -> None:
 async def run(folder: Path, *steps: str, on_server: bool = True) -> None:
     """Play one step per attempt: "open CODE" or "serve CODE" fails there, and "hang" gets SIGTERM."""
     config: Any = SimpleNamespace(folder=folder, state=SimpleNamespace(on_server=on_server))
-    remaining, terminated = list(steps), asyncio.Event()
+    remaining = list(steps)
+    terminated = asyncio.Event()
 
     def fail_at(location: str) -> None:
         if remaining and remaining[0].startswith(location):

@@ -34,7 +34,8 @@ def value_in(path: Path) -> str | None:
 
 
 async def test_backup_and_write_run_concurrently(database: SqliteDatabase, tmp_path: Path) -> None:
-    writing, backed_up = threading.Event(), threading.Event()
+    writing = threading.Event()
+    backed_up = threading.Event()
 
     def write(tx: Transaction) -> bool:
         settings.set_setting(tx, "value", "later")
@@ -65,7 +66,8 @@ async def test_unsuitable_target_is_rejected(database: SqliteDatabase, tmp_path:
 
 
 async def test_failed_backup_retains_the_previous_one(database: SqliteDatabase, tmp_path: Path) -> None:
-    copy, corrupt = tmp_path / "copy.db", tmp_path / "corrupt.db"
+    copy = tmp_path / "copy.db"
+    corrupt = tmp_path / "corrupt.db"
     await database.backup(copy)
     with closing(sqlite3.connect(copy)) as connection:
         (page,) = connection.execute("SELECT rootpage FROM sqlite_master WHERE name = 'pair'").fetchone()

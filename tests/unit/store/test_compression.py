@@ -42,7 +42,8 @@ async def test_compressed_and_plain_rows_are_equal(tmp_path: Path) -> None:
 
     async with memory_env(tmp_path) as env:
         await populate_patients(env)
-        compressed, small = await read_all(env), await column(env, "SELECT e_body FROM pair")
+        compressed = await read_all(env)
+        small = await column(env, "SELECT e_body FROM pair")
         await env.database.write(save_uncompressed)
         assert await read_all(env) == compressed
         assert sum(map(len, small)) < 0.4 * sum(map(len, await column(env, "SELECT e_body FROM pair")))
@@ -51,7 +52,8 @@ async def test_compressed_and_plain_rows_are_equal(tmp_path: Path) -> None:
 async def test_rows_stay_readable_after_a_sample_changes(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await populate_patients(env)
-        before, mapping = await read_all(env), env.context.mappings["result"]
+        before = await read_all(env)
+        mapping = env.context.mappings["result"]
         changed = env.context.mappings["result"] = KindMapping(
             msgspec.structs.replace(mapping.rule, sample=None)
         )

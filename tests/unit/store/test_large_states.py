@@ -125,7 +125,8 @@ async def steps_of_claim(directory: Path, waiting: int, held: bool) -> tuple[int
         await env.database.write(crowd)
         select = await env.database.read(lambda tx: tx.execute("SELECT id FROM pair").fetchall())
         env.context.pending_pairs.pop(id_ for (id_,) in select)  # empty the cache, as after a restart
-        steps, opened = StepCounter(env), list[int]()
+        steps = StepCounter(env)
+        opened = list[int]()
         open_body = Cipher.decrypt
 
         def count(cipher: Cipher, table: str, row: int, patient: bytes | None, body: bytes) -> bytes:

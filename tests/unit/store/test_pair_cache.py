@@ -57,7 +57,8 @@ def test_rolled_back_change_is_not_served_from_cache(work: UnitOfWork) -> None:
 
 
 def test_cache_retains_most_recent_pairs(work: UnitOfWork) -> None:
-    behind, row = PendingPairCache(), left_behind(work)
+    behind = PendingPairCache()
+    row = left_behind(work)
     rows = [PairRow(type(row.pair)(id=id_, kind="policy"), behind="G") for id_ in range(behind.MAX_SIZE + 2)]
     behind.store(rows)
     assert behind.pop(range(3)) == {2: rows[2]}

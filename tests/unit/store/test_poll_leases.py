@@ -47,7 +47,8 @@ async def test_workers_share_the_kinds_of_one_system(database: Database) -> None
 
 async def test_older_worker_and_newer_worker_never_poll_together(database: Database) -> None:
     clock = ManualClock()
-    older, newer = Leader(clock, "older", database, "poll.emias"), Leaders(clock, "newer", database)
+    older = Leader(clock, "older", database, "poll.emias")
+    newer = Leaders(clock, "newer", database)
     leases = PollLeases(newer, "emias", KINDS)
     assert await older.is_leader()
     assert await acquire_all(leases) == []
@@ -65,7 +66,8 @@ async def test_older_worker_and_newer_worker_never_poll_together(database: Datab
 async def test_polling_workers_are_counted(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(database, "shared", True)
     monkeypatch.setattr("medmost.store.leader.RENEW_INTERVAL_SECONDS", 0.01)
-    workers, stop = [Leaders(ManualClock(), name, database) for name in ("a", "b", "c")], asyncio.Event()
+    workers = [Leaders(ManualClock(), name, database) for name in ("a", "b", "c")]
+    stop = asyncio.Event()
     run_leaders = partial(Leaders.run_until, stop=stop, delivers=True)
     async with asyncio.timeout(30), asyncio.TaskGroup() as tasks:
         for worker in workers:

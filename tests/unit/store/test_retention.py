@@ -16,7 +16,9 @@ from support.memory.app import memory_env
 
 async def test_only_reported_rows_are_deleted(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
-        cipher, now, periods = env.context.cipher, env.context.clock.now(), env.context.retention
+        cipher = env.context.cipher
+        now = env.context.clock.now()
+        periods = env.context.retention
         days = {name: int(getattr(periods, name)) for name in ("journal", "decided", "proposals", "judged")}
 
         def fill(tx: Any) -> None:

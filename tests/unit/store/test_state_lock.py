@@ -41,7 +41,8 @@ def test_marker_of_killed_upgrade_is_cleared(tmp_path: Path) -> None:
 async def test_service_waits_for_a_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sqlite_lock, "MAX_UNMARKED_ATTEMPTS", 1)
     state = tmp_path / "state.db"
-    command, service = StateLock(state), StateLock(state)
+    command = StateLock(state)
+    service = StateLock(state)
     command.acquire(for_command=True)
     waiting = asyncio.create_task(service.take_after_commands())
     with updating(state):

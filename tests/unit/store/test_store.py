@@ -89,5 +89,6 @@ def insert(database: sqlite3.Connection, table: str, **values: str) -> None:
     """Insert a row with the value 1 in every other required column."""
     columns = [row for row in database.execute(f"PRAGMA table_info({table})") if row[3] and row[4] is None]
     row = dict.fromkeys((column[1] for column in columns), 1) | values
-    names, placeholders = ", ".join(row), ", ".join("?" * len(row))
+    names = ", ".join(row)
+    placeholders = ", ".join("?" * len(row))
     database.execute(f"INSERT INTO {table} ({names}) VALUES ({placeholders})", list(row.values()))  # noqa: S608  # trusted names

@@ -715,7 +715,8 @@ def test_observed_record_is_not_created_again(non_idempotent_bench: Bench) -> No
 
 def test_created_visit_canceled_unobserved_is_not_created_again(non_idempotent_bench: Bench) -> None:
     """The origin ID identifies the visit although it has released its slot (rule: look-before-repeat)."""
-    portal, mapping = non_idempotent_bench.systems[Side.EMIAS], non_idempotent_bench.context.mappings["visit"]
+    portal = non_idempotent_bench.systems[Side.EMIAS]
+    mapping = non_idempotent_bench.context.mappings["visit"]
     fields = non_idempotent_bench.users.new_fields("visit", NUMBER)
     non_idempotent_bench.systems[Side.GOSUSLUGI].put(
         "visit", non_idempotent_bench.users.document("visit", Side.GOSUSLUGI, fields)

@@ -23,7 +23,9 @@ class Reader:
     """A consumer that stores each page with its cursor, as polling does."""
 
     def __init__(self, system):
-        self.system, self.cursor, self.versions = system, None, {}
+        self.system = system
+        self.cursor = None
+        self.versions = {}
 
     async def cycle(self, max_pages=None):
         async for page in self.system.changes("policy", self.cursor):

@@ -16,7 +16,9 @@ from medmost.systems.gosuslugi.esia_certificates import EsiaCertificates
 
 
 def certificate() -> bytes:
-    key, name, day = Ed25519PrivateKey.generate(), x509.Name([]), datetime(2026, 1, 1, tzinfo=UTC)
+    key = Ed25519PrivateKey.generate()
+    name = x509.Name([])
+    day = datetime(2026, 1, 1, tzinfo=UTC)
     return (
         x509.CertificateBuilder(name, name, key.public_key(), 1, day, day)
         .sign(key, None)

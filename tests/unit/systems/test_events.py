@@ -46,7 +46,8 @@ class FakeTransport:
     """A transport that returns predefined responses in order and records the requests."""
 
     def __init__(self, *responses: bytes) -> None:
-        self.responses, self.sent = list(responses), list[etree._Element]()
+        self.responses = list(responses)
+        self.sent = list[etree._Element]()
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         self.sent.append(etree.fromstring(request.body or b"").find("{*}Body")[0])
@@ -165,7 +166,8 @@ async def test_resent_event_keeps_its_id(tmp_path: Path) -> None:
 
 
 async def test_rejected_event_is_resent_with_new_id(tmp_path: Path) -> None:
-    rejected, transport = set[str](), FakeTransport(accepted_response(), accepted_response())
+    rejected = set[str]()
+    transport = FakeTransport(accepted_response(), accepted_response())
     sender = events(tmp_path, transport, rejected)
     await sender.send_status(ORDER, ROW)
     rejected.add(name_in(transport.sent[0]))

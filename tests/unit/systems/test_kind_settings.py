@@ -59,7 +59,8 @@ class Clinic:
         name, __, ref = url.path[1:].partition("/")
         card = url.query.partition("card=")[2]
         if request.method == "POST":
-            ref, self.owners["new"] = "new", card
+            ref = "new"
+            self.owners["new"] = card
         labs = {lab: {"labId": lab, "rev": 1, "card": owner} for lab, owner in self.owners.items()}
         data = labs[ref] if ref in labs else [lab for lab in labs.values() if lab["card"] == card]
         body: Any = {"ok": True, "data": data, "echo": SECRET, "index": {"7701": 1}}
@@ -109,7 +110,8 @@ async def test_failing_list_does_not_block_other_patients(tmp_path: Path) -> Non
 
 
 async def test_patient_without_an_id_is_not_listed(tmp_path: Path) -> None:
-    system, trace = connect(tmp_path, Clinic()), list[Any]()
+    system = connect(tmp_path, Clinic())
+    trace = list[Any]()
     system.patients = FixedPatients([Patient(None, "7701")])
     with set_temporarily(TRACE, trace):
         assert await owners(system) == {}
@@ -161,7 +163,8 @@ async def test_lists_use_half_of_the_rate_limit() -> None:
         starts.append(clock.seconds)
         return []
 
-    clock, starts = SkippingClock(), list[float]()
+    clock = SkippingClock()
+    starts = list[float]()
     pacer = Pacer(clock, 60)
     for __ in range(3):
         await pacer.run(read)

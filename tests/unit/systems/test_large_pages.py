@@ -63,7 +63,8 @@ async def serving(style: str, extras: list[bytes], *, endless: bool = False) -> 
     async def respond(request: web.BaseRequest) -> web.Response:
         if (ref := request.path.rpartition("/")[2]).isdigit():
             return web.Response(body=records[int(ref)], content_type="application/json")
-        size, start = int(request.query["size"]), int(request.query.get("at", 0))
+        size = int(request.query["size"])
+        start = int(request.query.get("at", 0))
         if "since" in request.query:
             since = datetime.fromisoformat(request.query["since"])
             start = sum(datetime.fromisoformat(stamp(n)) < since for n in range(len(records)))
@@ -146,10 +147,8 @@ VALUES = st.recursive(
 
 @given(VALUES, st.integers(0, 3), st.integers(1, 7))
 def test_filter_preserves_valid_json_in_any_chunks(value: Any, depth: int, step: int) -> None:
-    text, records = (
-        orjson.dumps(value, option=orjson.OPT_INDENT_2),
-        StreamingRecordFilter(depth, validate=True),
-    )
+    text = orjson.dumps(value, option=orjson.OPT_INDENT_2)
+    records = StreamingRecordFilter(depth, validate=True)
     for start in range(0, len(text), step):
         records.feed(text[start : start + step])
     assert records.result() == text

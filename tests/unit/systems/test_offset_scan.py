@@ -81,7 +81,9 @@ async def test_all_existing_records_are_returned(stamps, size, between, until_en
 )
 async def test_walk_resumes_after_restart(stamps, size, stop, between) -> None:
     source = ShiftingList(stamps, now=10, between=between)
-    before, received, position = set(source.rows), set(), ScanPosition(border=None)
+    before = set(source.rows)
+    received = set()
+    position = ScanPosition(border=None)
     async for docs, after, _ in walk(source.fetch, position, size, until_end=True):
         received |= {doc["id"] for doc in docs}
         position = after

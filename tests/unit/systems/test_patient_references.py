@@ -53,7 +53,8 @@ class Calendar:
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         address = urlsplit(request.url)
         table, _, ref = address.path.strip("/").partition("/")
-        rows, query = self.tables[table], parse_qs(address.query)
+        rows = self.tables[table]
+        query = parse_qs(address.query)
         self.calls.append(f"{request.method} {address.path}")
         if self.busy:
             self.busy -= 1
@@ -123,7 +124,8 @@ async def test_reassigned_number_resolves_to_new_record(
 ) -> None:
     await system.write(visit({"medmost": {"patient": "7701"}, "at": "11:00"}))
     patients = calendar.tables["patients"]
-    patients["2"], patients["3"] = {"policy": "7799"}, {"policy": "7701"}
+    patients["2"] = {"policy": "7799"}
+    patients["3"] = {"policy": "7701"}
     system._named._known["patient"].listed = None  # expire the cached list
     await system.write(visit({"medmost": {"patient": "7701"}, "at": "12:00"}))
     assert calendar.tables["visits"]["8"]["patient_id"] == "3"

@@ -164,11 +164,9 @@ async def test_expired_token_restarts_polling_cycle(status: int, body: Any) -> N
 async def test_persistently_failing_token_restarts_polling_cycle() -> None:
     """The failure may be temporary, so the token is retried for several cycles first."""
     pages = PagedServer(500, None, lambda token: token == "kept")
-    stored_cursor, system, failed = (
-        {"since": None, "token": "kept", "started": NOW.isoformat()},
-        emias(pages),
-        0,
-    )
+    stored_cursor = {"since": None, "token": "kept", "started": NOW.isoformat()}
+    system = emias(pages)
+    failed = 0
     while failed < 10:
         try:
             listed_refs = [

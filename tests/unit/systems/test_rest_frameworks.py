@@ -65,14 +65,16 @@ class RestServer:
             | {"saved": (NOW + timedelta(milliseconds=70 * n + 5)).isoformat()}
             for n in range(count)
         }
-        self.supports_since, self.writes = understands_since, 0
+        self.supports_since = understands_since
+        self.writes = 0
         self.nulls = "clear"
 
     async def close(self) -> None: ...
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         url = urlsplit(request.url)
-        query, ref = dict(parse_qsl(url.query)), url.path.partition("/policies/")[2]
+        query = dict(parse_qsl(url.query))
+        ref = url.path.partition("/policies/")[2]
         if request.method == "POST":
             return self._respond(400, {"phone": ["Too long."], "insurer": {"code": ["Unknown."]}})
         if request.method == "PUT":
@@ -120,7 +122,8 @@ async def test_list_with_milliseconds_is_read_completely(tmp_path: Path) -> None
     ("nulls", "state"), [("clear", "level"), ("ignore", "conflict"), ("reject", "conflict")]
 )
 async def test_cleared_value_is_cleared_or_reported(tmp_path: Path, nulls: str, state: str) -> None:
-    server, gosuslugi = RestServer(1), MemorySystem(Side.GOSUSLUGI)
+    server = RestServer(1)
+    gosuslugi = MemorySystem(Side.GOSUSLUGI)
     server.nulls = nulls
     clinic = connect(tmp_path, server)
     options: Any = {

@@ -38,7 +38,8 @@ def gost(tmp_path: Path) -> tuple[Path, Path]:
         if os.environ.get("MEDMOST_REQUIRE_SERVICES") == "1":
             pytest.fail("the GOST engine is required here")
         pytest.skip("no GOST engine: make system installs it")
-    key, certificate = tmp_path / "key.pem", tmp_path / "cert.pem"
+    key = tmp_path / "key.pem"
+    certificate = tmp_path / "cert.pem"
     key_options = (
         "-engine",
         "gost",
@@ -195,7 +196,8 @@ async def test_gost_signs_with_binary_files(gost, tmp_path) -> None:
 def test_leaf_certificate_is_found_in_chain(tmp_path, clinic) -> None:
     """The CA's certificate may come first in the file. A long name must not cause a warning."""
     ca_key, owner = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
-    now, chain = datetime.now(UTC), b""
+    now = datetime.now(UTC)
+    chain = b""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", UserWarning)  # caused by creating the long name
         names = [
@@ -235,7 +237,8 @@ def test_invalid_files_are_reported_with_remedy(ecdsa, tmp_path) -> None:
 @pytest.mark.parametrize("curve", ["A", "B", "C", "TCA", "TCB", "TCC", "TCD"])
 async def test_gost_is_verified_without_engine(tmp_path, monkeypatch, curve) -> None:
     """Create a certificate hash and a signature with OpenSSL, then verify both without its engine."""
-    key, certificate = tmp_path / "key.pem", tmp_path / "cert.pem"
+    key = tmp_path / "key.pem"
+    certificate = tmp_path / "cert.pem"
     key_options = (
         "-engine",
         "gost",

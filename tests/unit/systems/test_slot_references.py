@@ -27,7 +27,8 @@ ids:
   doctor: {through: slot, id: doctor_id, of: doctors, shows: snils}
   clinic: {through: doctor, id: clinic_id, of: clinics, shows: oid}
 """
-NINE, TEN = "2027-01-11T09:00:00+03:00", "2027-01-11T10:00:00+03:00"
+NINE = "2027-01-11T09:00:00+03:00"
+TEN = "2027-01-11T10:00:00+03:00"
 
 
 class Clinic:

@@ -83,10 +83,8 @@ def test_configured_template_overrides_built_in_template(tmp_path: Path) -> None
 
 
 async def test_signature_covers_body_timestamp_and_addressing_headers(tmp_path: Path) -> None:
-    signer, at = (
-        make_signer("ecdsa", *map(str, ecdsa_files(tmp_path))),
-        datetime(2026, 12, 1, 7, 15, tzinfo=UTC),
-    )
+    signer = make_signer("ecdsa", *map(str, ecdsa_files(tmp_path)))
+    at = datetime(2026, 12, 1, 7, 15, tzinfo=UTC)
     root = etree.fromstring(
         await build_signed_envelope(Templates(), Markup("<a>ё</a>"), ADDRESSING, signer, at)
     )

@@ -56,7 +56,8 @@ def test_renewal_margin_scales_with_lifetime(lifetime: float, remaining: float) 
 
 
 async def test_token_is_renewed_before_it_expires() -> None:
-    issuer, clock = Issuer(3600), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
+    issuer = Issuer(3600)
+    clock = ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     tokens = make_manager(issuer, clock)
     assert await tokens.token() == "t1"
     clock.seconds += 2879
@@ -67,8 +68,10 @@ async def test_token_is_renewed_before_it_expires() -> None:
 
 
 async def test_five_second_token_is_always_renewed_in_time() -> None:
-    issuer, clock = Issuer(5), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
-    tokens, born = make_manager(issuer, clock), {}
+    issuer = Issuer(5)
+    clock = ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
+    tokens = make_manager(issuer, clock)
+    born = {}
     for _ in range(600):
         token = await tokens.token()
         born.setdefault(token, clock.seconds)
@@ -78,7 +81,8 @@ async def test_five_second_token_is_always_renewed_in_time() -> None:
 
 
 async def test_many_callers_cause_one_renewal() -> None:
-    issuer, clock = Issuer(), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
+    issuer = Issuer()
+    clock = ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     tokens = make_manager(issuer, clock)
     assert set(await asyncio.gather(*(tokens.token() for _ in range(50)))) == {"t1"}
     clock.seconds += 4000
@@ -87,7 +91,8 @@ async def test_many_callers_cause_one_renewal() -> None:
 
 
 async def test_renewal_in_progress_does_not_block_callers() -> None:
-    issuer, clock = Issuer(3600), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
+    issuer = Issuer(3600)
+    clock = ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     tokens = make_manager(issuer, clock)
     await tokens.token()
     clock.seconds += 3000
@@ -100,7 +105,8 @@ async def test_renewal_in_progress_does_not_block_callers() -> None:
 
 
 async def test_rejected_token_is_replaced_once() -> None:
-    issuer, clock = Issuer(), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
+    issuer = Issuer()
+    clock = ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     tokens = make_manager(issuer, clock)
     first = await tokens.token()
     assert set(await asyncio.gather(*(tokens.replace(first) for _ in range(20)))) == {"t2"}
@@ -109,7 +115,8 @@ async def test_rejected_token_is_replaced_once() -> None:
 
 
 async def test_failed_early_renewal_keeps_old_token() -> None:
-    issuer, clock = Issuer(3600), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
+    issuer = Issuer(3600)
+    clock = ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     tokens = make_manager(issuer, clock)
     await tokens.token()
     clock.seconds += 3000
@@ -130,11 +137,9 @@ async def test_rejected_credentials_raise_error() -> None:
 
 
 async def test_token_survives_restart() -> None:
-    issuer, clock, vault = (
-        Issuer(3600),
-        ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC)),
-        FakeVault(),
-    )
+    issuer = Issuer(3600)
+    clock = ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
+    vault = FakeVault()
     await make_manager(issuer, clock, vault).token()
     clock.seconds += 1000
     restarted = make_manager(issuer, clock, vault)
@@ -144,11 +149,9 @@ async def test_token_survives_restart() -> None:
 
 @pytest.mark.parametrize("passed", [2900, 4000, -10])
 async def test_aged_or_future_dated_stored_token_is_replaced(passed: float) -> None:
-    issuer, clock, vault = (
-        Issuer(3600),
-        ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC)),
-        FakeVault(),
-    )
+    issuer = Issuer(3600)
+    clock = ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
+    vault = FakeVault()
     await make_manager(issuer, clock, vault).token()
     clock.seconds += passed
     assert await make_manager(issuer, clock, vault).token() == "t2"
@@ -166,7 +169,8 @@ async def test_unreadable_stored_token_is_replaced() -> None:
 
 
 async def test_cancelled_renewal_lets_others_renew() -> None:
-    issuer, clock = Issuer(), ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
+    issuer = Issuer()
+    clock = ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
     issuer.release = asyncio.Event()
     tokens = make_manager(issuer, clock)
     first = asyncio.create_task(tokens.token())
@@ -198,12 +202,10 @@ class FakeLock:
 
 
 async def test_one_of_many_processes_renews() -> None:
-    issuer, clock, vault, lock = (
-        Issuer(),
-        ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC)),
-        FakeVault(),
-        FakeLock(),
-    )
+    issuer = Issuer()
+    clock = ManualSystemClock(1000.0, datetime(2026, 11, 23, tzinfo=UTC))
+    vault = FakeVault()
+    lock = FakeLock()
     processes = [TokenManager(issuer.obtain, vault.load, vault.save, clock, lock.of(n)) for n in range(1, 5)]
     for renewal in (1, 2, 3):
         assert {await process.token() for process in processes} == {f"t{renewal}"}

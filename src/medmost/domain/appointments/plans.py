@@ -72,7 +72,8 @@ def _accepts_request(pair: Pair, kind: Kind) -> bool:
 
 def _merge_records(pair: Pair, kind: Kind, situation: Situation) -> MergeResult:
     """Plan for an appointment that both systems have."""
-    result, action = MergeResult(), situation.action
+    result = MergeResult()
+    action = situation.action
     governed = _governed_fields(pair, kind, situation)
     decided = [name for name in governed if _has_pending_decision(pair, name)]
     is_attended = situation.clinic.phase is Phase.ATTENDED  # the portal cannot change any of its fields
@@ -133,7 +134,8 @@ def _governed_fields(pair: Pair, kind: Kind, situation: Situation) -> list[str]:
 
 def _is_left_to_merge(pair: Pair, kind: Kind, name: str, *, is_contested: bool) -> bool:
     """Return whether a field is not propagated, has an omitted value or has its own rule in the mapping."""
-    field, clinic_gap = kind.field(name), pair.emias.gap_in(name)
+    field = kind.field(name)
+    clinic_gap = pair.emias.gap_in(name)
     is_omitted = pair.gosuslugi.gap_in(name) or (clinic_gap and clinic_gap.reason != "missing")
     return bool(
         field.only
@@ -156,7 +158,8 @@ def _has_pending_decision(pair: Pair, name: str) -> bool:
 
 def _grant(pair: Pair, kind: Kind, names: list[str], result: MergeResult) -> None:
     """Send the portal's values together, unless the mapping requires a review of one of them."""
-    portal, clinic = pair.gosuslugi.current or {}, pair.emias.current or {}
+    portal = pair.gosuslugi.current or {}
+    clinic = pair.emias.current or {}
     reviewed = [
         name for name in names if Side.GOSUSLUGI in kind.review and name in kind.review[Side.GOSUSLUGI].fields
     ]
@@ -168,7 +171,8 @@ def _grant(pair: Pair, kind: Kind, names: list[str], result: MergeResult) -> Non
 
 def _show(pair: Pair, kind: Kind, names: list[str], result: MergeResult) -> None:
     """Write the clinic's values to the portal, and record the citizen's values that they replace."""
-    portal, clinic = pair.gosuslugi.current or {}, pair.emias.current or {}
+    portal = pair.gosuslugi.current or {}
+    clinic = pair.emias.current or {}
     for name in names:
         result.add_write(Side.GOSUSLUGI, name, clinic.get(name))
         if changed(pair.gosuslugi, name) and not answers.is_own_ending(kind, portal):
@@ -177,7 +181,8 @@ def _show(pair: Pair, kind: Kind, names: list[str], result: MergeResult) -> None
 
 def _note(pair: Pair, kind: Kind, situation: Situation) -> str | None:
     """Return the explanation for a move or a cancellation that the clinic's value replaces."""
-    clinic, portal = situation.clinic, situation.portal
+    clinic = situation.clinic
+    portal = situation.portal
     if (declined := pair.current_decline) is not None:
         reason = answers.for_rejection(declined.meaning, is_booking=False)
     elif situation.flow is Flow.READ_ONLY:
@@ -202,7 +207,8 @@ def _plan_portal_record(
         declined = pair.current_decline
         reason = answers.for_rejection(declined.meaning, is_booking=True) if declined else answers.READ_ONLY
         if is_false_booking and (rejection := _rejection(pair, kind, reason, now)):
-            result.writes, result.foreign = rejection, False
+            result.writes = rejection
+            result.foreign = False
         return
     # Without a baseline, the deletion may concern another record that had the same ID.
     is_uncertain = Hold.REASSIGNED in pair.holds or kind.start_field not in (pair.gosuslugi.baseline or {})
@@ -233,16 +239,19 @@ def _plan_clinic_record(
         result.writes[Side.GOSUSLUGI].note = pair.note
     if situation.portal == NONE or Hold.REASSIGNED in pair.holds or kind.source is Side.EMIAS:
         return
-    agreed, declined = last_agreed(kind, pair.emias), pair.current_decline
+    agreed = last_agreed(kind, pair.emias)
+    declined = pair.current_decline
     is_review = awaits_delete_review(pair, kind, Side.GOSUSLUGI, now)
     if situation.clinic == ENDED:
         if not (is_review and last_agreed(kind, pair.gosuslugi) == ENDED):
             result.conflicts.clear()
     elif situation.action is Action.CANCEL:
         if not is_review and (result.conflicts or declined):  # a record with unseen changes is not deleted
-            result.writes, result.conflicts = {Side.EMIAS: _cancellation(kind)}, {}
+            result.writes = {Side.EMIAS: _cancellation(kind)}
+            result.conflicts = {}
     elif agreed != NONE and (agreed.phase is not Phase.ATTENDED or declined):
-        result.writes, result.conflicts = {}, {}
+        result.writes = {}
+        result.conflicts = {}
         result.restores_copy = situation.action is not Action.READ_BACK
         result.note = _note(pair, kind, situation)
 
@@ -314,7 +323,8 @@ def rejection_values(kind: Kind, code: str, meaning: str | None) -> dict[str, st
 
 def _rejection(pair: Pair, kind: Kind, reason: Message, now: float) -> dict[Side, PlannedWrite]:
     """Reject a booking that the clinic has never had, unless it is part of the history or is a copy."""
-    declined, booking = pair.current_decline, summary_of(kind, pair.gosuslugi)
+    declined = pair.current_decline
+    booking = summary_of(kind, pair.gosuslugi)
     if declined is not None:
         values = rejection_values(kind, declined.code, declined.meaning)
     else:

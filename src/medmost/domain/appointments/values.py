@@ -42,7 +42,8 @@ class Situation(NamedTuple):
 
 def assess(pair: Pair, kind: Kind, flow: Flow) -> Situation | None:
     """Apply the table to a pair. Return None if nothing is known about one of its records."""
-    clinic, portal = value_of(kind, pair.emias), value_of(kind, pair.gosuslugi)
+    clinic = value_of(kind, pair.emias)
+    portal = value_of(kind, pair.gosuslugi)
     if clinic is None or portal is None:
         return None
     agreed = _agreed(pair, kind, flow, clinic, portal)
@@ -82,7 +83,8 @@ def value_of(kind: Kind, state: SideState) -> Appointment | None:
 
 def unknown_sides(pair: Pair, kind: Kind, *, is_linked: bool) -> list[Side]:
     """Return the sides that must be read again to decide a portal booking whose values are not stored."""
-    clinic, portal = value_of(kind, pair.emias), value_of(kind, pair.gosuslugi)
+    clinic = value_of(kind, pair.emias)
+    portal = value_of(kind, pair.gosuslugi)
     if portal is None:
         return [Side.GOSUSLUGI] if is_linked and clinic == NONE else []  # the booking predates the link
     return [Side.EMIAS] if clinic is None and portal.phase is Phase.BOOKED else []
@@ -134,7 +136,8 @@ def last_agreed(kind: Kind, state: SideState) -> Appointment:
 
 def _agreed(pair: Pair, kind: Kind, flow: Flow, clinic: Appointment, portal: Appointment) -> Appointment:
     """Reduce the two baselines to one agreed value. The systems may store a value differently."""
-    at_clinic, at_portal = last_agreed(kind, pair.emias), last_agreed(kind, pair.gosuslugi)
+    at_clinic = last_agreed(kind, pair.emias)
+    at_portal = last_agreed(kind, pair.gosuslugi)
     copy = pair.gosuslugi.current
     if portal == at_portal or (copy is not None and is_own_ending(kind, copy)):
         return portal

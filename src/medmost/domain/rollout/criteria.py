@@ -18,7 +18,8 @@ import msgspec
 # `errors` is the number of failures among `total` independent comparisons. An e-value stays valid no matter
 # how often it is checked (Ville's inequality). Bounds are exact (Clopper–Pearson), because the Wilson
 # interval is too optimistic if there are few errors.
-GOOD, BAD = 1e-4, 1e-3
+GOOD = 1e-4
+BAD = 1e-3
 """The two error rates that the test distinguishes: acceptable and unacceptable for going live."""
 
 
@@ -45,7 +46,9 @@ def error_bound(total: int, errors: int, alpha: float) -> float:
         return 1.0
     if errors == 0:
         return -math.expm1(math.log(alpha) / total)
-    low, high, target = errors / total, 1.0, math.log(alpha)
+    low = errors / total
+    high = 1.0
+    target = math.log(alpha)
     while low < (middle := (low + high) / 2) < high:  # bisect to floating-point precision
         if _log_binomial_cdf(total, errors, middle) > target:
             low = middle
@@ -56,9 +59,11 @@ def error_bound(total: int, errors: int, alpha: float) -> float:
 
 def sample_size(rate: float, alpha: float, errors: int = 0) -> int:
     """Return the minimum sample size whose error bound at `alpha` is at most `rate`, given `errors`."""
-    low, high = errors, errors + 1
+    low = errors
+    high = errors + 1
     while error_bound(high, errors, alpha) > rate:
-        low, high = high, 2 * high
+        low = high
+        high = 2 * high
     while high - low > 1:
         middle = (low + high) // 2
         if error_bound(middle, errors, alpha) > rate:
@@ -86,13 +91,17 @@ def effective_sample(total: int, patients: int, correlation: float) -> float:
 
 def _log_binomial_cdf(trials: int, max_errors: int, rate: float) -> float:
     """Return the log of the binomial CDF, summing upward from zero and rescaling to avoid overflow."""
-    log_scale, total, term, odds = trials * math.log1p(-rate), 1.0, 1.0, rate / (1 - rate)
+    log_scale = trials * math.log1p(-rate)
+    total = 1.0
+    term = 1.0
+    odds = rate / (1 - rate)
     for k in range(max_errors):
         term *= (trials - k) / (k + 1) * odds
         total += term
         if total > 1e250:
             log_scale += math.log(total)
-            term, total = term / total, 1.0
+            term = term / total
+            total = 1.0
     return log_scale + math.log(total)
 
 
@@ -351,7 +360,8 @@ def _fields(program: TrialStatistics, profile: Profile) -> list[Condition]:
 
 def _accuracy_against_users(program: TrialStatistics, profile: Profile) -> Condition:
     """Check that medmost is no less accurate than the users who enter the same records manually."""
-    medmost_errors, user_errors = program.whole.medmost_errors, program.whole.people
+    medmost_errors = program.whole.medmost_errors
+    user_errors = program.whole.people
     present = mcnemar_p(medmost_errors, user_errors) if medmost_errors else 0.0
     return Condition("people", "", profile.people_alpha, present, present < profile.people_alpha)
 

@@ -22,7 +22,8 @@ class Stage(StrEnum):
 
     def __new__(cls, value: str, share: int = 0, description: Message = EMPTY) -> Stage:
         member = str.__new__(cls, value)
-        member._value_, member.share = value, share
+        member._value_ = value
+        member.share = share
         member.ru, member.en = description
         return member
 

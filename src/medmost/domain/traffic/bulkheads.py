@@ -122,7 +122,9 @@ class SlotsSnapshot:
             turns: The number of deliveries that wait for their turn, by patient.
             current: The number of claimed requests that are not history, by kind.
         """
-        self._kinds, self._ready, self._patients = kinds, ready, patients
+        self._kinds = kinds
+        self._ready = ready
+        self._patients = patients
         self._turns = turns or {}
         self._current = current or {}
 
@@ -133,8 +135,10 @@ class SlotsSnapshot:
         immediately instead of after the next commit. Other kinds are limited to one fifth of the slots,
         counting both queued and in-flight requests.
         """
-        kinds, others = self._kinds, self._kinds.count_other_keys(kind, waiting)
-        claim_limit, own_limit = kinds.base_limit, kinds.limit(kind, 0, now)
+        kinds = self._kinds
+        others = self._kinds.count_other_keys(kind, waiting)
+        claim_limit = kinds.base_limit
+        own_limit = kinds.limit(kind, 0, now)
         if own_limit > kinds.base_limit:
             # Like the slots, the last fifth of the queue is reserved for the next kind.
             share = min(own_limit, (kinds.slot_count - kinds.base_limit) // (others + 1))

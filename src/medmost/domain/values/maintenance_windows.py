@@ -54,7 +54,8 @@ def parse(text: str) -> Window | None:
     match = _PATTERN.fullmatch(text.strip().lower())
     if match is None:
         return None
-    day, start = match[1], int(match[2]) * 60 + int(match[3])
+    day = match[1]
+    start = int(match[2]) * 60 + int(match[3])
     end = int(match[4]) * 60 + int(match[5])
     if end > DAY or start == end:
         return None

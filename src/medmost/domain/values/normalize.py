@@ -146,7 +146,9 @@ def enp_warning(number: str, birth_date: str | None = None, sex: str | None = No
         return "length"
     if not luhn.is_valid(number):
         return "check_digit"
-    month, year, day = _complement(number[2:4]), _complement(number[4:8])[::-1], _complement(number[8:10])
+    month = _complement(number[2:4])
+    year = _complement(number[4:8])[::-1]
+    day = _complement(number[8:10])
     male = int(day) > 50
     if birth_date is not None:
         encoded_date = f"{year}-{int(month) % 20:02d}-{int(day) - 50 * male:02d}"
@@ -229,7 +231,8 @@ def phone(value: str) -> str | None:
     if len(value) == 12 and value.startswith("+7") and value.isascii() and value[1:].isdigit():
         return value
     clean = value.translate(_PHONE_PUNCTUATION)
-    plus, digits = clean.startswith("+"), clean.removeprefix("+")
+    plus = clean.startswith("+")
+    digits = clean.removeprefix("+")
     if not (digits.isascii() and digits.isdigit()):
         return None
     if len(digits) == 11 and (digits[0] == "7" or (digits[0] == "8" and not plus)):

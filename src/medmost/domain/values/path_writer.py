@@ -75,7 +75,8 @@ def put_plain(doc: dict[str, Any], keys: Sequence[str], value: Any) -> None:
 
 def drop(doc: dict[str, Any], keys: Keys, constants: Constants = NONE, prefix: Keys = ()) -> None:
     """Remove a value, and any row, list or object that has no data left as a result."""
-    key, rest = keys[0], keys[1:]
+    key = keys[0]
+    rest = keys[1:]
     current_path = (*prefix, key)
     if isinstance(key, str):
         inner = doc.get(key)

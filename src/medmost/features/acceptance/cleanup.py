@@ -32,9 +32,11 @@ async def clear(
 
     `pause` is the number of seconds between attempts.
     """
-    deadline, remaining = time.monotonic() + RETRY_TIMEOUT_SECONDS, ["?"]
+    deadline = time.monotonic() + RETRY_TIMEOUT_SECONDS
+    remaining = ["?"]
     while remaining:
-        remaining, retry = [], False
+        remaining = []
+        retry = False
         for side, system in systems.items():
             unclear = await _find_lost(system, mappings)
             retry = retry or bool(unclear)
@@ -86,7 +88,8 @@ def _same_key(mapping: KindMapping, fields: Fields, observation: Observation) ->
 
 async def _try_delete(end: TestRecordsOnly, kind: str, ref: str) -> bool | None:
     """Delete a record. Return True on success, False on a permanent failure, or None to retry later."""
-    known, absent = end.versions.get((kind, ref), 0), False
+    known = end.versions.get((kind, ref), 0)
+    absent = False
     versions = list(range(known, known + MAX_VERSION_GUESSES))
     try:
         record = await end.system.read(kind, ref)

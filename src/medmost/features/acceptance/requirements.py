@@ -41,7 +41,8 @@ def synchronized_fields(kind: Kind) -> list[str]:
 
 async def same_at_both(sandbox: Sandbox, kind: str, entered: Fields) -> list[Message]:
     """Check that each system has exactly one such record, with the field values that were entered."""
-    names, failures = synchronized_fields(sandbox.context.declared_kind(kind)), []
+    names = synchronized_fields(sandbox.context.declared_kind(kind))
+    failures = []
     for side in BOTH:
         found = await sandbox.find_records(side, kind, entered)
         if len(found) != 1:
@@ -98,7 +99,8 @@ async def check_access(sandbox: Sandbox) -> list[Message]:
 
 async def check_requests(sandbox: Sandbox) -> list[Message]:
     """Check that existing requests survive a mapping round trip, because only applicants can file them."""
-    mapping, failures = sandbox.context.mappings["request"], []
+    mapping = sandbox.context.mappings["request"]
+    failures = []
     for side in BOTH:
         async for page in sandbox.unfiltered_systems[side].everything("request"):
             listed = [

@@ -84,7 +84,8 @@ def _result(
     id_: str, texts: tuple[Message, Message, Message], seconds: float, failures: list[Message]
 ) -> RequirementResult:
     text, method, expected = (message.map(apply_system_titles) for message in texts)
-    ru, en = (text.ru, method.ru, expected.ru), (text.en, method.en, expected.en)
+    ru = (text.ru, method.ru, expected.ru)
+    en = (text.en, method.en, expected.en)
     return RequirementResult(id_, ru, en, seconds, [(failure.ru, failure.en) for failure in failures])
 
 

@@ -92,7 +92,8 @@ class TestRecords:
         }
 
     def schedule(self) -> Fields:
-        first, last = self._day - timedelta(days=1), self._day + timedelta(days=13)
+        first = self._day - timedelta(days=1)
+        last = self._day + timedelta(days=13)
         return {
             "schedule_id": self.schedule_id,
             "doctor_snils": self.doctor,

@@ -34,7 +34,8 @@ DELIVERY_TIMEOUT_SECONDS = 20.0
 ROUNDS = 6
 AFFECTED_KINDS = {"visit": ("slot",)}
 """The other kinds that a change to a kind affects. Booking a visit occupies its slot."""
-MAX_WAIT_SECONDS, MAX_RUN_SECONDS = 60.0, 600.0
+MAX_WAIT_SECONDS = 60.0
+MAX_RUN_SECONDS = 600.0
 """Limits in seconds on the total wait for failed requests and on the run. Later tests are skipped."""
 SHORT_TIMEOUT_SECONDS = 1.0
 """The value that replaces `DELIVERY_TIMEOUT_SECONDS` once a system has used more than half of it."""
@@ -111,7 +112,8 @@ class Sandbox:
 
     async def find_records(self, side: Side, kind: str, like: Fields) -> dict[str, Fields]:
         """Return the canonical fields, by ref, of undeleted test records with the same key as `like`."""
-        mapping, found = self.context.mappings[kind], {}
+        mapping = self.context.mappings[kind]
+        found = {}
         for known, ref in list(self.systems[side].created):
             record = await self.unfiltered_systems[side].read(kind, ref) if known == kind else None
             if record is None or record.doc is None:
@@ -127,7 +129,8 @@ class Sandbox:
 
     async def link(self, *numbers: str) -> None:
         """Record consent for the test patients with these policy numbers."""
-        cipher, now = self.context.cipher, self.context.clock.now()
+        cipher = self.context.cipher
+        now = self.context.clock.now()
 
         def add(tx: Transaction) -> None:
             for number in numbers:

@@ -108,7 +108,9 @@ class Classifier:
     """The report of an audit in progress, and the suspects that need a recheck."""
 
     def __init__(self, context: Context, database: Database, systems: Mapping[Side, System]) -> None:
-        self._context, self._database, self._systems = context, database, systems
+        self._context = context
+        self._database = database
+        self._systems = systems
         self.report = AuditReport(started=_now(context))
         self.digesters: dict[str, Digester] = {}
         self.suspects: list[Suspect] = []
@@ -181,7 +183,8 @@ class Classifier:
     async def _dismiss_suspects(self) -> None:
         """Make room for more suspects. Any number can be harmless, such as records that just changed."""
         rechecker = Rechecker(self._context, self._database, self._systems, self.digesters)
-        suspects, self.suspects = self.suspects, []
+        suspects = self.suspects
+        self.suspects = []
         for suspect, verdict in zip(suspects, await rechecker.check_once(suspects), strict=True):
             if verdict is None or verdict.finding is not None:
                 self.suspects.append(suspect)
@@ -259,12 +262,14 @@ class _Audit(Classifier):
         scratch_db: ScratchDb,
     ) -> None:
         super().__init__(context, database, systems)
-        self._progress, self._scratch_db = progress, scratch_db
+        self._progress = progress
+        self._scratch_db = scratch_db
         self._comparisons: dict[str, SqlComparison] = {}
 
     async def compare(self, kind: Kind, pauses: Sequence[float]) -> None:
         """Read and compare all records of one kind."""
-        cipher, rules = self._context.cipher, digest_cache_key(self._context, kind)
+        cipher = self._context.cipher
+        rules = digest_cache_key(self._context, kind)
         secret = None if kind.personal else cipher.blind("audit", rules)
         digester = self.digesters[kind.name] = Digester(
             kind, secret, cipher.blind("audit", "references"), self._context.horizons.get(kind.name)
@@ -284,7 +289,8 @@ class _Audit(Classifier):
         await reader.load_into(comparison, digester)
         await in_thread(comparison.classify, self._context.clock.now())
         counts = self.report.kinds[kind.name] = _initial_counts(kind, comparison)
-        counts.recalled, counts.from_list = reader.cache_hits, reader.from_list
+        counts.recalled = reader.cache_hits
+        counts.from_list = reader.from_list
         await self._compare_totals(kind, counts, reader)
         await self.confirm_copies(pauses)
         batches = comparison.mismatches()

@@ -43,7 +43,10 @@ class CopyChecker:
     def __init__(
         self, context: Context, database: Database, systems: Mapping[Side, System], kind: Kind
     ) -> None:
-        self._context, self._database, self._systems, self._kind = context, database, systems, kind
+        self._context = context
+        self._database = database
+        self._systems = systems
+        self._kind = kind
         self.suspects: set[Refs] = set()
         self.reported: set[tuple[Side, str]] = set()
 
@@ -102,7 +105,8 @@ class CopyChecker:
 
 def _suspect_copies(work: WorkingSet, page: Sequence[Observation]) -> set[Refs]:
     """Return the listed copies of blocked pairs, and the pruned ones that were or became out of sync."""
-    kind, live = page[0].kind, {record.ref: record for record in page if not record.gone}
+    kind = page[0].kind
+    live = {record.ref: record for record in page if not record.gone}
     rows = work.open_pairs(pair_queries.ids_out_of_sync(work.tx, kind, Side.GOSUSLUGI, list(live)))
     suspects = {
         (row.pair.gosuslugi.ref or "", row.pair.emias.ref or "") for row in rows if _may_be_wrong(work, row)
@@ -119,7 +123,8 @@ def _suspect_copies(work: WorkingSet, page: Sequence[Observation]) -> set[Refs]:
 
 
 def _may_be_wrong(work: WorkingSet, row: PairRow) -> bool:
-    pair, kind = row.pair, work.context.declared_kind(row.pair.kind)
+    pair = row.pair
+    kind = work.context.declared_kind(row.pair.kind)
     reasons = reasons_of(pair)
     if Reason.QUARANTINED in reasons:
         return True

@@ -59,7 +59,8 @@ class Digester:
         `references` is the secret for natural keys. Child kinds must use the same secret for their parent
         references.
         """
-        self.kind, self._horizon = kind, horizon
+        self.kind = kind
+        self._horizon = horizon
         self.parents = tuple(kind.parents)
         self._secret = secret or secrets.token_bytes(32)
         self._references = references or self._secret
@@ -87,7 +88,8 @@ class Digester:
             return RecordDigest(
                 observation.ref, observation.version, "no_consent", digests=self.empty_digests
             )
-        fields, key = reading.fields, self.key(reading.fields)
+        fields = reading.fields
+        key = self.key(reading.fields)
         return RecordDigest(
             observation.ref,
             observation.version,
@@ -117,7 +119,8 @@ class Digester:
 
     def digests(self, fields: Fields, key: int | None = None) -> str:
         """Return the concatenated digests of all synchronized fields. An empty field has all zeros."""
-        salt, parts = (key if key is not None and self._salted else 0).to_bytes(DIGEST_BYTES), []
+        salt = (key if key is not None and self._salted else 0).to_bytes(DIGEST_BYTES)
+        parts = []
         fields = without_marks(self.kind, fields)
         for name, normalize, secret in self._fields:
             value = normalize(fields.get(name))
@@ -126,7 +129,8 @@ class Digester:
 
     def differing(self, a: Fields, b: Fields) -> list[str]:
         """Return the names of the fields in which two records differ."""
-        a, b = without_marks(self.kind, a), without_marks(self.kind, b)
+        a = without_marks(self.kind, a)
+        b = without_marks(self.kind, b)
         return [
             name for name, normalize, _ in self._fields if normalize(a.get(name)) != normalize(b.get(name))
         ]

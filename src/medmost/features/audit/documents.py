@@ -72,7 +72,8 @@ def _findings(
 
 async def resubmit_document(systems: Mapping[Side, System], finding: AuditFinding) -> bool:
     """Submit a lost document again. Return False if an operator has to fix the finding instead."""
-    registry, ref = registry_for(systems, finding.kind), finding.refs.get(Side.GOSUSLUGI.value)
+    registry = registry_for(systems, finding.kind)
+    ref = finding.refs.get(Side.GOSUSLUGI.value)
     if finding.what != "document_lost" or registry is None or not ref:
         return False
     return await registry.register_again(finding.kind, ref)

@@ -33,7 +33,8 @@ async def ingest_owner_changes(app: App, findings: Sequence[AuditFinding]) -> li
             continue
         locations = [(side, ref) for item in selected for side in BOTH if (ref := item.refs.get(side.value))]
         find_pairs = partial(app.database.read, partial(find_known_pairs, kind=kind, locations=locations))
-        known, refs = await find_pairs(), {}
+        known = await find_pairs()
+        refs = {}
         for item in selected:
             owner = known.get((Side.GOSUSLUGI, item.refs.get(Side.GOSUSLUGI.value) or ""))
             if ref := item.refs.get(Side.EMIAS.value) or (owner.refs[Side.EMIAS] if owner else None):

@@ -13,7 +13,8 @@ def compared_periods(
     previous_runs: Sequence[RunRow], current_runs: Sequence[RunRow]
 ) -> tuple[Period, Period]:
     """Summarize both periods with the same keys. A kind or problem type that is missing from one is 0."""
-    previous, current = summarize_period(previous_runs), summarize_period(current_runs)
+    previous = summarize_period(previous_runs)
+    current = summarize_period(current_runs)
     for name in ("by_what", "by_kind"):
         names = sorted({*getattr(previous, name), *getattr(current, name)})
         for period in (previous, current):
@@ -24,7 +25,8 @@ def compared_periods(
 def summarize_period(runs: Sequence[RunRow]) -> Period:
     """Aggregate the summaries of these audits."""
     summaries = [run.summary for run in runs if "objects" in run.summary]
-    period, shares = Period(audits=len(summaries)), []
+    period = Period(audits=len(summaries))
+    shares = []
     for summary in summaries:
         period.healthy += bool(summary["healthy"])
         period.objects = summary["objects"]

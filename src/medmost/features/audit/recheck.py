@@ -94,8 +94,11 @@ class Rechecker:
         digesters: Mapping[str, Digester],
         pauses: Sequence[float] = RECHECK_DELAYS,
     ) -> None:
-        self._context, self._database, self._systems = context, database, systems
-        self._digesters, self._pauses = digesters, pauses
+        self._context = context
+        self._database = database
+        self._systems = systems
+        self._digesters = digesters
+        self._pauses = pauses
         self._semaphore = asyncio.Semaphore(MAX_CONCURRENT_READS)
 
     async def recheck(self, suspects: Sequence[Suspect]) -> list[tuple[Suspect, RecheckVerdict]]:
@@ -196,7 +199,8 @@ class Rechecker:
     async def _classify(
         self, kind_name: str, present: dict[Side, MappedObservation], known_pair: KnownPair | None
     ) -> tuple[str, list[str]]:
-        kind, digester = self._context.kind(kind_name), self._digesters[kind_name]
+        kind = self._context.kind(kind_name)
+        digester = self._digesters[kind_name]
         first = next(iter(present.values()))
         is_excluded = partial(
             links.is_excluded,
@@ -285,7 +289,8 @@ class Rechecker:
     ) -> _CheckResult:
         """Search for an orphan's parent, which may have been created after the parent kind was read."""
         side = next(side for side in BOTH if suspect.refs.get(side))
-        kind, (field,) = self._context.kind(suspect.kind), suspect.fields
+        kind = self._context.kind(suspect.kind)
+        (field,) = suspect.fields
         parent = self._context.mappings[kind.parents[field]]
         known_pair = next((known[location] for location in suspect.locations if location in known), None)
         record = await self._read(kind.name, side, suspect.refs[side])

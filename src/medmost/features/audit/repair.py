@@ -104,7 +104,9 @@ async def release_quarantined(
 
     See `sync.rereads.quarantine`. Errors from the systems are propagated.
     """
-    released, after, correlation = 0, 0, context.new_correlation_id()
+    released = 0
+    after = 0
+    correlation = context.new_correlation_id()
     while ids := await database.read(partial(quarantine.quarantined, kinds=kinds, after=after)):
         locations = await database.read(partial(quarantine.refs_of, context=context, ids=ids))
         reads = await asyncio.gather(*(systems[side].read(kind, ref) for side, kind, ref in locations))
@@ -242,7 +244,9 @@ async def _fetch_records(
 
     If a finding has no reference for one side, the reference stored in its pair is read instead.
     """
-    kind, locations, semaphore = batch[0].kind, _locations(batch), asyncio.Semaphore(MAX_CONCURRENT_READS)
+    kind = batch[0].kind
+    locations = _locations(batch)
+    semaphore = asyncio.Semaphore(MAX_CONCURRENT_READS)
     known = await database.read(partial(find_known_pairs, kind=kind, locations=locations))
     locations += [(side, ref) for owner in known.values() for side, ref in owner.refs.items() if ref]
     locations = list(dict.fromkeys(locations))

@@ -71,7 +71,8 @@ def report_file(
     trend: Sequence[RunRow] = (),
 ) -> bytes:
     """Return the contents of a report file. `suffix` must be one of `SUFFIXES`."""
-    titles, sheets = _titles(kinds, lang), _sheets(report, kinds, lang)
+    titles = _titles(kinds, lang)
+    sheets = _sheets(report, kinds, lang)
     variables: dict[str, Any] = {
         "report": report,
         "titles": titles,
@@ -245,7 +246,8 @@ def describe_repair(plan: str, kind: Kind, lang: Lang) -> str:
 
 
 # ---------------------------------------------------------------- charts
-WIDTH, HEIGHT = 600, 120
+WIDTH = 600
+HEIGHT = 120
 
 
 class Bar(msgspec.Struct, frozen=True):

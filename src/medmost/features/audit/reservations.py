@@ -45,5 +45,6 @@ async def may_write_slots(context: Context, database: Database) -> bool:
 async def free_leaked_slot(
     context: Context, database: Database, systems: Mapping[Side, System], finding: AuditFinding
 ) -> bool:
-    system, ref = reserving_system(systems), finding.refs.get(Side.EMIAS.value)
+    system = reserving_system(systems)
+    ref = finding.refs.get(Side.EMIAS.value)
     return bool(system and ref and await may_write_slots(context, database) and await system.free_slot(ref))

@@ -24,7 +24,9 @@ from medmost.systems.contract import Page, System
 from medmost.systems.http.limits import PURPOSE
 
 MAX_ATTEMPTS = 3
-RETRY_SECONDS, MAX_RETRY_SECONDS = 2.0, 60.0  # a per-minute rate limit resets within 60 seconds
+# a per-minute rate limit resets within 60 seconds
+RETRY_SECONDS = 2.0
+MAX_RETRY_SECONDS = 60.0
 PAIR_PAGE_SIZE = 10_000
 CACHE_BATCH_LIMITS = (3_000, 10_000)
 """The minimum and maximum number of records in one lookup in the digest cache.
@@ -86,7 +88,8 @@ class RecordLoader:
 
     async def _read_side(self, side: Side, comparison: SqlComparison, digester: Digester) -> None:
         for retries_left in reversed(range(MAX_ATTEMPTS)):
-            self._read_counts[side], self.totals[side] = 0, None
+            self._read_counts[side] = 0
+            self.totals[side] = None
             try:
                 PURPOSE.set("audit")  # this task's requests use the audit's share of the rate limit
                 batch: list[Observation] = []
@@ -169,7 +172,8 @@ class RecordLoader:
         linked: set[bytes],
         digester: Digester,
     ) -> list[RecordDigest]:
-        personal, cipher = digester.kind.personal, self._context.cipher
+        personal = digester.kind.personal
+        cipher = self._context.cipher
         return [
             digester.digest_record(
                 record.observation,

@@ -154,7 +154,8 @@ class KindCounts(msgspec.Struct, kw_only=True):
     def add(self, other: KindCounts) -> None:
         """Add the counts of another slice."""
         for name in self.__struct_fields__:
-            own, added = getattr(self, name), getattr(other, name)
+            own = getattr(self, name)
+            added = getattr(other, name)
             if isinstance(own, int):
                 setattr(self, name, own + added)
             else:

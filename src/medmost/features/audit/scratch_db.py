@@ -19,7 +19,8 @@ from medmost.files.access import inherit_owner
 from medmost.files.tempdir import PrivateDirectory
 
 log = structlog.get_logger()
-TEMPORARY_DB, CACHE_DB = "scratch", "cache"
+TEMPORARY_DB = "scratch"
+CACHE_DB = "cache"
 DIGEST_CACHE_FILE = "audit-notes.db"
 ROW_BYTES = 250
 """The maximum memory that a row needs during the comparison."""

@@ -59,7 +59,8 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditRes
             report.kinds[item.kind].increment(item.what)
             report.foreign.append(item)
         result = await _process_report(app, request, report, run)
-    titles, lang = {name: mapping.kind for name, mapping in app.context.mappings.items()}, request.lang
+    titles = {name: mapping.kind for name, mapping in app.context.mappings.items()}
+    lang = request.lang
     result["totals"] = [
         {"title": titles[kind].title.text(lang), "known": sum(report.kinds[kind].known.values()), **counts}
         for kind, counts in report.summary()["kinds"].items()
@@ -152,7 +153,8 @@ def _record_result(
 
     Kinds in other stages are expected to differ, so they do not trigger notifications.
     """
-    now, stages = app.context.clock.now(), kind_stages.stages(tx)
+    now = app.context.clock.now()
+    stages = kind_stages.stages(tx)
     for kind, counts in report.kinds.items():
         if stages[kind].stage == Stage.FULL:
             failed = counts.unlisted or kind in out_of_sync
@@ -170,11 +172,13 @@ def _record_result(
 
 async def show_period(app: App, request: ShowPeriod) -> ComparedPeriods:
     """Return audit statistics for the last `request.days` days and for the preceding period."""
-    days, now = request.days, app.context.clock.now()
+    days = request.days
+    now = app.context.clock.now()
     target = check_target(Path(request.report)) if request.report else None
 
     def query(tx: Transaction) -> tuple[Period, Period]:
-        since, previous_since = now - days * DAY, now - 2 * days * DAY
+        since = now - days * DAY
+        previous_since = now - 2 * days * DAY
         return compared_periods(
             runs.between(tx, "audit", previous_since, since), runs.between(tx, "audit", since, now + 1)
         )

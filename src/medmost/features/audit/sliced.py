@@ -44,7 +44,8 @@ MAX_SMALL_KIND_PAIRS = 1_000
 RESUME_WITHIN_SECONDS: Final = 12 * 3600.0
 """How long after its last progress an interrupted audit is resumed instead of being started again."""
 RESULTS_PER_READ: Final = 100
-BASE_MEMORY_MB, PAIRS_PER_MB = 32, 10_000
+BASE_MEMORY_MB = 32
+PAIRS_PER_MB = 10_000
 """A full audit needs a base amount of memory in megabytes, plus more for each pair."""
 
 
@@ -86,10 +87,13 @@ def _system_time_ms(app: App, side: Side, local_time: float) -> int:
 
 async def audit_in_slices(app: App, kinds: Sequence[str], scope: Scope, run: RunTracker) -> AuditReport:
     """Plan or resume the slices of an audit, wait for all of them and return their combined report."""
-    database, clock, selection = app.database, app.context.clock, slices.of_audit(run.id)
+    database = app.database
+    clock = app.context.clock
+    selection = slices.of_audit(run.id)
     started_at = await database.write(partial(_resume, run_id=run.id, now=clock.now()))
     if started_at is None:
-        started_at, planned = clock.now(), await _plan(app, kinds, scope)
+        started_at = clock.now()
+        planned = await _plan(app, kinds, scope)
         await database.write(partial(slices.add, run=run.id, slices=planned))
 
     slice_count = sum((await database.read(partial(slices.count_by_state, selection=selection))).values())
@@ -132,7 +136,8 @@ def _resume(tx: Transaction, run_id: int, now: float) -> float | None:
 
     Return the time at which that audit started, or None if there is nothing to resume.
     """
-    current, started_at = runs.by_id(tx, run_id), None
+    current = runs.by_id(tx, run_id)
+    started_at = None
     assert current is not None
     slices.delete(tx, slices.of_audit(run_id))  # a resumed migration has delivered more since its last audit
     for previous in runs.newest(tx, "audit", before=run_id, limit=1) if current.what == "audit" else ():
@@ -150,10 +155,13 @@ def _resume(tx: Transaction, run_id: int, now: float) -> float | None:
 # ---------------------------------------------------------------- planning
 async def _plan(app: App, kinds: Sequence[str], scope: Scope) -> list[Slice]:
     """Return the slices of an audit."""
-    sorted_sides, planned, in_full = lists.sorted_lists(app), [], []
+    sorted_sides = lists.sorted_lists(app)
+    planned = []
+    in_full = []
     states = await app.database.read(lambda tx: counts.by_kind(tx, "pair"))
     for name in kinds:
-        kind, by_state = app.context.kind(name), states.get(name, {})
+        kind = app.context.kind(name)
+        by_state = states.get(name, {})
         sides = [side for side in BOTH if kind.is_remote(side)]
         total = sum(by_state.get(state, 0) for state in pairs.OPEN)
         if total <= MAX_SMALL_KIND_PAIRS or any(side not in sorted_sides for side in sides):
@@ -248,7 +256,8 @@ async def _recheck_earlier_findings(app: App, report: AuditReport) -> None:
 
 def _latest_findings(tx: Transaction, kinds: Sequence[str]) -> list[AuditFinding]:
     """Return the findings of the latest completed audit of each kind."""
-    remaining, findings = set(kinds), []
+    remaining = set(kinds)
+    findings = []
     for run in runs.newest(tx, "audit", limit=runs.MAX_REPORTS):
         covered = remaining & run.summary.get("kinds", {}).keys() if run.state == "done" else set()
         if covered and run.summary.get("findings"):

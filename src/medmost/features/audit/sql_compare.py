@@ -181,8 +181,12 @@ class SqlComparison:
         `name` identifies the rules that produce the digests, and cached digests from other rules are dropped.
         If `temporary` is true, the digests are not cached.
         """
-        self._db, self._names, self._parents = db, digester.names, digester.parents
-        self.kind, self._schema, self._now = digester.kind.name, db.database_name(temporary=temporary), 0.0
+        self._db = db
+        self._names = digester.names
+        self._parents = digester.parents
+        self.kind = digester.kind.name
+        self._schema = db.database_name(temporary=temporary)
+        self._now = 0.0
         self.seen_table = f'{self._schema}."seen {self.kind} {name}"'
         self._drop_outdated_tables(name)
         db.run("BEGIN")
@@ -201,7 +205,8 @@ class SqlComparison:
         columns = (
             COLUMNS + parent_columns + "".join(f", f{index} UBIGINT" for index in range(len(self._names)))
         )
-        self._target, self._unchanged_table = self.seen_table, f'{self._schema}."again"'
+        self._target = self.seen_table
+        self._unchanged_table = f'{self._schema}."again"'
         self._db.run(f"CREATE TABLE IF NOT EXISTS {self.seen_table} ({columns})")
         cached_count = self._count(self.seen_table)
         if not cached_count:
@@ -212,7 +217,8 @@ class SqlComparison:
         return cached_count
 
     def _build_insert_query(self) -> str:
-        parents, width = range(len(self._parents)), 2 * DIGEST_BYTES
+        parents = range(len(self._parents))
+        width = 2 * DIGEST_BYTES
         digests = [
             f"digests[{index + 1}:{index + width}]" for index in range(0, width * len(self._names), width)
         ]
@@ -345,10 +351,8 @@ class SqlComparison:
 
     def count_without_recheck(self) -> dict[str, int]:
         """Count the objects that need no recheck: those in sync, and those valid on one side only."""
-        (plain,), (irregular,) = (
-            self._run("SELECT count(*) FROM {seen} {once} WHERE {plain}"),
-            self._run("SELECT count(*) FROM record {once} WHERE {plain}"),
-        )
+        (plain,) = self._run("SELECT count(*) FROM {seen} {once} WHERE {plain}")
+        (irregular,) = self._run("SELECT count(*) FROM record {once} WHERE {plain}")
         query = "SELECT what, count(*) FROM classified WHERE what IN ('level', 'rejected') GROUP BY what"
         counts = {str(what): int(number) for what, number in self._db.run(query).fetchall()}
         in_sync = counts.get("level", 0) + (plain[0] - irregular[0]) // 2
@@ -377,7 +381,8 @@ class SqlComparison:
     def _mismatch_from_row(self, row: Sequence[Any]) -> ComparedObject:
         what, g, gv, e, ev, mask = row
         fields = tuple(name for index, name in enumerate(self._names) if int(mask) >> index & 1)
-        refs, versions = {Side.GOSUSLUGI: g, Side.EMIAS: e}, {Side.GOSUSLUGI: gv, Side.EMIAS: ev}
+        refs = {Side.GOSUSLUGI: g, Side.EMIAS: e}
+        versions = {Side.GOSUSLUGI: gv, Side.EMIAS: ev}
         return ComparedObject(what, refs, versions, fields if what == "differing" else ())
 
     def orphans(self, field: str, parent: SqlComparison) -> Iterator[list[ComparedObject]]:

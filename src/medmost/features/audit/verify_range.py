@@ -37,8 +37,12 @@ class RangeVerifier:
     def __init__(
         self, context: Context, database: Database, system: System, classifier: Classifier, part: Slice
     ) -> None:
-        self._context, self._database, self._system = context, database, system
-        self._classifier, self._part, self._side = classifier, part, Side(part.side)
+        self._context = context
+        self._database = database
+        self._system = system
+        self._classifier = classifier
+        self._part = part
+        self._side = Side(part.side)
         self._kind = context.kind(part.kind)
         self._digester = classifier.digesters[part.kind] = Digester(self._kind)
         self._counts = classifier.report.kinds[part.kind] = KindCounts()
@@ -150,7 +154,9 @@ class RangeVerifier:
         """Classify listed records that are not the current record of any pair."""
         if not records:
             return []
-        cipher, kind, now = self._context.cipher, self._kind, self._context.clock.now()
+        cipher = self._context.cipher
+        kind = self._kind
+        now = self._context.clock.now()
         self._context.refresh_indexes(records)
         linked = links.linked(tx, {record.patient_index for record in records if record.patient_index})
         holders = pairs.ids_by_keys(
@@ -158,7 +164,9 @@ class RangeVerifier:
         )
         verdicts: list[Verdict] = []
         for record in records:
-            reading, patient, observation = record.reading, record.patient_index, record.observation
+            reading = record.reading
+            patient = record.patient_index
+            observation = record.observation
             assert reading is not None
             if (
                 patient is not None
@@ -197,5 +205,6 @@ class RangeVerifier:
         record_refs: dict[Side, str | None] = dict.fromkeys(BOTH) | {self._side: record.ref}
         versions: dict[Side, int | None] = dict.fromkeys(BOTH) | {self._side: record.version}
         if row is not None and (other := row.pair.side(self._side.other)).presence == Presence.HERE:
-            record_refs[self._side.other], versions[self._side.other] = other.ref, other.version
+            record_refs[self._side.other] = other.ref
+            versions[self._side.other] = other.version
         return ComparedObject(what, record_refs, versions, tuple(fields))

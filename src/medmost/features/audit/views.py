@@ -115,7 +115,8 @@ async def finding(
     request: WebRequest, ports: Ports, what: FromPath[str], id_: Id, number: Id
 ) -> Response[str]:
     """Fetch the current values of a finding from both systems and show them side by side."""
-    lang, rows = page_language(request), []
+    lang = page_language(request)
+    rows = []
     for row in await ports.run(ShowFindingValues(what, id_, number)):
         gosuslugi_text, emias_text = (
             format_value(value, row.codes, lang) for value in (row.gosuslugi, row.emias)

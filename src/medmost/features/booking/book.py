@@ -98,9 +98,13 @@ class BookingHandler:
         *,
         basis: str = "",
     ) -> None:
-        self._context, self._database, self._directory = context, database, directory
-        self._deliverer, self._wakeup = deliverer, wakeup
-        self._basis, self._visits = basis, CitizenVisits(context)
+        self._context = context
+        self._database = database
+        self._directory = directory
+        self._deliverer = deliverer
+        self._wakeup = wakeup
+        self._basis = basis
+        self._visits = CitizenVisits(context)
         self._tasks: set[asyncio.Task[None]] = set()
         self._outcomes: dict[int, asyncio.Future[CallOutcome | None]] = {}  # None if storing failed
 
@@ -204,8 +208,10 @@ class BookingHandler:
         self, tx: Transaction, hub: IncomingCall, pair: int, action: BookingAction, ref: str
     ) -> _Call:
         """Record the call and claim its delivery, so that the request is committed before it is sent."""
-        now, monotonic_now = self._context.clock.now(), time.monotonic()
-        received_at, deadline = now - (monotonic_now - hub.since), now + (hub.until - monotonic_now)
+        now = self._context.clock.now()
+        monotonic_now = time.monotonic()
+        received_at = now - (monotonic_now - hub.since)
+        deadline = now + (hub.until - monotonic_now)
         id_ = bookings.start_call(tx, pair, action, received_at, deadline + LOST_AFTER_SECONDS)
         entry = (
             {"act": f"booking.{action}", "basis": self._basis}
@@ -275,7 +281,8 @@ class BookingHandler:
 
     async def _wait_for_outcome(self, call: _Call, gone: asyncio.Event) -> CallOutcome | None:
         """Wait for a call's outcome. Return None if the hub disconnects first."""
-        future, disconnected = self._outcomes.get(call.id), asyncio.create_task(gone.wait())
+        future = self._outcomes.get(call.id)
+        disconnected = asyncio.create_task(gone.wait())
         try:
             if future is not None:
                 pending: set[asyncio.Future[Any]] = {future, disconnected}
@@ -311,7 +318,9 @@ class BookingHandler:
         has not been sent is dropped, and a request in flight releases its send slot.
         """
         reserve_seconds = COMMIT_TIME_FRACTION * max(0.0, until - time.monotonic())
-        send_task, result, outcome = None, None, None
+        send_task = None
+        result = None
+        outcome = None
         try:
             if call.request is not None:
                 send_task = asyncio.create_task(

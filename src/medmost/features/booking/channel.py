@@ -31,7 +31,9 @@ class Hub:
     """A client that reports visit status changes to the hub. It does nothing without a SOAP client."""
 
     def __init__(self, client: SoapClient | None, templates: Templates, codes: Codes) -> None:
-        self._client, self._templates, self._codes = client, templates, codes
+        self._client = client
+        self._templates = templates
+        self._codes = codes
 
     async def report_status(self, booking: str, status: str, comment: str = "") -> None:
         """Report a visit's status. Raise Transient if the hub does not respond, or Refused on an error."""
@@ -52,7 +54,8 @@ def _error_in(response: SoapMessage) -> Refused | None:
     """Return the service error or SOAP fault in a response, or None if it succeeded."""
     code, text = ("".join(response.all(name)[:1]) for name in ("errorCode", "errorMessage"))
     if response.name == "Fault":
-        code, text = code or "Fault", text or "".join(response.all("faultstring")[:1])
+        code = code or "Fault"
+        text = text or "".join(response.all("faultstring")[:1])
     if not code:
         return None
     return Refused(
@@ -78,7 +81,10 @@ class FerChannel:
         fields_of: Callable[[str, Doc], Fields],
         now: Callable[[], float],
     ) -> None:
-        self._local, self._hub, self._fields_of, self._now = held, hub, fields_of, now
+        self._local = held
+        self._hub = hub
+        self._fields_of = fields_of
+        self._now = now
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         """Yield one empty page, because all changes arrive as requests from the hub."""

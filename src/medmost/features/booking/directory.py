@@ -85,7 +85,8 @@ class Directory:
         self._context = context
         self._posts: dict[str, Post] = {}
         for code, rule in posts.codes.items():
-            official, title = str(rule.wire(Side.GOSUSLUGI)[0]), posts.titles[code]
+            official = str(rule.wire(Side.GOSUSLUGI)[0])
+            title = posts.titles[code]
             self._posts |= {
                 str(emias_code): Post(official, title or official) for emias_code in rule.wire(Side.EMIAS)
             }
@@ -107,7 +108,8 @@ class Directory:
         return matches[0] if matches else None
 
     def _policies(self, tx: Transaction, identity: PatientIdentity) -> list[PairRow]:
-        kind, cipher = self._context.kind("policy"), self._context.cipher
+        kind = self._context.kind("policy")
+        cipher = self._context.cipher
         if identity.policy_number:
             number = parse.policy_number(identity.policy_number) or identity.policy_number.strip()
             index = self._context.patient_index(kind, {"policy_number": number})
@@ -159,7 +161,8 @@ class Directory:
         """Return an organization's doctors in these positions, each with the days that have free slots."""
         schedules = self._schedules(tx, oid, posts)
         days = availability.days(tx, [offer.name for offer in schedules], span.since, span.until)
-        fields_by_pair, by_snils = self._load_fields(tx, schedules), dict[str, DirectoryDoctor]()
+        fields_by_pair = self._load_fields(tx, schedules)
+        by_snils = dict[str, DirectoryDoctor]()
         for offer in schedules:
             if (fields := fields_by_pair.get(offer.pair)) is None:
                 continue
@@ -255,7 +258,8 @@ class Directory:
 
     def _schedules(self, tx: Transaction, oid: str, posts: Iterable[str]) -> list[Offer]:
         """Return an organization's open schedules for these positions, or for all if `posts` is empty."""
-        requested, now = set(posts), self._context.clock.now()
+        requested = set(posts)
+        now = self._context.clock.now()
         candidates = [
             (offer, self._posts.get(offer.speciality)) for offer in availability.schedules_of(tx, oid, now)
         ]

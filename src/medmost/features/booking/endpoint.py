@@ -108,7 +108,9 @@ class FerEndpoint:
         self._database = database
         self._directory = directory
         self._bookings = bookings
-        self._dialect, self._throttle, self._forward = dialect, guesses, forward
+        self._dialect = dialect
+        self._throttle = guesses
+        self._forward = forward
         self._observer = ProxiedCallObserver(context, database, directory)
         self._allowed_networks = NetworkAllowlist(settings.allow)
         self._timeout_seconds = settings.answer_within * (1 - NETWORK_TIME_FRACTION)
@@ -231,7 +233,9 @@ class FerEndpoint:
             self._throttle.record_failure(name, call.address)
             raise _Reject("unknown_patient")
         self._throttle.record_success(name, call.address)
-        now, session, policy = self._context.clock.now(), _digest(request.session), row.pair.id
+        now = self._context.clock.now()
+        session = _digest(request.session)
+        policy = row.pair.id
         if request.session:
             await self._database.write(
                 lambda tx: calls.start_session(tx, session, policy, now, now + SESSION_TTL_SECONDS)
@@ -306,7 +310,8 @@ class FerEndpoint:
 
     # ------------------------------------------------------------ booking
     async def _book(self, request: HubRequest, call: IncomingCall, stage: Stage) -> bytes:
-        policy, slot = await self._session_policy(request), parse_slot_id(request.text("Slot_Id"))
+        policy = await self._session_policy(request)
+        slot = parse_slot_id(request.text("Slot_Id"))
         if not stage.share:
             raise _Reject("later")
         if slot is None:

@@ -19,7 +19,8 @@ class LocalRecords:
     """A reader for the Gosuslugi side of stored pairs."""
 
     def __init__(self, database: Database, cipher: Cipher) -> None:
-        self._database, self._cipher = database, cipher
+        self._database = database
+        self._cipher = cipher
 
     async def read(self, kind: str, ref: str) -> Observation | None:
         """Return the record with this reference, or None if it does not exist or its body is not stored."""

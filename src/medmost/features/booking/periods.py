@@ -53,7 +53,8 @@ def _parse_date(text: str) -> date:
 
 def _parse_time(text: str) -> time:
     """Parse an xs:time as a time of day in Moscow, limited to the same day."""
-    parsed, day = time.fromisoformat(text), date(2026, 1, 15)
+    parsed = time.fromisoformat(text)
+    day = date(2026, 1, 15)
     if parsed.tzinfo is None:
         return parsed
     moment = datetime.combine(day, parsed).astimezone(MOSCOW)

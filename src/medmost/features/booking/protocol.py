@@ -59,7 +59,8 @@ class ResponseRenderer:
     """A renderer that responds in the protocol version of the request."""
 
     def __init__(self, templates: Templates, codes: Codes) -> None:
-        self._templates, self._codes = templates, codes
+        self._templates = templates
+        self._codes = codes
 
     def render(self, request: HubRequest, **content: Any) -> bytes:
         """Render a response. `content` is one of the payloads that the template supports, such as `times`."""

@@ -25,7 +25,8 @@ from medmost.systems.http.transport import HttpResponse
 from medmost.systems.soap.envelope import InvalidEnvelope, SoapMessage, read_message, text_of
 
 SESSION_TTL_SECONDS: Final = 15 * 60.0
-MAX_SESSIONS, MAX_SLOTS_PER_SESSION = 10_000, 2000
+MAX_SESSIONS = 10_000
+MAX_SLOTS_PER_SESSION = 2000
 """Beyond these numbers, the oldest entries are evicted."""
 
 
@@ -42,7 +43,9 @@ class ProxiedCallObserver:
     """An observer of the other service's responses, which are returned to the hub unchanged."""
 
     def __init__(self, context: Context, database: Database, directory: Directory) -> None:
-        self._context, self._database, self._directory = context, database, directory
+        self._context = context
+        self._database = database
+        self._directory = directory
         self._visits = CitizenVisits(context)
         self._sessions: dict[str, _Session] = {}
 
@@ -98,7 +101,9 @@ class ProxiedCallObserver:
 
 def _parse_slots(question: HubRequest, response: SoapMessage) -> dict[str, tuple[str, str, int]]:
     """Return the slots of one doctor from a response, by slot ID."""
-    clinic, doctor, slots = question.text("MO_OID"), question.text("Specialist_SNILS"), {}
+    clinic = question.text("MO_OID")
+    doctor = question.text("Specialist_SNILS")
+    slots = {}
     for slot in response.element.iter("{*}Slots"):
         try:
             starts = datetime.fromisoformat(text_of(slot, "VisitTime"))

@@ -26,7 +26,8 @@ class BookingRunner:
         self._has_swept = False
         self.settings = app.config.systems.gosuslugi.fer
         config_dir = app.config.folder
-        deliverer, templates_dir = app.engine.deliverers[Side.EMIAS], config_dir / TEMPLATES_DIR
+        deliverer = app.engine.deliverers[Side.EMIAS]
+        templates_dir = config_dir / TEMPLATES_DIR
         self.directory = Directory(app.context, load_posts(config_dir / "kinds"))
         self.bookings = BookingHandler(
             app.context,

@@ -21,7 +21,8 @@ async def show_bookings(app: App, request: ShowBookings) -> Bookings:
         day = datetime.fromisoformat(request.day or f"{now:%Y-%m-%d}").replace(tzinfo=MOSCOW)
     except ValueError:
         raise Fatal("MM-CLI-DAY", _("expected a date such as 2026-12-24")) from None
-    since, until = day.timestamp(), (day + timedelta(days=1)).timestamp()
+    since = day.timestamp()
+    until = (day + timedelta(days=1)).timestamp()
     directory = Directory(app.context, load_posts(app.config.folder / "kinds"))
 
     def read(tx: Transaction) -> Bookings:

@@ -145,7 +145,8 @@ async def approve_bulk(app: App, request: ApproveBulk) -> Bulk:
             if another user must approve it. MM-BULK-ERASED if its decision was erased. For MM-BULK-STALE, see
             `safety_stops.service.check_proposal`.
     """
-    bulk, actor = await _get_proposal(app, request.id), request.actor
+    bulk = await _get_proposal(app, request.id)
+    actor = request.actor
     if bulk.act in TWO_USER_ACTIONS and actor == bulk.proposed_by:
         raise Fatal("MM-BULK-SAME", _("this action affects many records: another user must approve it"))
     if bulk.act == "conflicts.resolve" and not {"take", "leave", "value"} & set(bulk.how):
@@ -169,13 +170,15 @@ async def execute_proposal(app: App, id_: int, actor: str, *, undo: bool = False
     """
     bulk = await _get_proposal(app, id_)
     await _close_proposal(app, bulk, bulk_proposals.DONE, actor)
-    done_count, skipped = 0, list[dict[str, Any]]()
+    done_count = 0
+    skipped = list[dict[str, Any]]()
     batch_size = bulk.number if bulk.act == safety_stops.RELEASE_ACTION else BATCH_SIZE
     undo = undo and bulk.act == "conflicts.resolve" and app.config.console.undo_seconds > 0
     for start in range(0, bulk.number, batch_size):
         batch = bulk.items[start : start + batch_size]
         failed = await _execute_batch(app, bulk, batch, actor, undo=undo)
-        done_count, skipped = done_count + len(batch) - len(failed), skipped + failed
+        done_count = done_count + len(batch) - len(failed)
+        skipped = skipped + failed
     bulk.result = {"done": done_count, "skipped": skipped}
     if undo:
         bulk.result["until"] = app.context.clock.now() + app.config.console.undo_seconds
@@ -232,7 +235,8 @@ async def undo_bulk(app: App, request: UndoBulk) -> Bulk:
     if bulk.act != "conflicts.resolve" or bulk.state != bulk_proposals.DONE or "undone" in result:
         raise Fatal("MM-BULK-OVER", _("there is nothing to undo"))
     skipped_ids = {line["id"] for line in result.get("skipped", [])}
-    items, failed = [id_ for id_ in bulk.items if id_ not in skipped_ids], list[dict[str, Any]]()
+    items = [id_ for id_ in bulk.items if id_ not in skipped_ids]
+    failed = list[dict[str, Any]]()
     losing_side = Side(bulk.how["take"]).other if bulk.how.get("take") else None
 
     def undo_batch(tx: Transaction, batch: list[Any]) -> None:
@@ -370,7 +374,9 @@ async def _get_proposal(app: App, id_: int) -> StoredBulk:
 
 
 async def _close_proposal(app: App, bulk: StoredBulk, state: str, actor: str) -> None:
-    bulk.state, bulk.decided_by, bulk.decided_at = state, actor, app.context.clock.now()
+    bulk.state = state
+    bulk.decided_by = actor
+    bulk.decided_at = app.context.clock.now()
 
     def write(tx: Transaction) -> None:
         if not bulk_proposals.decide(tx, app.context.cipher, bulk):

@@ -65,14 +65,16 @@ async def propose(request: WebRequest, ports: Ports) -> Redirect:
     form = await request.form()
     if form.get("scope") != "all" and not form.getall("id", []):
         return Redirect("/bulk?said=bulk_none", status_code=303)
-    choice, action = str(form.get("answer", "")), str(form.get("act", ""))
+    choice = str(form.get("answer", ""))
+    action = str(form.get("act", ""))
     filters = {name: str(form.get(name, "")) for name in ("kind", "field", "clinic", "older", "whose")}
     operation = ProposeBulk(
         act=cast(Any, action),
         reason=str(form.get("reason", "")),
         **to_operation_fields(request, valid_filters(filters)),
     )
-    operation.take, operation.leave = cast(Any, choice) if choice in tuple(Side) else None, choice == "leave"
+    operation.take = cast(Any, choice) if choice in tuple(Side) else None
+    operation.leave = choice == "leave"
     ids = [str(id_) for id_ in form.getall("id", [])]
     operation.ids = (
         list(ids)
@@ -88,7 +90,8 @@ async def proposal(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
 
     The decision and its reason are hidden unless the user may view values.
     """
-    show_values, lang = current_user(request).may(Right.VALUES), page_language(request)
+    show_values = current_user(request).may(Right.VALUES)
+    lang = page_language(request)
     bulk = await ports.run(ShowBulk(id_, list_query(request).get("after"), show_values))
     return render_screen(
         request,

@@ -35,7 +35,8 @@ async def _check_cycle(findings: FindingsBuilder, app: App) -> None:
     if not kinds:
         return
     patients = await LinkedPatients(app.context, app.database).count()
-    per_minute, started_at = app.config.systems.emias.per_minute, time.perf_counter()
+    per_minute = app.config.systems.emias.per_minute
+    started_at = time.perf_counter()
     response_seconds = 0.0 if (await system.probe()).trouble else time.perf_counter() - started_at
     per_patient = cycle_seconds(len(kinds), per_minute, response_seconds)
     seconds = math.ceil(patients * per_patient)

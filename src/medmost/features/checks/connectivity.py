@@ -28,7 +28,8 @@ from medmost.systems.contract import Health, MayHideDeletes, Page, System, compl
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
-SKEW_WARNING_SECONDS, SKEW_PROBLEM_SECONDS = 5.0, 60.0
+SKEW_WARNING_SECONDS = 5.0
+SKEW_PROBLEM_SECONDS = 60.0
 """The thresholds for the difference between a system's clock and the local clock, in seconds."""
 CERTIFICATE_WARNING_DAYS = 30
 """The number of days before a certificate expires at which a warning is reported.
@@ -278,7 +279,8 @@ async def _check_rate_limit(findings: FindingsBuilder, system: System, max_page_
             ),
         )
         return
-    total_ms, slowest_ms = round(measurement.seconds * 1000), round(measurement.slowest * 1000)
+    total_ms = round(measurement.seconds * 1000)
+    slowest_ms = round(measurement.slowest * 1000)
     findings.add(
         "LIMITS",
         "ok",

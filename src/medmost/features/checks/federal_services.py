@@ -74,10 +74,12 @@ async def _check_status_events(app: App) -> list[CheckFinding]:
 
 async def _check_remd(app: App) -> list[CheckFinding]:
     """Run one search that names no patient. A rejection of the search still shows that РЭМД responds."""
-    settings, kinds = app.config.systems.gosuslugi, document_kinds(app.context)
+    settings = app.config.systems.gosuslugi
+    kinds = document_kinds(app.context)
     if not kinds or not settings.remd.url:
         return []
-    now, remd = app.context.clock.now(), remd_client(app.config)
+    now = app.context.clock.now()
+    remd = remd_client(app.config)
     organization = next(iter(settings.remd.organizations), "")
     edition = next(iter(app.drafts.editions_of(kinds[0])), "")
     try:
@@ -105,7 +107,8 @@ async def _check_editions(app: App) -> list[CheckFinding]:
 
 def _check_document_defaults(app: App) -> list[CheckFinding]:
     """Warn if doctors would sign administrative values that the organization has not confirmed."""
-    settings, drafts = app.config.systems.gosuslugi.remd, app.drafts
+    settings = app.config.systems.gosuslugi.remd
+    drafts = app.drafts
     numbers = (number for kind in document_kinds(app.context) for number in drafts.editions_of(kind))
     if (
         settings.defaults_confirmed
@@ -125,13 +128,15 @@ def _check_document_defaults(app: App) -> list[CheckFinding]:
 
 async def _check_booking_services(app: App) -> list[CheckFinding]:
     """Send an empty message to the hub and to the forwarding target. A SOAP fault shows that it is up."""
-    settings, findings = app.config.systems.gosuslugi, []
+    settings = app.config.systems.gosuslugi
+    findings = []
     if "fer" not in settings.channels.values():
         return []
     for name, url in (("hub_url", settings.fer.hub_url), ("forward", settings.fer.forward)):
         if not url:
             continue
-        client, title = soap_client(app.config, url), f"КУ ФЭР ({name})"
+        client = soap_client(app.config, url)
+        title = f"КУ ФЭР ({name})"
         try:
             response = await client.send(build_envelope("<ping/>"), {"Content-Type": CONTENT_TYPES["1.1"]})
             if response.status in _UNAVAILABLE:

@@ -113,7 +113,8 @@ def _problems(groups: list[Age], list_seconds: float) -> Iterator[Message]:
 async def _list_seconds(app: App, kind: str) -> float:
     """Return the minimum duration of a pass over a kind's list."""
     count = await app.database.read(partial(count_at_side, side=Side.EMIAS, kind=kind))
-    settings, share = app.config.systems.emias, app.config.audit.verify_share
+    settings = app.config.systems.emias
+    share = app.config.audit.verify_share
     return 60 * count / settings.page_size / (settings.per_minute * share) if share else 0.0
 
 

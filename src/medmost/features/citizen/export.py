@@ -46,10 +46,8 @@ def collect(
     for choice in choices:
         if choice.obstacle:
             continue
-        policies, (records, _) = (
-            history.policy_rows(tx, context, choice),
-            history.visible_rows(tx, context, choice),
-        )
+        policies = history.policy_rows(tx, context, choice)
+        (records, _) = history.visible_rows(tx, context, choice)
         if policies or choice.link is not None:
             copies.append(
                 PolicyCopy(
@@ -114,7 +112,8 @@ def as_json(
 
 
 def _policy(copy: PolicyCopy) -> dict[str, Any]:
-    choice, link = copy.choice, copy.choice.link
+    choice = copy.choice
+    link = copy.choice.link
     return {
         "policy_number": link.policy_number if link else choice.number,
         "account": choice.holder.oid,

@@ -85,7 +85,8 @@ def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHo
 
 def _progress(work: WorkingSet, numbers: frozenset[bytes]) -> tuple[int, int] | None:
     """Return how many of a linked patient's records were read and their total, or None if all were read."""
-    kinds, rows = personal_kinds(work.context), pair_queries.kinds_and_states(work.tx, sorted(numbers))
+    kinds = personal_kinds(work.context)
+    rows = pair_queries.kinds_and_states(work.tx, sorted(numbers))
     read = [
         state != PairState.NO_CONSENT for kind, state in rows if kind in kinds and state != PairState.CLOSED
     ]
@@ -96,7 +97,8 @@ def consent_barrier(work: WorkingSet, holder: EsiaPolicyHolder) -> str:
     """Return why the logged-in account cannot consent for a policy holder, or an empty string."""
     if holder.birth_date is None:
         return ""  # the identity check rejects an account without a birth date
-    years, limits = age(holder.birth_date, work.now), work.context.ages
+    years = age(holder.birth_date, work.now)
+    limits = work.context.ages
     if not holder.child:
         return "too_young" if years < limits.own_consent else ""
     if years >= limits.representation_ends:
@@ -129,7 +131,8 @@ def replaces_representative(choice: PolicyChoice) -> bool:
 
 def _is_own_consent(work: WorkingSet, link: StoredLink, holder: EsiaPolicyHolder) -> bool:
     """Return whether the patient gave the consent and was old enough. A minor's paper is a parent's."""
-    online, limits = link.consent.get("by") == "esia", work.context.ages
+    online = link.consent.get("by") == "esia"
+    limits = work.context.ages
     if online and link.consent.get("representative"):
         return False
     min_age = limits.own_consent if online else limits.representation_ends

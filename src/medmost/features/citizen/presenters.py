@@ -216,7 +216,8 @@ class ReportView(msgspec.Struct, frozen=True, kw_only=True):
 def reports_of(reports: Iterable[OwnReport], lang: Lang, titles: Titles) -> list[ReportView]:
     views = []
     for item in reports:
-        report, about = item.report, [item.holder.name, _kind(item.report.kind, lang, titles)]
+        report = item.report
+        about = [item.holder.name, _kind(item.report.kind, lang, titles)]
         if item.record is not None:
             about += [item.record.what, _when(item.record.when, lang)]
         views.append(
@@ -249,7 +250,8 @@ class CopyView(msgspec.Struct, frozen=True):
 
 def copy_of(copy: PolicyCopy, lang: Lang, mappings: Mapping[str, KindMapping], titles: Titles) -> CopyView:
     """Return a policy and its records with translated labels, codes and dates."""
-    choice, records = copy.choice, []
+    choice = copy.choice
+    records = []
     for record in (*copy.policies, *copy.records):
         fields = []
         for rule in mappings[record.kind].rule.fields:

@@ -44,7 +44,8 @@ from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 from medmost.translation import gettext as _
 
 NOT_MINE: Final = "MM-REPORT-NOT-MINE"
-MAX_REPORTS, WINDOW_SECONDS = 10, 86400.0
+MAX_REPORTS = 10
+WINDOW_SECONDS = 86400.0
 """The rate limit per account. It is counted in the database, so a restart does not reset it."""
 DEFAULT_PAGE_SIZE: Final = 200
 
@@ -98,7 +99,8 @@ def submit(
     Raises Refused with MM-REPORT-TEXT, MM-REPORT-RECORD, MM-REPORT-LIMIT or MM-REPORT-UPGRADE.
     """
     assert choice.link is not None
-    text, now = clean_text(text, required=topic is Topic.ERROR), context.clock.now()
+    text = clean_text(text, required=topic is Topic.ERROR)
+    now = context.clock.now()
     lock_exclusive(tx)  # serializes the rate limit, and later claims see the block
     earlier = citizen_reports.of_author(tx, context.cipher, author)
     for report in earlier:
@@ -227,7 +229,8 @@ async def decide_report(app: App, request: DecideReport) -> CitizenReport:
         Refused: MM-REPORT-TEXT if the reply is empty or too long.
         Fatal: MM-REPORT-NONE if the report does not exist or has already been decided.
     """
-    reply, context = clean_text(request.reply, required=True), app.context
+    reply = clean_text(request.reply, required=True)
+    context = app.context
 
     def decide(tx: Transaction) -> CitizenReport:
         lock_exclusive(tx)

@@ -70,11 +70,17 @@ class CitizenService:
         portal: str,
         terms: Terms,
     ) -> None:
-        self._engine, self._login, self._sync_status = engine, login, sync_status
-        self._context, self._database = engine.context, engine.database
-        self._back, self._portal = console + RETURN, _origin(portal)
-        self.terms, self.mappings = terms, engine.context.mappings
-        self.home_url, self.secure = console + "/link", console.startswith("https://")
+        self._engine = engine
+        self._login = login
+        self._sync_status = sync_status
+        self._context = engine.context
+        self._database = engine.database
+        self._back = console + RETURN
+        self._portal = _origin(portal)
+        self.terms = terms
+        self.mappings = engine.context.mappings
+        self.home_url = console + "/link"
+        self.secure = console.startswith("https://")
         self._sessions = CitizenSessions()
         self._backlog_reads: set[asyncio.Task[None]] = set()
 
@@ -111,7 +117,9 @@ class CitizenService:
         state = query.get("state", "")
         if visit is None or cookie is None or not visit.state or not _equal(visit.state, state):
             raise _no_session()
-        verifier, visit.state = visit.verifier, ""  # the state is single-use
+        # the state is single-use
+        verifier = visit.verifier
+        visit.state = ""
         if not query.get("code"):
             raise login_error(query.get("error_description", query.get("error", "")))
         account = await self._login.account(query["code"], verifier, self._back)
@@ -202,12 +210,14 @@ class CitizenService:
 
     async def copies(self, visit: CitizenSession) -> list[PolicyCopy]:
         """Return the stored policies and records of the citizen and their children."""
-        choices, status = await self.choices(visit), await self._sync_status()
+        choices = await self.choices(visit)
+        status = await self._sync_status()
         return await self._database.read(lambda tx: export.collect(tx, self._context, choices, status))
 
     async def export(self, visit: CitizenSession) -> dict[str, Any]:
         """Return the stored data of the citizen and their children for a JSON export."""
-        copies, receipts = await self.copies(visit), await self.receipts(visit)
+        copies = await self.copies(visit)
+        receipts = await self.receipts(visit)
         return export.as_json(copies, self.now(), receipts, await self.reports(visit))
 
     def now(self) -> float:
@@ -344,7 +354,8 @@ class CitizenService:
         linked = next((item for item in current if item.link and item.link.id == link_id), None)
         if linked is None or linked.link is None or not can_renew(linked):
             return
-        now, link = self.now(), linked.link
+        now = self.now()
+        link = linked.link
         up_to_date = link.consent.get("version") == read.version and not unnamed_recipients(self.terms, link)
         if up_to_date and not replaces_representative(linked):
             return

@@ -16,12 +16,15 @@ import msgspec
 
 from medmost.systems.gosuslugi.login import EsiaAccount
 
-IDLE_SECONDS, LIFETIME_SECONDS = 15 * 60.0, 60 * 60.0
+IDLE_SECONDS = 15 * 60.0
+LIFETIME_SECONDS = 60 * 60.0
 """The idle timeout and the maximum lifetime of a session, in seconds."""
 MAX_SESSIONS: Final = 5000
-MAX_LOGINS, LOGIN_WINDOW_SECONDS = 300, 60.0
+MAX_LOGINS = 300
+LOGIN_WINDOW_SECONDS = 60.0
 """The global rate limit for starting a login, because each login requires a signature."""
-MAX_REJECTIONS, REJECTION_WINDOW_SECONDS = 5, 3600.0
+MAX_REJECTIONS = 5
+REJECTION_WINDOW_SECONDS = 3600.0
 """The rate limit for failed policy verifications per account, which prevents guessing."""
 
 
@@ -74,7 +77,10 @@ class CitizenSessions:
     def sign_in(self, cookie: str, account: EsiaAccount) -> str:
         """Attach the authenticated account to the session, and return a new cookie for it."""
         visit = self._sessions.pop(cookie)
-        visit.account, visit.mark, visit.state, visit.verifier = account, secrets.token_urlsafe(24), "", ""
+        visit.account = account
+        visit.mark = secrets.token_urlsafe(24)
+        visit.state = ""
+        visit.verifier = ""
         return self._put(visit)
 
     def end(self, cookie: str | None) -> None:

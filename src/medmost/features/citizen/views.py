@@ -38,7 +38,8 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import gettext_functions, page
 
 CitizenRequest = Request[Any, Any, Any]
-_COOKIE_NAME, _SECURE_COOKIE_NAME = "medmost_link", "__Host-medmost_link"
+_COOKIE_NAME = "medmost_link"
+_SECURE_COOKIE_NAME = "__Host-medmost_link"
 _TRY_LATER: Final = CitizenLabel(
     "Gosuslugi or EMIAS could not be reached just now. Nothing was linked or changed; try "
     "again in a few minutes."
@@ -149,7 +150,8 @@ async def policy(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> R
     service, session = _require_session(request, ports)
     lang = _lang(request, session)
     history = history_view(await service.policy_history(session, at, lang), lang, ports.titles)
-    choice, show_all = await _choice(service, session, at, lang), request.query_params.get("all") == "1"
+    choice = await _choice(service, session, at, lang)
+    show_all = request.query_params.get("all") == "1"
     if show_all:
         copies = [copy for copy in await service.copies(session) if copy.choice.at == at]
         records = [presenters.record_of(item, lang, ports.titles) for copy in copies for item in copy.records]
@@ -169,11 +171,9 @@ async def report_form(
 async def report(request: CitizenRequest, ports: Ports) -> Response[Any]:
     service, session = _require_session(request, ports)
     form = await _form(request, session)
-    at, record, topic = (
-        _policy_index(form),
-        _number(form.get("record", ""), MAX_DIGITS),
-        _topic(form.get("topic", "")),
-    )
+    at = _policy_index(form)
+    record = _number(form.get("record", ""), MAX_DIGITS)
+    topic = _topic(form.get("topic", ""))
     try:
         await service.report(session, at, record, topic, form.get("text", ""))
     except Refused as error:
@@ -218,7 +218,8 @@ async def receipt(request: CitizenRequest, ports: Ports, number: FromQuery[int])
     found = next((item for item in await service.receipts(session) if item.link.id == number), None)
     if found is None:
         raise rejection("MM-LINK-RECEIPT", _("there is no such receipt"))
-    view, text = presenters.receipt_of(found, _lang(request, session)), await service.consent_text(found.link)
+    view = presenters.receipt_of(found, _lang(request, session))
+    text = await service.consent_text(found.link)
     return _page(request, ports, session, "receipt.html", receipt=view, text=text)
 
 
@@ -226,7 +227,8 @@ async def receipt(request: CitizenRequest, ports: Ports, number: FromQuery[int])
 async def readable_copy(request: CitizenRequest, ports: Ports) -> Response[Any]:
     """Show a printable copy of the citizen's data."""
     service, session = _require_session(request, ports)
-    lang, copies = _lang(request, session), await service.copies(session)
+    lang = _lang(request, session)
+    copies = await service.copies(session)
     return _page(
         request,
         ports,

@@ -23,7 +23,9 @@ async def record_names(request: WebRequest, ports: ConsolePorts, pairs: Iterable
 
     The result is empty if the current user may not see field values.
     """
-    user, ids, lang = optional_user(request), sorted(set(pairs)), page_language(request)
+    user = optional_user(request)
+    ids = sorted(set(pairs))
+    lang = page_language(request)
     if user is None or not user.may(Right.VALUES) or not ids:
         return {}
     return {
@@ -50,7 +52,8 @@ async def kinds_of(ports: ConsolePorts) -> list[str]:
 async def apply_pause_form(request: WebRequest, ports: ConsolePorts, of: str | None) -> str:
     """Pause or resume a kind or a system as the submitted form specifies. Return "paused" or "resumed"."""
     form = await request.form()
-    paused, minutes = form.get("act") == "pause", str(form.get("minutes", ""))
+    paused = form.get("act") == "pause"
+    minutes = str(form.get("minutes", ""))
     pause = SetPause(paused=paused, kind=of, reason=str(form.get("reason", "")))
     if paused and minutes.strip():
         is_valid = minutes.isascii() and minutes.isdigit() and len(minutes) < MAX_DIGITS

@@ -59,7 +59,8 @@ def print_conflicts(page: ConflictPage) -> None:
         conflict_table.add_row(str(row.id), key, row.title[lang()], *side_values)
     out.print(conflict_table)
     if page.more is not None:
-        shown, total = len(page.rows), page.count
+        shown = len(page.rows)
+        total = page.count
         print_localized(_("Showing {shown} of {total}; see --limit").format(shown=shown, total=total))
     print_localized(
         _("Details: medmost conflicts show ID; to resolve: medmost conflicts resolve ID --take emias")
@@ -139,7 +140,8 @@ def conflicts_list(
     )
     page = fetch(config, page_request)
     while page.more is not None and len(page.rows) < limit:
-        page_request.after, page_request.limit = page.more, limit - len(page.rows)
+        page_request.after = page.more
+        page_request.limit = limit - len(page.rows)
         next_page = fetch(config, page_request)
         next_page.rows[:0] = page.rows
         page = next_page

@@ -55,7 +55,8 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
-MAX_REASON_LENGTH, MAX_PAGE_SIZE = 500, 1000
+MAX_REASON_LENGTH = 500
+MAX_PAGE_SIZE = 1000
 
 
 async def list_conflicts(app: App, request: ListConflicts) -> list[ConflictRow]:
@@ -97,7 +98,8 @@ async def list_conflict_page(app: App, request: ListConflictPage) -> ConflictPag
     Raises:
         Fatal: MM-CLI-KIND if the kind is unknown.
     """
-    kinds, size = resolve_kinds(app, request.kind or None), min(request.limit, MAX_PAGE_SIZE)
+    kinds = resolve_kinds(app, request.kind or None)
+    size = min(request.limit, MAX_PAGE_SIZE)
 
     def read(tx: Transaction) -> ConflictPage:
         conflict_filter = conflicts.ConflictFilter(
@@ -206,7 +208,9 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
 
     `bulk` is the ID of the proposal that this decision belongs to, and is recorded in the journal.
     """
-    take, value, leave = Side(request.take) if request.take else None, request.value, request.leave
+    take = Side(request.take) if request.take else None
+    value = request.value
+    leave = request.leave
     if (take is not None) + (value is not None) + leave > 1:
         raise Fatal("MM-CONFLICT-FIELD", _("specify exactly one of: take, value, leave"))
     conflict = conflicts.by_id(tx, app.context.cipher, request.id)

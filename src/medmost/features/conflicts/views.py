@@ -73,7 +73,8 @@ async def _render_conflict(
     request: WebRequest, ports: ConsolePorts, id_: int, error: MedmostError | None = None, **entered: str
 ) -> Response[str]:
     """Render a conflict and its form. If a decision was rejected, `entered` contains the submitted values."""
-    show_values, query = current_user(request).may(Right.VALUES), parse_filters(request, *TASK_FILTERS)
+    show_values = current_user(request).may(Right.VALUES)
+    query = parse_filters(request, *TASK_FILTERS)
     details = await ports.run(ShowConflict(id=id_, values=show_values))
     lang = page_language(request)
     if is_htmx_request(request):
@@ -197,15 +198,18 @@ async def conflict(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
 async def resolve(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Resolve a conflict. If another user has already resolved it, display that user's decision."""
     form = await request.form()
-    choice, field = str(form.get("answer", "")), str(form.get("field", ""))
-    value, reason = str(form.get("value", "")), str(form.get("reason", ""))
+    choice = str(form.get("answer", ""))
+    field = str(form.get("field", ""))
+    value = str(form.get("value", ""))
+    reason = str(form.get("reason", ""))
     decision = ResolveConflict(id=id_, reason=reason, undo=True)
     if choice in tuple(Side):
         decision.take = choice
     elif choice == "leave":
         decision.leave = True
     else:
-        decision.field, decision.value = field, value
+        decision.field = field
+        decision.value = value
     try:
         if choice == "set" and field != "*" and not value.strip():
             raise Fatal(
@@ -232,7 +236,8 @@ async def _next_conflict(
     username = current_user(request).name
     reserved = {item.pair for item in await ports.run(ListAssignments()) if item.person != username}
     chosen = {name: query[name] for name in query.keys() - {"task", "cause"}}
-    filters, after = to_operation_fields(request, chosen | {"state": "open"}), id_
+    filters = to_operation_fields(request, chosen | {"state": "open"})
+    after = id_
     while True:
         page = await ports.run(ListConflictPage(**filters | {"after": after}))
         next_id = next((row.id for row in page.rows if row.pair not in reserved), None)
@@ -274,7 +279,8 @@ async def undo(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Re
 async def restore(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Restore the value of one system that the decision replaced."""
     form = await request.form()
-    take, reason = str(form.get("answer", "")), str(form.get("reason", ""))
+    take = str(form.get("answer", ""))
+    reason = str(form.get("reason", ""))
     try:
         await ports.run(RestoreValue(id=id_, take=take, reason=reason))
     except MedmostError as error:

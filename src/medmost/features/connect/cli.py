@@ -117,7 +117,8 @@ def show(
     from medmost.config.system_files import system_names_in
     from medmost.systems.adapter.definition.load import effective_keys, load_system, system_path
 
-    folder, path = config_folder(config), Path(system)
+    folder = config_folder(config)
+    path = Path(system)
     if path.suffix not in (".yaml", ".yml"):
         name = system_names_in(folder)[Side(system)] if system in tuple(Side) else system
         path = system_path(name, folder / "systems")

@@ -41,7 +41,8 @@ async def try_system(app: App, request: TrySystem) -> SystemProbeResult:
             record, or in production without confirmation.
     """
     is_all = request.kind is None or (request.kind == ALL and ALL not in app.context.mappings)
-    side, kinds = request.side, resolve_kinds(app, None if is_all else request.kind)
+    side = request.side
+    kinds = resolve_kinds(app, None if is_all else request.kind)
     if is_all:
         kinds = (
             sorted((kind for kind in kinds if _is_exchanged(app, side, kind)), key="policy".__ne__) or kinds
@@ -89,12 +90,16 @@ async def _try_kind(app: App, request: TrySystem, kind: str, result: SystemProbe
 
     Each kind gets new clients, so that its failures do not open the circuit breaker for the others.
     """
-    side, mapping, file = request.side, app.context.mappings[kind], systems_of(app.config)[request.side]
-    definition, exchanged = file.for_kind(kind), _is_exchanged(app, side, kind)
+    side = request.side
+    mapping = app.context.mappings[kind]
+    file = systems_of(app.config)[request.side]
+    definition = file.for_kind(kind)
+    exchanged = _is_exchanged(app, side, kind)
     tracer = Tracer(file, getattr(app.config.systems, side.value), values=request.values)
     patients = FixedPatients(await _sample_patients(app) if definition.lists_per_patient else ())
     connect = partial(connect_exchanges, app.config, app.context, app.database, app.engine.leaders)
-    regular, small = await connect(), await connect(page_size=PAGE_SIZE, overlap=1.0)
+    regular = await connect()
+    small = await connect(page_size=PAGE_SIZE, overlap=1.0)
     probe = SystemProbe(
         regular[side] if exchanged else app.systems[side],
         mapping,

@@ -61,7 +61,9 @@ class SystemProbe:
         client for the same system with a page size of `PAGE_SIZE`.
         """
         self.steps: list[Step] = []
-        self._system, self._mapping, self._kind = system, mapping, mapping.kind.name
+        self._system = system
+        self._mapping = mapping
+        self._kind = mapping.kind.name
         self._in_small_pages = in_small_pages or system
         self._file = file.for_kind(self._kind) if file is not None else None
         self._tracer = tracer
@@ -101,14 +103,17 @@ class SystemProbe:
 
     async def sample(self) -> Sample:
         """Return the first records of the list, and check that one of them can be read by its ID."""
-        sample, first, pages = Sample(self._mapping, self._system.side), None, 0
+        sample = Sample(self._mapping, self._system.side)
+        first = None
+        pages = 0
         message = _("a listed record can be read by its ID")
         try:
             async for page in self._system.everything(self._kind):
                 live = [row for row in page.observations if not row.gone][:SAMPLE_SIZE]
                 records = [*filter(None, [await complete_record(self._system, row) for row in live])]
                 sample.add(records)
-                first, pages = first or next(iter(records), None), pages + 1
+                first = first or next(iter(records), None)
+                pages = pages + 1
                 if len(sample.docs) >= SAMPLE_SIZE or pages == FIRST_PAGES:
                     break
             if self._tracer is not None:
@@ -203,7 +208,8 @@ class SystemProbe:
             await self._remove(record.ref)
 
     async def _probe_create(self) -> Observation | None:
-        system, side = self._system, self._system.side
+        system = self._system
+        side = self._system.side
         doc = self._mapping.write(side, self._fields, None)
         origin = f"medmost-try-{self._tag}"
         write = Write(
@@ -223,7 +229,8 @@ class SystemProbe:
         return created
 
     async def _found(self, record: Observation) -> Observation:
-        system, side = self._system, self._system.side
+        system = self._system
+        side = self._system.side
         await self._attempt(
             _("a search for an unused origin ID finds nothing"),
             lambda: system.find(self._kind, origin=f"medmost-never-{self._tag}"),
@@ -357,7 +364,8 @@ class SystemProbe:
         """Look for the record in the change feed, starting at `since` or at the start of the test."""
         system = system or self._system
         position: Cursor = system.position_at(since or self._start)
-        listed, pages = False, 0
+        listed = False
+        pages = 0
         try:
             async for page in system.changes(self._kind, position):
                 pages += 1
@@ -385,7 +393,10 @@ class SystemProbe:
         record changed.
         """
         message = _("paging through a list works")
-        seen, pages, idle, reached = set[tuple[str, int]](), 0, 0, False
+        seen = set[tuple[str, int]]()
+        pages = 0
+        idle = 0
+        reached = False
         boundary: Observation | None = None
         total: int | None = None
         try:

@@ -20,7 +20,10 @@ from medmost.systems.http.client import FORM_CONTENT_TYPE, TOKEN_PLACEHOLDER, Ex
 from medmost.systems.settings import SystemSettings
 
 HIDDEN: Final = "***"
-MAX_DEPTH, MAX_MEMBERS, MAX_VALUE_LENGTH, MAX_ITEMS = 8, 80, 200, 20
+MAX_DEPTH = 8
+MAX_MEMBERS = 80
+MAX_VALUE_LENGTH = 200
+MAX_ITEMS = 20
 _SECRET_NAME: Final = re.compile(
     r"secret|passw|pwd|token|key$|session|^sid$|auth(?!or$)|cookie|credential", re.IGNORECASE
 )
@@ -36,7 +39,8 @@ class Tracer:
         self.values = values
         self._file = file
         self._secrets = {str(getattr(settings, name, "")) for name in (*SECRETS, "proxy_password")}
-        name, password = getattr(settings, "client_id", ""), getattr(settings, "client_secret", "")
+        name = getattr(settings, "client_id", "")
+        password = getattr(settings, "client_secret", "")
         self._secrets.add(
             base64.b64encode((f"{name}:{password}" if name else f"{password}:").encode()).decode()
         )
@@ -46,7 +50,8 @@ class Tracer:
         """Describe and discard the collected requests: one per route and status, the last if `failed`."""
         chosen: dict[tuple[object, ...], Exchange] = {}
         for exchange in self.exchanges:
-            token, call = exchange.token or "", exchange.call
+            token = exchange.token or ""
+            call = exchange.call
             self._secrets |= {
                 token,
                 re.sub(r"^\w+[ =](?=[^=])", "", token),
@@ -67,11 +72,15 @@ class Tracer:
         return text.replace(TOKEN_PLACEHOLDER, HIDDEN)
 
     def _describe(self, exchange: Exchange, kind: str) -> TracedRequest:
-        call, response, is_login = exchange.call, exchange.response, exchange.call.operation == "auth"
+        call = exchange.call
+        response = exchange.response
+        is_login = exchange.call.operation == "auth"
         name, key = call.defined_by
         kinds = {collection: owner for owner, collection in (self._file.collections or {}).items()}
-        kind, key = kinds.get(name, name) or kind, "login" if is_login else key or "records"
-        definition, values = self._file.for_kind(kind), self.values and not is_login
+        kind = kinds.get(name, name) or kind
+        key = "login" if is_login else key or "records"
+        definition = self._file.for_kind(kind)
+        values = self.values and not is_login
         is_error = response is not None and response.status not in call.ok
         expected = {
             self._key(kind, key): str(path) for key, path in _expected(definition, key, is_error) if path

@@ -190,7 +190,8 @@ def back_up_state(folder: Path | None, file: Path, as_json: bool) -> None:
     from medmost.store.backends.sqlite_errors import pg_dump_required
     from medmost.terminal.results import print_confirmation
 
-    config, target = load_command_config(folder), file.resolve()
+    config = load_command_config(folder)
+    target = file.resolve()
     if config.state.on_server:
         raise pg_dump_required()
     if config.state.path.exists():

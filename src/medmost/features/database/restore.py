@@ -68,7 +68,8 @@ def restore_state(config: Config, backup: Path) -> RestoreResult:
         try:
             _copy(backup, fresh)
             _check(fresh, backup.name)
-            ended, erased = _revoked_links(state), _erased_marks(state)
+            ended = _revoked_links(state)
+            erased = _erased_marks(state)
             upgrade.upgrade(fresh, keep_copy=False)
             with closing(sqlite3.connect(fresh, isolation_level=None)) as connection:
                 connection.execute("BEGIN IMMEDIATE")
@@ -102,7 +103,8 @@ def _copy(backup: Path, fresh: Path) -> None:
     """
     try:
         for suffix in ("", "-wal"):
-            source, target = backup.with_name(backup.name + suffix), fresh.with_name(fresh.name + suffix)
+            source = backup.with_name(backup.name + suffix)
+            target = fresh.with_name(fresh.name + suffix)
             if suffix and not source.exists():
                 continue
             shutil.copyfile(source, target)

@@ -59,9 +59,14 @@ class RemdChannel:
         gost_only: bool = False,
     ) -> None:
         """Create the channel. Pass `emias` if EMIAS creates the documents and collects the signatures."""
-        self._context, self._database, self._drafts = context, database, drafts
-        self._signer, self._doctor_command = signer, doctor_command
-        self._registration, self._emias, self._gost_only = registration, emias, gost_only
+        self._context = context
+        self._database = database
+        self._drafts = drafts
+        self._signer = signer
+        self._doctor_command = doctor_command
+        self._registration = registration
+        self._emias = emias
+        self._gost_only = gost_only
         self._registered = RegisteredRecords(context, database)
         self._rejected = RejectedRecords(context, database, drafts)
 

@@ -139,7 +139,8 @@ def show(response: DocumentList) -> None:
 
 
 def show_missing_data(response: DocumentCheck) -> None:
-    valid, invalid = response.whole, response.lacking
+    valid = response.whole
+    invalid = response.lacking
     print_localized(
         _("{valid} records can become documents, {invalid} have missing data").format(
             valid=valid, invalid=invalid

@@ -65,7 +65,8 @@ async def _render(
         rows.append((line, read_preview(document.file.encode())))
     # A laboratory document does not contain the name of the study, so the heading comes from the record.
     names = await ports.run(NamePairs([line.pair for line, __ in rows], study_date=True))
-    lang, cutoff = page_language(request), time.time() - OVERDUE_AFTER_SECONDS
+    lang = page_language(request)
+    cutoff = time.time() - OVERDUE_AFTER_SECONDS
     return render_screen(
         request,
         "signing.html",
@@ -87,7 +88,8 @@ async def signing(request: WebRequest, ports: Ports) -> Response[str]:
 @get("/signing/archive", include_in_schema=False, opt=_OWN_DOCUMENTS)
 async def archive(request: WebRequest, ports: Ports) -> Response[bytes] | Response[str]:
     """Download the selected documents as a ZIP archive. Each file is named after its document's ID."""
-    snils, content = _snils(request), io.BytesIO()
+    snils = _snils(request)
+    content = io.BytesIO()
     ids = {int(text) for text in request.query_params.getall("id", []) if _DOCUMENT_ID.fullmatch(text)}
     try:
         if not 0 < len(ids) <= MAX_BATCH:

@@ -80,7 +80,9 @@ class DraftBuilder:
     ) -> None:
         self.dictionary_cache = DictionaryCache()
         self.editions = editions
-        self._context, self._systems, self._configured = context, systems or {}, dict(chosen or {})
+        self._context = context
+        self._systems = systems or {}
+        self._configured = dict(chosen or {})
         # Custom templates were written for the newest editions, and switching would silently bypass them.
         customized = not all(edition.is_builtin for edition in editions.values())
         self._numbers_by_kind = {
@@ -104,7 +106,8 @@ class DraftBuilder:
             for number in self.editions_of(kind):
                 if number not in self.editions:
                     raise _edition_error(number, _("it has no template"))
-            catalog, today = self.catalog(tx), self._time(None).date()
+            catalog = self.catalog(tx)
+            today = self._time(None).date()
             in_use = [edition.number for edition in self.in_use(tx, kind)]
             for number in self._configured.get(kind, in_use):
                 if obstacle := catalog.rejection_reason(number, today):
@@ -188,7 +191,8 @@ class DraftBuilder:
         Raises:
             Refused MM-DOC-NONE: No edition applies to the record, or its contents are not stored.
         """
-        context, kind = self._context, row.pair.kind
+        context = self._context
+        kind = row.pair.kind
         doc = row.pair.emias.doc
         if doc is None:
             raise _no_document_error(_("the patient is not linked, or the record was deleted"))
@@ -264,7 +268,8 @@ class DraftBuilder:
 
     def holder(self, tx: Transaction, row: PairRow) -> PolicyHolder:
         """Return the patient's current policy. The record itself may refer to a previous policy."""
-        context, patient = self._context, row.patient_index
+        context = self._context
+        patient = row.patient_index
         if patient is None:
             return PolicyHolder("", {})
         indexes = [patient, *sorted(patients.group(tx, patient) - {patient})]
@@ -276,7 +281,8 @@ class DraftBuilder:
 
     def _load_organization(self, tx: Transaction, record: Fields) -> Fields | None:
         """Return the parent organization, or else the subdivision, which has the same identifiers."""
-        context, kind = self._context, "organization"
+        context = self._context
+        kind = "organization"
         if kind not in context.mappings:
             return None
         for oid in dict.fromkeys(
@@ -307,7 +313,8 @@ def _no_document_error(message: Message) -> Refused:
 
 def missing_data_error(lacks: Sequence[DataProblem]) -> Refused:
     """Return the error that lists a record's validation errors."""
-    code, problems = "MM-DOC-FIELD", join("; ", lacks)
+    code = "MM-DOC-FIELD"
+    problems = join("; ", lacks)
     return Refused(
         code,
         _("cannot create the document. {problems}").format(problems=problems),

@@ -37,17 +37,21 @@ class PlannedDocuments:
     """A background job that validates the planned documents of data types in the `shadow` stage."""
 
     def __init__(self, engine: Engine, drafts: DraftBuilder) -> None:
-        self._engine, self._drafts = engine, drafts
+        self._engine = engine
+        self._drafts = drafts
         self._cache: dict[str, ValidationResults] = {}
         self._cache_cleared_at = 0.0
         self._dictionaries: object = None
 
     async def check(self) -> None:
         """Render the documents of new and changed records, and store the updated counts."""
-        database, now = self._engine.database, self._engine.context.clock.now()
+        database = self._engine.database
+        now = self._engine.context.clock.now()
         stages, loaded = await database.read(lambda tx: (kind_stages.stages(tx), dictionaries.loaded(tx)))
         if loaded != self._dictionaries or now - self._cache_cleared_at > AGAIN_SECONDS:
-            self._cache, self._dictionaries, self._cache_cleared_at = {}, loaded, now
+            self._cache = {}
+            self._dictionaries = loaded
+            self._cache_cleared_at = now
         for kind in document_kinds(self._engine.context):
             if stages[kind].stage != Stage.SHADOW:
                 self._cache.pop(kind, None)

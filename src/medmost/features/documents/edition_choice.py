@@ -33,7 +33,8 @@ class EditionCatalog(msgspec.Struct, frozen=True):
     @classmethod
     def of(cls, dictionaries: Mapping[str, Dictionary]) -> EditionCatalog:
         """Build the catalog from loaded dictionaries. A sample never overrides an official dictionary."""
-        kinds, portal = dictionaries.get(KINDS_OF_DOCUMENTS), dictionaries.get(SHOWN_ON_PORTAL)
+        kinds = dictionaries.get(KINDS_OF_DOCUMENTS)
+        portal = dictionaries.get(SHOWN_ON_PORTAL)
         if portal is not None and portal.sample and kinds is not None and not kinds.sample:
             portal = None
         return cls(kinds, portal)

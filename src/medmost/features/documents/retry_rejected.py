@@ -36,7 +36,9 @@ class RejectedRecords:
     """A job that renders the documents of rejected records to detect changes, without storing them."""
 
     def __init__(self, context: Context, database: Database, drafts: DraftBuilder) -> None:
-        self._context, self._database, self._drafts = context, database, drafts
+        self._context = context
+        self._database = database
+        self._drafts = drafts
         self._cursors: dict[str, int] = {}  # kind -> ID of the last pair checked
         self._retried_digests: dict[int, bytes] = {}  # pair ID -> digest of the file last retried
 

@@ -57,7 +57,8 @@ async def list_documents(app: App, request: ListDocuments) -> DocumentList:
             "MM-DOC-STATE",
             _("unknown state {state}; valid states: {allowed}").format(state=request.state, allowed=allowed),
         )
-    state, cipher = DocumentState(request.state), app.context.cipher
+    state = DocumentState(request.state)
+    cipher = app.context.cipher
     kind = resolve_kinds(app, request.kind)[0] if request.kind else ""
 
     def read(tx: Transaction) -> DocumentList:
@@ -170,13 +171,16 @@ async def show_document(app: App, request: ShowDocument) -> DocumentFile:
 async def check_documents(app: App, request: CheckDocuments) -> DocumentCheck:
     """Render the latest records of each data type without storing them, and count validation errors."""
     kinds = resolve_kinds(app, request.kind) if request.kind else list(EDITIONS)
-    valid, invalid, error_counts = 0, 0, Counter[tuple[str, DataProblem]]()
+    valid = 0
+    invalid = 0
+    error_counts = Counter[tuple[str, DataProblem]]()
     for kind in kinds:
         ids = await app.database.read(partial(pairs.latest_ids, kind=kind, limit=request.limit))
         for start in range(0, len(ids), BATCH_SIZE):
             batch = ids[start : start + BATCH_SIZE]
             for errors in (await app.database.read(partial(app.drafts.validate_pairs, ids=batch))).values():
-                valid, invalid = valid + (not errors), invalid + bool(errors)
+                valid = valid + (not errors)
+                invalid = invalid + bool(errors)
                 error_counts.update((kind, problem) for problem in set(errors))
     summary = [
         LackCount(kind=kind, why={"ru": problem.ru, "en": problem.en}, records=count)

@@ -75,7 +75,8 @@ def get_or_create_document(
         (document.version for document in versions if document.contents.number_taken), default=0
     )
     version = max(1 if write.ref is None else write.expected + 1, last_taken_version + 1)
-    now, fields = context.clock.now(), fields_to_send(context, write.kind, write.doc)
+    now = context.clock.now()
+    fields = fields_to_send(context, write.kind, write.doc)
     draft = _unchanged_draft(tx, drafts, row, fields, [item for item in versions if item.version == version])
     draft = draft or drafts.build(tx, row, version, fields, now)
     if not draft.ready and not (draft.cancels and write.ref is not None):
@@ -198,7 +199,8 @@ async def sign(
     """
     if document.state is not DocumentState.UNSIGNED:
         raise document_changed_error(document.id)
-    file, doctor = document.contents.file, document.contents.doctor
+    file = document.contents.file
+    doctor = document.contents.doctor
     signature = await asyncio.to_thread(validate_signature, uploaded, file, doctor, gost_only=gost_only)
     signature.check_valid_at(context.clock.now())
     if await database.write(partial(_discard_if_outdated, context=context, drafts=drafts, id_=document.id)):
@@ -253,7 +255,8 @@ def _store_signature(
         finish(work, again=1)
         return None
     contents = msgspec.structs.replace(current.contents, by_doctor=signature.der)
-    state, now = DocumentState.SIGNED, context.clock.now()
+    state = DocumentState.SIGNED
+    now = context.clock.now()
     signed = msgspec.structs.replace(current, contents=contents, state=state, changed_at=now)
     documents.save(tx, context.cipher, signed)
     replan(work, row)

@@ -29,7 +29,8 @@ def portal_catalog(tx: Transaction, context: Context) -> EditionCatalog:
 
 def visibility_warnings(tx: Transaction, drafts: DraftBuilder, kinds: Iterable[str]) -> list[LocalizedText]:
     """Return a warning for each edition in use that the portal is not known to show."""
-    catalog, warnings = drafts.catalog(tx), []
+    catalog = drafts.catalog(tx)
+    warnings = []
     for kind in kinds:
         for edition in drafts.in_use(tx, kind):
             shown = catalog.is_shown(edition.number)

@@ -18,7 +18,8 @@ async def judge(request: WebRequest, ports: Ports, id_: Id, data: JSONBody[Verdi
 
 @get("/api/v1/entries/numbers", **route_options(CountEntries, "launch"))
 async def numbers(request: WebRequest, ports: Ports) -> list[EntryCounts]:
-    query, days = request.query_params, request.query_params.get("days", "")
+    query = request.query_params
+    days = request.query_params.get("days", "")
     days_valid = days.isascii() and days.isdigit() and len(days) < 5
     return await ports.run(
         CountEntries(query.get("kind"), query.get("by", "kind").split(","), int(days) if days_valid else 0)

@@ -213,7 +213,8 @@ def _print_statistics(rows: list[EntryCounts]) -> None:
     for column in (localized(_("compared")), "medmost", localized(pgettext("double entry", "staff"))):
         statistics.add_column(column, justify="right", no_wrap=True)
     for row in rows:
-        medmost_errors, user_errors = row.medmost + row.undecided, row.gosuslugi + row.emias
+        medmost_errors = row.medmost + row.undecided
+        user_errors = row.gosuslugi + row.emias
         error_cells = (
             f"{medmost_errors} ({row.medmost_rate:.2%})",
             f"{user_errors} ({row.people_rate:.2%})",

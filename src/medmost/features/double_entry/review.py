@@ -99,7 +99,9 @@ def entry_details(
     entry = Entry(**_common_fields(tx, context, comparison), answers=verdicts, codes={})
     if values:
         stored = comparisons.values_of(tx, context.cipher, comparison)
-        entry.would_write, entry.entered, entry.reason = stored.expected, stored.shown, stored.reason
+        entry.would_write = stored.expected
+        entry.entered = stored.shown
+        entry.reason = stored.reason
     return entry
 
 

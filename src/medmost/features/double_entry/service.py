@@ -39,7 +39,8 @@ async def list_entries(app: App, request: ListEntries) -> EntryPage:
     """Return the comparisons after `after`, oldest first. By default, only those without a verdict."""
     kinds = resolve_kinds(app, request.kind or None)
     verdicts = (request.verdict,) if request.verdict else review.OPEN_VERDICTS
-    limit, organization = request.limit, request.organization or ""
+    limit = request.limit
+    organization = request.organization or ""
 
     def read(tx: Transaction) -> EntryPage:
         page = comparisons.page(
@@ -92,9 +93,11 @@ async def judge_entries(app: App, request: JudgeEntries) -> Judged:
 
 async def list_corrections(app: App, request: ListCorrections) -> Corrections:
     """Return the required corrections. If `file` is set, also write them to an owner-only workbook."""
-    kinds, organization = resolve_kinds(app, request.kind or None), request.organization or ""
+    kinds = resolve_kinds(app, request.kind or None)
+    organization = request.organization or ""
     target = check_sheet(Path(request.file)) if request.file else None
-    after, limit = request.after or 0, request.limit or review.MAX_CORRECTIONS
+    after = request.after or 0
+    limit = request.limit or review.MAX_CORRECTIONS
     rows, more = await app.database.read(
         lambda tx: review.corrections(
             tx, app.context, kinds, organization=organization, after=after, limit=limit

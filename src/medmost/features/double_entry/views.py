@@ -74,7 +74,9 @@ async def _entry_context(request: WebRequest, ports: ConsolePorts, id_: int) -> 
 
 def _side_by_side(entry: Entry, lang: Lang) -> list[tuple[str, Any, Any]]:
     """Return rows of (field, medmost's value, the user's value), with differing characters marked."""
-    planned, entered, codes = entry.would_write or {}, entry.entered or {}, entry.codes
+    planned = entry.would_write or {}
+    entered = entry.entered or {}
+    codes = entry.codes
     if entry.fields == [RECORD]:
         present = [(Label("the same record").text(lang), False)]
         missing = [(Label("no record").text(lang), False)]
@@ -99,8 +101,11 @@ def _side_by_side(entry: Entry, lang: Lang) -> list[tuple[str, Any, Any]]:
 @post("/entries/{id_:int}", include_in_schema=False, opt=JUDGE, status_code=200)
 async def judge(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Record a verdict and return the updated row. The clerk can change the verdict later."""
-    form, user, failure = await request.form(), current_user(request), None
-    verdict, reason = str(form.get("verdict", "")), str(form.get("reason", ""))
+    form = await request.form()
+    user = current_user(request)
+    failure = None
+    verdict = str(form.get("verdict", ""))
+    reason = str(form.get("reason", ""))
     try:
         await ports.run(JudgeEntries([id_], verdict, reason, user.organization))
     except MedmostError as error:

@@ -31,7 +31,8 @@ def erase(
 
 def show(erased: ErasedPerson) -> None:
     print_localized(_("Data erased. Certificate: {act}").format(act=erased.act))
-    day, before = erased.clear_from, erased.destroy_copies_before
+    day = erased.clear_from
+    before = erased.destroy_copies_before
     print_localized(_("From {day}, no backup will contain the data").format(day=day))
     if before:
         print_localized(

@@ -46,7 +46,8 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
         Fatal: MM-ERASE-NOBODY if no patient has this number, or MM-ERASE-ACT if the certificate cannot be
             written. MM-KEY-READONLY if the patient's key cannot be removed from the key file.
     """
-    number, actor = parse.policy_number(request.policy), request.actor
+    number = parse.policy_number(request.policy)
+    actor = request.actor
     certificate = await app.database.read(
         lambda tx: _build_certificate(tx, app, number or request.policy, actor)
     )
@@ -121,7 +122,8 @@ def _delete(files: list[Path]) -> None:
 
 def _build_certificate(tx: Transaction, app: App, number: str, actor: str) -> ErasureCertificate:
     """Collect the data for the certificate before the erasure makes it unreadable."""
-    cipher, now = app.context.cipher, app.context.clock.now()
+    cipher = app.context.cipher
+    now = app.context.clock.now()
     patients = numbers_of_patient(tx, app.context, number)
     known = erasure.pairs_of(tx, patients)
     consents = links.all_for_patients(tx, cipher, patients)
@@ -171,7 +173,8 @@ def _erase(
     tx: Transaction, app: App, certificate: ErasureCertificate, actor: str
 ) -> tuple[str, ErasureEntry]:
     """Erase the patient. Return the journal entry and the entry for the recovery log."""
-    cipher, now = app.context.cipher, app.context.clock.now()
+    cipher = app.context.cipher
+    now = app.context.clock.now()
     patients = numbers_of_patient(tx, app.context, certificate.policy)
     ids = list(erasure.pairs_of(tx, patients))
     consent_marks = ended_consents.erasure_marks(tx, cipher, patients)

@@ -63,7 +63,8 @@ Reader = Callable[[WebRequest, ConsolePorts, Filters], Awaitable[list[PrintRow]]
 
 
 async def _conflicts(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:
-    values, lang = current_user(request).may(Right.VALUES), page_language(request)
+    values = current_user(request).may(Right.VALUES)
+    lang = page_language(request)
     if filters.get("state") not in STATES:
         filters["state"] = "open"
     page = await ports.run(ListConflictPage(**filters, limit=MAX_ROWS + 1, values=values))
@@ -71,7 +72,8 @@ async def _conflicts(request: WebRequest, ports: ConsolePorts, filters: Filters)
 
 
 def _conflict_cells(row: ConflictLine, lang: Lang) -> list[str]:
-    codes, hidden = row.codes or {}, Label("hidden").text(lang)
+    codes = row.codes or {}
+    hidden = Label("hidden").text(lang)
     values = (row.gosuslugi, row.emias)
     sides = [hidden if value is UNSET else format_value(value, codes, lang) for value in values]
     return [row.title[lang], *(text[:MAX_VALUE_LENGTH] for text in sides), at(row.since, lang)]
@@ -106,7 +108,8 @@ async def _failed_deliveries(request: WebRequest, ports: ConsolePorts, filters: 
 
 
 async def _corrections(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:
-    lang, user = page_language(request), current_user(request)
+    lang = page_language(request)
+    user = current_user(request)
     organization = user.organization or filters.get("organization")
     matches = await ports.run(ListCorrections(filters.get("kind"), organization, limit=MAX_ROWS + 1))
     return [
@@ -168,7 +171,8 @@ async def print_sheet(request: WebRequest, ports: Ports, sheet: FromPath[str]) -
     matches = await read(
         request, ports, to_operation_fields(request, {name: query[name] for name in supported})
     )
-    rows, names = matches[:MAX_ROWS], dict[int, str]()
+    rows = matches[:MAX_ROWS]
+    names = dict[int, str]()
     for start in range(0, len(rows), NAME_BATCH_SIZE):
         batch = rows[start : start + NAME_BATCH_SIZE]
         names |= await record_names(request, ports, [row.pair for row in batch])

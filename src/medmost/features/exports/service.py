@@ -101,7 +101,8 @@ async def export(app: App, request: Export) -> ExportResult:
         if (value := getattr(request, name)) or (name == "assigned_to" and value is not None)
     }
     all_rows = await _all_pages(app, what, filters)
-    rows, headers = all_rows[:MAX_ROWS], columns
+    rows = all_rows[:MAX_ROWS]
+    headers = columns
     if what == "waiting":
         await add_review_columns(app, rows, request.lang, labels=request.labels)
         headers = tuple(REVIEW_COLUMNS[request.lang].values()) if request.labels else columns
@@ -126,13 +127,15 @@ async def _all_pages(app: App, what: str, filters: dict[str, Any]) -> list[dict[
     """
     request, function, __ = LISTS[what]
     if what == "waiting" and "task" in filters:
-        request, function = ShowTask, _task_records
+        request = ShowTask
+        function = _task_records
     query = {
         name: value
         for name, value in (filters | {"limit": BATCH_SIZE}).items()
         if name in request.__struct_fields__
     }
-    cursor, rows = _CURSOR.get(what), list[dict[str, Any]]()
+    cursor = _CURSOR.get(what)
+    rows = list[dict[str, Any]]()
     while len(rows) <= MAX_ROWS:
         response = msgspec.to_builtins(await function(app, request(**query)))
         page = response["rows"] if isinstance(response, dict) else response

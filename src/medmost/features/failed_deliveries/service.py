@@ -91,7 +91,10 @@ def retry_or_drop(tx: Transaction, app: App, ids: list[str], actor: str, *, drop
     work = UnitOfWork(tx, app.context, "dead.drop" if drop else "dead.retry")
     for row in _load_failed_deliveries(work, ids):
         if not drop:
-            row.state, row.first_at, row.attempts, row.reason = DeliveryState.DUE, work.now, 0, ""
+            row.state = DeliveryState.DUE
+            row.first_at = work.now
+            row.attempts = 0
+            row.reason = ""
             work.save_delivery(row)
             continue
         releases.abandon_delivery(work, row)

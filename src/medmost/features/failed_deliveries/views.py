@@ -17,7 +17,8 @@ from medmost.web.params import Ports
 async def failed_delivery_action(request: WebRequest, ports: Ports) -> Redirect:
     """Retry or drop the selected failed deliveries."""
     form = await request.form()
-    ids, drop = [str(id_) for id_ in form.getall("id", [])], form.get("act") == "drop"
+    ids = [str(id_) for id_ in form.getall("id", [])]
+    drop = form.get("act") == "drop"
     # Dropping several records is permanent, so it needs approval by a second user.
     if drop and len(ids) > 1:
         bulk = await ports.run(ProposeBulk(act="dead.drop", ids=list(ids)))

@@ -40,8 +40,12 @@ class PolicyChecker:
         every: float,
         per_minute: int,
     ) -> None:
-        self._context, self._database, self._poller, self._client = context, database, poller, register
-        self._check_interval, self._base_delay_seconds = every, 60.0 / per_minute
+        self._context = context
+        self._database = database
+        self._poller = poller
+        self._client = register
+        self._check_interval = every
+        self._base_delay_seconds = 60.0 / per_minute
         self._failures = 0
         self._planned_at = 0.0
         self._is_idle = True

@@ -37,7 +37,8 @@ TIMEOUT_SECONDS: Final = 20.0
 """The request timeout in seconds."""
 
 
-READY, FAILED = "готов", "ошибка"
+READY = "готов"
+FAILED = "ошибка"
 """The final statuses of a deferred response. Any other status means that it is still pending."""
 
 
@@ -57,7 +58,9 @@ class FerzlClient:
         templates: Templates,
         statuses: Statuses | None = None,
     ) -> None:
-        self._settings, self._transport, self._templates = settings, transport, templates
+        self._settings = settings
+        self._transport = transport
+        self._templates = templates
         self._statuses = statuses or load_statuses()
 
     async def query_policy(self, number: str, request: str) -> RegisteredPerson | DeferredResponse:
@@ -143,7 +146,8 @@ def read_person(message: SoapMessage, statuses: Statuses) -> RegisteredPerson | 
         raise _rejection(text_of(error, "code"), text_of(error, "message"))
     person = message.element.find("{*}pd")
     if person is None:
-        token, status = message.text("opToken"), message.text("processingStatus").casefold()
+        token = message.text("opToken")
+        status = message.text("processingStatus").casefold()
         if status == FAILED:
             raise _rejection(status, "")
         pending = (token or status) and status != READY

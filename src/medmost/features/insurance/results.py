@@ -35,7 +35,8 @@ def store_token(tx: Transaction, context: Context, request: str, token: str) -> 
     """Store the token of a deferred response and schedule the next poll."""
     check = policy_checks.by_request_id(tx, request)
     if check is not None:
-        check.token, check.next_at = token, context.clock.now() + FETCH_INTERVAL_SECONDS
+        check.token = token
+        check.next_at = context.clock.now() + FETCH_INTERVAL_SECONDS
         policy_checks.save(tx, [check])
 
 
@@ -98,11 +99,14 @@ def _store_finding(
     An unknown status, or a policy number that EMIAS does not have, is reported immediately. A finding that
     differs from the previous one restarts the waiting period.
     """
-    now, finding = context.clock.now(), comparison.finding
+    now = context.clock.now()
+    finding = comparison.finding
     clinics = sorted(person.clinics) if finding is RegisterFinding.OTHER_CLINIC else ()
     digest = digest_of(context.cipher, "|".join((finding.value, comparison.other, *clinics)))
     if digest != check.digest:
-        check.digest, check.since, check.told_at = digest, now, None
+        check.digest = digest
+        check.since = now
+        check.told_at = None
     differs = finding in DIFFERENCES
     unknown = bool(comparison.other) and not _policies_with_number(tx, context, comparison.other)
     persisted = now - (check.since or now) >= NOTIFY_AFTER_SECONDS
@@ -113,7 +117,8 @@ def _store_finding(
             tx, now, "insurance", system="", kind=POLICY, code=UNKNOWN_STATUS if unknown_status else DIFFERS
         )
     check.request = check.token = None
-    check.finding, check.answered_at = finding.value, now
+    check.finding = finding.value
+    check.answered_at = now
     check.next_at = now + (NOTIFY_AFTER_SECONDS if differs else interval_seconds)
     policy_checks.save(tx, [check])
 

@@ -130,7 +130,8 @@ def _record_query(
     tx: Transaction, context: Context, check: PolicyCheck, row: PairRow, number: str
 ) -> PolicyQuery:
     now = context.clock.now()
-    check.request, check.asked_at = str(uuid4()), now
+    check.request = str(uuid4())
+    check.asked_at = now
     snapshot_policy(context, check, row)
     policy_checks.save(tx, [check])
     journal.append(tx, context.writer, now, {"act": "policy.ask", "link": check.link}, [row.pair.id])
@@ -164,7 +165,9 @@ def current_policy(tx: Transaction, context: Context, link: int) -> PairRow | No
 
 def snapshot_policy(context: Context, check: PolicyCheck, row: PairRow) -> None:
     """Record which policy a check refers to, with its EMIAS version and a digest of its fields."""
-    check.pair, check.version, check.shown = row.pair.id, row.pair.emias.version, _policy_digest(context, row)
+    check.pair = row.pair.id
+    check.version = row.pair.emias.version
+    check.shown = _policy_digest(context, row)
 
 
 def _policy_digest(context: Context, row: PairRow) -> str:

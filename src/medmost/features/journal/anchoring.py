@@ -118,7 +118,8 @@ class CheckpointService:
             KeyUnavailable: If the signing key cannot be used.
         """
         app = self._app
-        now, no_stamp = app.context.clock.now(), None
+        now = app.context.clock.now()
+        no_stamp = None
         last_created_at, last_stamped_at = await app.database.read(checkpoints.last_times)
 
         def build_statement(tx: Transaction) -> str:
@@ -178,7 +179,8 @@ class CheckpointService:
 
 async def check_anchoring(app: App) -> list[CheckFinding]:
     """Create a checkpoint and report whether it was stored externally, with a remedy if it was not."""
-    settings, key = app.config.journal, app.config.references.get("journal.key", "")
+    settings = app.config.journal
+    key = app.config.references.get("journal.key", "")
     if not key:
         return [] if app.config.environment.name == "stand" else [_finding("warning", *NO_KEY_WARNING)]
     anchoring = CheckpointService(app)
@@ -223,7 +225,8 @@ def _finding(severity: Severity, message: Message, todo: Message = EMPTY) -> Che
 
 def _sign(key: SigningKey, body: bytes) -> tuple[PublicKey, bytes]:
     """Sign `body`. Raise `KeyUnavailable` if signing fails or the public key does not verify the result."""
-    public_key, signature = key.public(), key.sign(body)
+    public_key = key.public()
+    signature = key.sign(body)
     if not is_signed(public_key, body, signature):
         raise service_denied(_("the signature does not match the public key"))
     return public_key, signature

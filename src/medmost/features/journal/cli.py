@@ -139,7 +139,8 @@ def key(config: Config = None, json: Json = False) -> None:
 
 # ---------------------------------------------------------------- output
 def show_file(result: ExportedJournal) -> None:
-    count, file = result.entries, result.file
+    count = result.entries
+    file = result.file
     print_localized(_("{count} entries in {file}").format(count=count, file=file))
 
 

@@ -69,7 +69,8 @@ class JournalFile:
     """An export file. It is written under a temporary name and renamed when it is complete."""
 
     def __init__(self, path: Path) -> None:
-        self.path, self.entries = path, 0
+        self.path = path
+        self.entries = 0
         self._temp_path = path.with_name(path.name + ".new")
 
     def write_entries(self, tx: Transaction) -> None:
@@ -220,7 +221,8 @@ def _signed_checkpoints(
                 if in_export or identity not in verified:
                     verified[identity] = _VerifiedCheckpoint(checkpoint, statement, in_export)
     for name, times in times_by_unknown_key.items():
-        first, last = format_utc_time(min(times)), format_utc_time(max(times))
+        first = format_utc_time(min(times))
+        last = format_utc_time(max(times))
         faults.append(
             _("the checkpoints from {first} to {last} ({count}) are signed by another key, {name}").format(
                 first=first, last=last, count=len(times), name=name
@@ -235,8 +237,10 @@ def _verify_entries(path: Path, check: ChainCheck, faults: list[Message]) -> Non
             continue
         text = line[HASH_DIGITS + 1 :].rstrip(b"\n")
         try:
-            digest, entry = bytes.fromhex(line[:HASH_DIGITS].decode()), orjson.loads(text)
-            writer, seq = entry["writer"], entry["seq"]
+            digest = bytes.fromhex(line[:HASH_DIGITS].decode())
+            entry = orjson.loads(text)
+            writer = entry["writer"]
+            seq = entry["seq"]
             if not (isinstance(writer, str) and isinstance(seq, int)):
                 raise TypeError
         except (ValueError, TypeError, KeyError):
@@ -290,7 +294,8 @@ def _check_stamps(
             at = stamped_at(checkpoint.stamp)
             valid = verify_timestamp(checkpoint.stamp, checkpoint.statement.encode(), authority)
         except ValueError:
-            at, valid = 0.0, False
+            at = 0.0
+            valid = False
         if not valid:
             faults.append(_("the checkpoint of {when} has an invalid timestamp").format(when=when))
         elif at > statement.at + MAX_TIMESTAMP_DELAY_SECONDS:

@@ -33,7 +33,8 @@ def request_timestamp(url: str, body: bytes) -> bytes:
     """
     import requests  # imported lazily, because it is slow to import and rarely needed
 
-    digest, nonce = hashlib.sha256(body).digest(), secrets.randbits(63)
+    digest = hashlib.sha256(body).digest()
+    nonce = secrets.randbits(63)
     imprint = {"hash_algorithm": {"algorithm": "sha256"}, "hashed_message": digest}
     request = TimeStampReq({"version": 1, "message_imprint": imprint, "nonce": nonce, "cert_req": True})
     try:
@@ -82,7 +83,8 @@ def verify_timestamp(stamp: bytes, body: bytes, authority: Path) -> bool:
     `Fatal` if OpenSSL is not installed.
     """
     with TemporaryDirectory() as folder:
-        token_path, body_path = Path(folder, "stamp"), Path(folder, "body")
+        token_path = Path(folder, "stamp")
+        body_path = Path(folder, "body")
         token_path.write_bytes(stamp)
         body_path.write_bytes(body)
         command = ["openssl", "ts", "-verify", "-token_in", "-in", str(token_path), "-data", str(body_path)]

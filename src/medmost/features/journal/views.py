@@ -124,6 +124,7 @@ async def journal(request: WebRequest, ports: Ports) -> Response[str]:
 @post("/journal/verify", include_in_schema=False, opt=JOURNAL, status_code=200)
 async def verify(request: WebRequest, ports: Ports) -> Response[str]:
     """Verify the journal, and display the result above the newest entries."""
-    verified, page = await ports.run(VerifyJournal()), await ports.run(ListJournal())
+    verified = await ports.run(VerifyJournal())
+    page = await ports.run(ListJournal())
     integrity_errors = verified.broken if page_language(request) == "en" else verified.broken_ru
     return await _render_page(request, ports, page, Filter(), integrity_errors)

@@ -100,7 +100,8 @@ async def reencrypt_all(
             last, rows, changed = await database.write(
                 partial(reencrypt.reencrypt_batch, cipher=cipher, spec=table, after=last)
             )
-            done, reencrypted = done + rows, reencrypted + changed
+            done = done + rows
+            reencrypted = reencrypted + changed
             on_progress(done, max(done, total))
             if changed and rests():
                 await asyncio.sleep(PAUSE_FACTOR * (time.monotonic() - started))

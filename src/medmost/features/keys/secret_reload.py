@@ -54,7 +54,8 @@ class SecretReloader:
 
     async def check(self) -> bool:
         """Reload the secrets and apply any changes. Return whether a secret changed."""
-        old_config, now = self._app.config, time.monotonic()
+        old_config = self._app.config
+        now = time.monotonic()
         if run_commands := now - self._commands_run_at >= COMMAND_INTERVAL_SECONDS:
             self._commands_run_at = now
         new_config, failed_settings = await asyncio.to_thread(
@@ -86,7 +87,8 @@ async def notify_of_old_secrets(app: App) -> None:
 
 async def old_secrets(app: App) -> dict[str, int]:
     """Return the age in days of each secret that must be rotated soon, keyed by setting."""
-    max_days, now = app.config.secrets.days, app.context.clock.now()
+    max_days = app.config.secrets.days
+    now = app.context.clock.now()
     if not max_days:
         return {}
     records = await app.database.read(partial(_load_secret_ages, app=app))

@@ -38,7 +38,8 @@ async def create_patient_keys(app: App, _: CreatePatientKeys) -> dict[str, str |
 
 
 async def _rotate(app: App, to: str | None, actor: str, progress: Progress) -> RotatedKey:
-    cipher, database = app.context.cipher, app.database
+    cipher = app.context.cipher
+    database = app.database
     current = cipher.master_key
     file = None if to or isinstance(current, ServiceKey) else _key_file(app)
     key_names = await database.read(key_ring.master_key_names)

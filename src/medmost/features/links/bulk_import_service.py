@@ -67,7 +67,8 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
     read when the system recovers.
     """
     rows = request.rows
-    total, later = ImportResult(), None
+    total = ImportResult()
+    later = None
     unchecked: dict[int, Refused] = {}
     progress("links", 0, len(rows))
     for start in range(0, len(rows), LINK_BATCH):
@@ -179,7 +180,8 @@ def _store_waiting(
     screened = screen(tx, app.context.cipher, rows, again=False)
     if request.dry_run or not screened.new:
         return screened.rejected
-    now, link_ids = app.context.clock.now(), []
+    now = app.context.clock.now()
+    link_ids = []
     for row in screened.new:
         link_request = row.link_request
         link_ids.append(
@@ -206,7 +208,9 @@ def _resolve_waiting(
     errors: dict[int, Refused],
 ) -> ImportResult:
     """Activate the links that EMIAS has confirmed, and store the rejection reason for the others."""
-    outcome, cipher, now = ImportResult(), app.context.cipher, app.context.clock.now()
+    outcome = ImportResult()
+    cipher = app.context.cipher
+    now = app.context.clock.now()
     lock_exclusive(tx)
     for link in waiting:
         present = links.by_id(tx, cipher, link.id)
@@ -244,7 +248,8 @@ def _open(tx: Transaction, app: App, row: ConsentRow, outcome: ImportResult) -> 
 
     If the patient already has a link, record the paper, so that it does not count as new after a withdrawal.
     """
-    cipher, request = app.context.cipher, row.link_request
+    cipher = app.context.cipher
+    request = row.link_request
     marks = ended_consents.paper_marks(cipher, row.paper)
     try:
         opened = open_link(tx, app.context, request)
@@ -272,7 +277,9 @@ async def _read_backlog(app: App, patients: list[bytes]) -> str | None:
 
 
 def _read(app: App, rows: list[dict[str, Any]], before: int) -> tuple[list[ConsentRow], dict[int, Refused]]:
-    valid, rejected, day = [], {}, today(app)
+    valid = []
+    rejected = {}
+    day = today(app)
     for row_number, row in enumerate(rows, before + 1):
         try:
             valid.append(read_row(row_number, row, day))
@@ -297,7 +304,8 @@ async def _withdrawn_by_account(
             return None
         return policy.get("birth_date") if policy else None
 
-    rejected, now = {}, app.context.clock.now()
+    rejected = {}
+    now = app.context.clock.now()
     for position, row in valid.items():
         for line, number in rows[position - 1].get("account_withdrawn_in") or ():
             dates = {await birth_date(number), await birth_date(row.link_request.policy_number)}
@@ -311,7 +319,9 @@ def _name_active_links(
     tx: Transaction, app: App, rows: dict[int, dict[str, Any]], errors: dict[int, Refused]
 ) -> dict[int, Refused]:
     """Extend the errors of rows without a valid consent if the account is linked. An import never revokes."""
-    cipher, ages, now = app.context.cipher, app.context.ages, app.context.clock.now()
+    cipher = app.context.cipher
+    ages = app.context.ages
+    now = app.context.clock.now()
     numbers = {
         position: parse.policy_number(cell(row, "policy_number")) or "" for position, row in rows.items()
     }
@@ -381,7 +391,8 @@ async def _verify(
             verified[row.row_number] = msgspec.structs.replace(
                 row, birth_date=known[row.link_request.policy_number]
             )
-    now, checked = app.context.clock.now(), (verified.get(row.row_number, row) for row in rows)
+    now = app.context.clock.now()
+    checked = (verified.get(row.row_number, row) for row in rows)
     return [
         msgspec.structs.replace(row, is_child=is_minor(row.paper.birth_date, now, app.context.ages))
         for row in checked
@@ -426,7 +437,8 @@ def _simulate(
     screened = screen(tx, app.context.cipher, rows, again=request.again)
     outcome = ImportResult(present=len(screened.present), rejected=screened.rejected)
     for row in screened.new:
-        link_request, cipher = row.link_request, app.context.cipher
+        link_request = row.link_request
+        cipher = app.context.cipher
         group = patients.group(tx, links.patient_index(cipher, link_request.policy_number))
         key = f"child {link_request.policy_number}" if row.is_child else link_request.account
         before = total.foreseen.get(key)

@@ -218,7 +218,8 @@ def _parts(rows: Iterable[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
         length = len(orjson.dumps(row)) + 1
         if part and size + length > PART_BYTES:
             yield part
-            part, size = [], 0
+            part = []
+            size = 0
         part.append(row)
         size += length
     yield part
@@ -294,7 +295,8 @@ def short_rows(lines: list[int]) -> None:
 
 def _not_checked(rows: list[dict[str, Any]], *, dry_run: bool) -> None:
     """Report the rows that could not be verified with EMIAS, the reason and what happens next."""
-    cause, lines = rows[0], _spans(sorted(map(_line, rows)))
+    cause = rows[0]
+    lines = _spans(sorted(map(_line, rows)))
     message = _("{code}: lines {lines}: {cause}.").format(
         code=cause["code"], lines=lines, cause=Message.from_dict(cause)
     )
@@ -331,7 +333,8 @@ def linked(result: dict[str, Any]) -> None:
             accepted = localized(_("yes")) if wording["accepted"] else localized(_("no"))
             listed.add_row(Text(wording["text"]), str(wording["count"]), accepted)
         out.print(listed)
-    present, rejected = result["present"], len(result["refused"])
+    present = result["present"]
+    rejected = len(result["refused"])
     if "would_link" in result:
         number = result["would_link"]
         message = _(

@@ -88,7 +88,8 @@ def _complete(source: YamlSource, lang: Lang, custom: Wording, builtin: Wording)
 
 def _check_placeholders(source: YamlSource, field: str, text: str, builtin: str) -> None:
     """Reject a text that would hide a recipient or a retention period, or show a mistyped placeholder."""
-    found, known = set(_PLACEHOLDER.findall(text)), set(_PLACEHOLDER.findall(builtin))
+    found = set(_PLACEHOLDER.findall(text))
+    known = set(_PLACEHOLDER.findall(builtin))
     if not text.strip():
         message = _("the text is empty")
     elif unknown := sorted(found - known):

@@ -93,7 +93,9 @@ class _Writer:
     """A builder of the lists for one language."""
 
     def __init__(self, terms: Terms, template: Template, lang: Lang) -> None:
-        self._terms, self._lang, self._phrases = terms, lang, template.wording(lang).phrases
+        self._terms = terms
+        self._lang = lang
+        self._phrases = template.wording(lang).phrases
 
     def phrase(self, name: str, **values: str) -> str:
         return fill(self._phrases[name], values)
@@ -115,7 +117,9 @@ class _Writer:
         ]
 
     def consequences(self) -> WithdrawalEffects:
-        terms, services, keep = self._terms, self._terms.recipients, self._terms.keep
+        terms = self._terms
+        services = self._terms.recipients
+        keep = self._terms.keep
         transferred = self.records("exchange", "smev3", "remd")
         stops = [self.phrase("stops_records", records=", ".join(transferred))] if transferred else []
         stops += [self.phrase(f"stops_{name}") for name in ("remd", "ferzl") if name in services]
@@ -219,7 +223,9 @@ def find_gaps(tx: Transaction, terms: Terms) -> ConsentGaps:
     """Count the affected consents. A paper consent is taken to name `legal.paper_recipients`."""
     if not terms.recipients:
         return ConsentGaps()
-    online, paper, by_recipient = 0, 0, Counter[str]()
+    online = 0
+    paper = 0
+    by_recipient = Counter[str]()
     for named, count in links.count_by_recipients(tx).items():
         covered = terms.legal.paper_recipients if named is None else named.split()
         if missing := [name for name in terms.recipients if name not in covered]:
@@ -239,7 +245,9 @@ class GapMonitor:
     """The overview's item about affected consents. It is cached because counting reads every active link."""
 
     def __init__(self, terms: Terms) -> None:
-        self._terms, self._total, self._expires_at = terms, 0, 0.0
+        self._terms = terms
+        self._total = 0
+        self._expires_at = 0.0
 
     def attention(self, tx: Transaction) -> list[Attention]:
         if time.monotonic() >= self._expires_at:

@@ -115,7 +115,8 @@ def existing_for(
     tx: Transaction, context: Context, request: LinkRequest, holder: Person | None, *, is_child: bool
 ) -> tuple[list[links.StoredLink], list[links.StoredLink]]:
     """Return the account's link if it is a family member's, and the links that stand in the request's way."""
-    cipher, number = context.cipher, request.policy_number
+    cipher = context.cipher
+    number = request.policy_number
     holder = holder or _stored_holder(tx, context, number)
     by_account = links.of_accounts(tx, cipher, [request.account])
     relatives = [
@@ -144,7 +145,8 @@ def rejection(code: str, message: Message, field: str | None = None) -> Refused:
 
 def validate_link_request(link_request: LinkRequest) -> None:
     """Validate the policy number, account and consent. Raises the same errors as `open_link`."""
-    policy, oid = link_request.policy_number, link_request.account
+    policy = link_request.policy_number
+    oid = link_request.account
     if policy_number(policy) != policy:
         raise rejection(
             "MM-LINK-POLICY",

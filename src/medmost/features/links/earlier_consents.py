@@ -72,7 +72,8 @@ def existing_links(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow]) 
 
 def screen(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow], *, again: bool) -> Screened:
     """Decide which rows may create a link, without changing anything. See `ImportLinks` for `again`."""
-    result, existing = Screened(), existing_links(tx, cipher, rows) if again else {}
+    result = Screened()
+    existing = existing_links(tx, cipher, rows) if again else {}
     history = ConsentHistory(tx, cipher, [row.paper for row in rows if row.row_number not in existing])
     for row in rows:
         request = row.link_request
@@ -98,7 +99,8 @@ def screen(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow], *, again
 
 def _with_listed_dates(stored: dict[str, Any], listed: dict[str, Any]) -> dict[str, Any]:
     """Return a link's consent with the dates of a repeated row. Only a newer signature extends its term."""
-    signed, signed_before = listed.get(SIGNING_DAY, ""), stored.get(SIGNING_DAY, "")
+    signed = listed.get(SIGNING_DAY, "")
+    signed_before = stored.get(SIGNING_DAY, "")
     if stored.get("by") == "esia" or "" < signed < signed_before:
         return stored  # a newer consent has replaced the listed one
     if signed <= signed_before and listed.get(LAST_DAY, "") > stored.get(LAST_DAY, _NO_LAST_DAY):

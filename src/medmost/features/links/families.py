@@ -61,7 +61,9 @@ def misplaced_links(
     tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHolder]
 ) -> list[tuple[StoredLink, str]]:
     """Return the children's links that are not under the account that ESIA names, with their new accounts."""
-    cipher, vacated, adopted = context.cipher, [], []
+    cipher = context.cipher
+    vacated = []
+    adopted = []
     for holder in holders:
         current = next(iter(links.of_accounts(tx, cipher, [holder.oid])), None)
         if current is not None:

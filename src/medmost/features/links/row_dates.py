@@ -122,7 +122,8 @@ class ListedWithdrawals:
 
     def collect(self, row: Row, *, withdrawn: bool = False) -> None:
         """Record the row if it states a withdrawal, or if `withdrawn` is true."""
-        consent, column = row.get("consent") or {}, cell(row, "withdrawn_on")
+        consent = row.get("consent") or {}
+        column = cell(row, "withdrawn_on")
         texts = [text for text in (cell(row, "status"), wording(consent)) if is_withdrawal(text)]
         if not (withdrawn or texts) and states_no_date(column):
             return

@@ -45,7 +45,8 @@ async def list_links(app: App, request: ListLinks) -> list[Link]:
     A long list is read in batches so that other tasks can run in between. Raises Fatal MM-LINK-STATE if the
     state filter is invalid.
     """
-    after, limit = request.after or 0, request.limit
+    after = request.after or 0
+    limit = request.limit
     link_filter = await app.database.read(partial(_link_filter, app=app, request=request))
     rows: list[Link] = []
     while limit is None or len(rows) < limit:
@@ -106,8 +107,10 @@ async def find_links(app: App, request: FindLinks) -> list[Link]:
 
     Raises Fatal MM-CLI-SEARCH if the text is not a policy number, SNILS or account number.
     """
-    text, cipher = request.text.strip(), app.context.cipher
-    snils, policy = parse.snils(text), parse.policy_number(text)
+    text = request.text.strip()
+    cipher = app.context.cipher
+    snils = parse.snils(text)
+    policy = parse.policy_number(text)
     if snils is None and policy is None and not (text.isascii() and text.isdigit()):
         raise Fatal(
             "MM-CLI-SEARCH",
@@ -138,7 +141,8 @@ async def follow_link(app: App, request: FollowLink) -> Followed:
 
     Raises Fatal MM-CLI-NOTHELD if the pair is not waiting for this decision.
     """
-    pair, same = request.pair, request.same
+    pair = request.pair
+    same = request.same
     if not await app.database.write(
         lambda tx: record_holder_decision(tx, app.context, pair, same=same, actor=request.actor)
     ):

@@ -394,9 +394,12 @@ def show(
     if yaml:
         files = (*kind_files(BUILTIN_DIR), *kind_files(config_folder(config) / "kinds"))
         source = next(file for file in files if file.stem == kind)
-        format_name, text = "yaml", source.read_text(encoding="utf-8").rstrip()
+        format_name = "yaml"
+        text = source.read_text(encoding="utf-8").rstrip()
     elif python:
-        format_name, text = "python", "\n".join(f"# {side.value}\n{mapping.source(side)}" for side in Side)
+        format_name = "python"
+        text = "\n".join(f"# {side.value}\n{mapping.source(side)}" for side in Side)
     else:
-        format_name, text = "markdown", markdown({kind: mapping}, lang())
+        format_name = "markdown"
+        text = markdown({kind: mapping}, lang())
     finish((0, {"kind": kind, "format": format_name, "text": text}), json, lambda _: out.print(text))

@@ -43,7 +43,8 @@ def coverage_of(
     mapping: KindMapping, side: Side, docs: Sequence[Doc], metadata: Collection[str] = ()
 ) -> Coverage:
     """Measure the coverage. `metadata` lists the members that the system file reads."""
-    rule, coverage = mapping.rule, Coverage(records=len(docs), fields=[], unmapped={})
+    rule = mapping.rule
+    coverage = Coverage(records=len(docs), fields=[], unmapped={})
     invalid = Counter(
         _SELECTOR.sub("[]", name)
         for doc in docs
@@ -70,7 +71,8 @@ def coverage_of(
         ]
         suggestions = likely_members(absent, side, unmapped)
         for field, place in located:
-            name, suggestion = name_prefix + field.name, suggestions.get(field.name)
+            name = name_prefix + field.name
+            suggestion = suggestions.get(field.name)
             coverage.fields.append(
                 FieldCoverage(
                     field=name,

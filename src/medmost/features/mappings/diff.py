@@ -21,14 +21,16 @@ from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import identifying_fields
 from medmost.sync.pairs.working_set import WorkingSet
 
-BATCH, EXAMPLES = 500, 5
+BATCH = 500
+EXAMPLES = 5
 
 
 def rule_differences(old: Mapped[str, KindMapping], new: Mapped[str, KindMapping]) -> list[KindDifference]:
     """Return the rule changes of each kind whose mapping differs semantically."""
     differences = []
     for kind in [*old, *(kind for kind in new if kind not in old)]:
-        was, now = old.get(kind), new.get(kind)
+        was = old.get(kind)
+        now = new.get(kind)
         difference = KindDifference(
             kind=kind, was=kind_hash(was.rule) if was else "", now=kind_hash(now.rule) if now else ""
         )
@@ -76,7 +78,8 @@ def _outcomes_of(row: PairRow, old_work: WorkingSet, new_work: WorkingSet) -> li
         return []
     effects: list[str] = []
     for side in BOTH:
-        state, (now, broken) = pair.side(side), before[side]
+        state = pair.side(side)
+        (now, broken) = before[side]
         if state.problems and not broken:
             effects += [f"unreadable {side.value} {problem.field}" for problem in state.problems]
         elif broken and not state.problems:

@@ -120,7 +120,8 @@ async def end_drift(app: App, request: EndDrift) -> dict[str, list[int]]:
     Raises:
         Fatal: MM-CLI-DRIFT if an ID does not belong to an open finding.
     """
-    ids, actor = request.ids, request.actor
+    ids = request.ids
+    actor = request.actor
 
     def close(tx: Transaction) -> None:
         found = [finding for finding in drift.active(tx) if finding.id in ids]

@@ -15,7 +15,8 @@ from medmost.mapping.language import FieldRule, RowField
 Members = dict[str, list[Any]]
 """The non-empty values at each path of a sample. A list is one value."""
 ANY_KEY: Final = "*"
-MAX_COMPARED_VALUES, MAX_COMPARED_MEMBERS = 10, 500
+MAX_COMPARED_VALUES = 10
+MAX_COMPARED_MEMBERS = 500
 MIN_SIMILARITY: Final = 0.85
 _DISTINCTIVE: Final = frozenset({"snils", "phone", "email", "oid", "inn", "ogrn"})
 """Formats whose values identify a field whatever its name is."""
@@ -113,7 +114,8 @@ def _score(field: RowField, side: Side, path: str, values: list[Any]) -> float:
         return 0.0
     known = (field.name, field.title.en, field.title.ru, *source_paths(field, side))
     names = {*map(plain_name, known), *_SYNONYMS.get(field.name, "").split()}
-    full, lens = plain_name(path), lens_of(field, side)
+    full = plain_name(path)
+    lens = lens_of(field, side)
     if full in names:
         return 2.0
     if lens is None:  # a list of rows

@@ -106,7 +106,8 @@ def _kinds_of(folder: Path) -> Path:
 
 def _awaiting_approval(tx: Transaction, app: App) -> list[KindDifference]:
     """Return the versions that await approval, with the writes that they have already planned."""
-    approved, differences = mapping_versions.in_state(tx, "approved"), []
+    approved = mapping_versions.in_state(tx, "approved")
+    differences = []
     for kind, version in mapping_versions.in_state(tx, "waiting").items():
         was = approved[kind]
         rules = changes(msgspec.json.decode(was.rule), msgspec.json.decode(version.rule))

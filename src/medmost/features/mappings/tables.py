@@ -143,7 +143,8 @@ def _example(field: RowField) -> str:
 
 
 def _format_location(field: RowField, side: Side, lang: str) -> str:
-    location, labels = field.location(side), _labels(lang)
+    location = field.location(side)
+    labels = _labels(lang)
     if location is None:
         return "—"
     parts = [f"`{location.at}`"]

@@ -120,7 +120,8 @@ async def mapping_try_page(request: WebRequest, kind: FromPath[str]) -> Response
 async def mapping_try(request: WebRequest, ports: Ports, kind: FromPath[str]) -> Response[str]:
     """Map a submitted record to the other system and back without storing it."""
     form = await request.form()
-    text, side = str(form.get("text", "")), str(form.get("side", "emias"))
+    text = str(form.get("text", ""))
+    side = str(form.get("side", "emias"))
     result: Tried | None = None
     failure: MedmostError | None = None
     try:

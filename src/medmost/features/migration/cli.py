@@ -120,7 +120,8 @@ def print_plan(result: PlannedMigration) -> None:
 
 def print_period(result: ComparedPeriods) -> None:
     """Print the audit statistics of the current and the previous period side by side."""
-    current, previous = result.present, result.former
+    current = result.present
+    previous = result.former
     rows = table("", localized(_("current period")), localized(_("previous")))
     labels = {
         "audits": localized(_("audits")),
@@ -186,7 +187,8 @@ def print_coverage(result: AuditResult) -> None:
 
 def print_repair_advice(result: AuditResult) -> None:
     """Explain how the findings get fixed: by manual entry, by medmost at a later stage, or by a repair."""
-    findings, unsent = result.findings, {row.kind: row for row in result.unsent}
+    findings = result.findings
+    unsent = {row.kind: row for row in result.unsent}
     manual = sum(finding.plan.startswith(("person enter_", "person correct")) for finding in findings)
     if manual:
         print_localized(

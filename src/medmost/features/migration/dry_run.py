@@ -201,7 +201,8 @@ class _OutcomeClassifier:
             group.examples.append(self._example(row, sorted(fields)))
 
     def _example(self, row: PairRow, fields: Sequence[str]) -> SampleObject:
-        gosuslugi, emias = row.pair.gosuslugi, row.pair.emias
+        gosuslugi = row.pair.gosuslugi
+        emias = row.pair.emias
         current = emias.current or gosuslugi.current or {}
         values = [
             (

@@ -34,7 +34,8 @@ class RecentRecords:
     """
 
     def __init__(self, app: App, kinds: Sequence[str], run: RunTracker) -> None:
-        self._app, self._run = app, run
+        self._app = app
+        self._run = run
         parents = {name: set(app.context.kind(name).parents.values()) for name in kinds}
         self.kinds = [
             name
@@ -78,7 +79,8 @@ class RecentRecords:
         """Report the progress or the completion. Return the pause before the next check, in seconds."""
         if self._read_at is None or self.completed_at is not None:
             return CHECK_SECONDS
-        app, count = self._app, partial(self._count_pending, read_at=self._read_at)
+        app = self._app
+        count = partial(self._count_pending, read_at=self._read_at)
         pending, pause_seconds = await timed_read(app.database, count, CHECK_SECONDS)
         if pending is None:
             return pause_seconds

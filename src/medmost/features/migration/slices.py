@@ -76,7 +76,10 @@ class _ListReader:
     """The slices of one list, and the number of records that they have read during this attempt."""
 
     def __init__(self, app: App, run: int, selection: Selection, on_progress: ProgressCallback) -> None:
-        self._app, self._run, self._selection, self._on_progress = app, run, selection, on_progress
+        self._app = app
+        self._run = run
+        self._selection = selection
+        self._on_progress = on_progress
         self._read_before = 0
         self.result = PollResult()
 
@@ -108,7 +111,8 @@ class _ListReader:
 
     async def execute(self) -> MedmostError | None:
         """Execute the slices until all are done. Return the error of a failed slice."""
-        app, result = self._app, self.result
+        app = self._app
+        result = self.result
 
         async def execute(part: Slice) -> None:
             await execute_slice(app, part, lambda done, total: self._on_progress(result.read + done, total))
@@ -153,7 +157,8 @@ async def execute_slice(app: App, part: Slice, on_progress: ProgressCallback = l
 
 async def _pages(app: App, part: Slice) -> AsyncIterator[Page]:
     """Yield the remaining pages of a range, and store the position after each has been ingested."""
-    side, page_count = Side(part.side), 0
+    side = Side(part.side)
+    page_count = 0
     system = app.systems[side]
     part.position = part.position or list_ranges.start_of(part, system, lists.sorted_lists(app)[side])
     # A list ends at the time when its reading started, which may be before the end that a split has set.

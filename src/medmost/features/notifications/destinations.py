@@ -123,7 +123,9 @@ class _ConnectionGuard:
     """A validator for the connections that one plugin opens while it sends a notification."""
 
     def __init__(self, destinations: Destinations, *, entered: bool = True, unchecked: bool = False) -> None:
-        self.destinations, self.entered, self.unchecked = destinations, entered, unchecked
+        self.destinations = destinations
+        self.entered = entered
+        self.unchecked = unchecked
         self.host = ""  # the most recently requested host
         self.trusted = not entered  # if true, the host may resolve to any IP address
         self.proxy: HostPort | None = None
@@ -227,7 +229,8 @@ def _install_hooks() -> None:
     original_send = HTTPAdapter.send
 
     def guarded_send(self: HTTPAdapter, request: PreparedRequest, *args: Any, **options: Any) -> Response:
-        guard, url = _current_guard.get(), request.url or ""
+        guard = _current_guard.get()
+        url = request.url or ""
         if guard is None:
             return original_send(self, request, *args, **options)
         try:

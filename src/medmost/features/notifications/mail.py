@@ -24,8 +24,10 @@ def send_email(plugin: Any, title: str, body: str, ca: str) -> None:
     context = connection_options("", "", ca).trust or ssl.create_default_context()
     if not plugin.verify_certificate:  # the URL has `verify=no`
         context = ssl.create_default_context()
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    address, timeout = (plugin.smtp_host, plugin.port), plugin.socket_connect_timeout
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+    address = (plugin.smtp_host, plugin.port)
+    timeout = plugin.socket_connect_timeout
     with closing(
         smtplib.SMTP_SSL(*address, timeout=timeout, context=context)
         if plugin.secure_mode == "ssl"

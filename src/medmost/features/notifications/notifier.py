@@ -209,10 +209,14 @@ class Notifier:
         url_templates: UrlTemplates = MappingProxyType({}),
         ca: str = "",
     ) -> None:
-        self._url_templates, self._ca = url_templates, ca
+        self._url_templates = url_templates
+        self._ca = ca
         self._logged_failures: dict[tuple[tuple[int, int], str], str] = {}
-        self._contacts, self._night, self._lang = contacts, night, lang
-        self._load_preferences, self._preferences = load_preferences, NO_PREFERENCES
+        self._contacts = contacts
+        self._night = night
+        self._lang = lang
+        self._load_preferences = load_preferences
+        self._preferences = NO_PREFERENCES
         self._refreshed_at: datetime | None = None
         self._owns_state = False
         self._clock = clock
@@ -266,7 +270,8 @@ class Notifier:
 
     async def _refresh_preferences(self) -> None:
         self._preferences, self._refreshed_at = await self._load_preferences(), self._clock()
-        state, acknowledged_at = await self._current_state(), self._preferences.acknowledged
+        state = await self._current_state()
+        acknowledged_at = self._preferences.acknowledged
         if acknowledged_at is not None and (
             state.acknowledged_at is None or acknowledged_at > state.acknowledged_at
         ):
@@ -345,9 +350,11 @@ class Notifier:
         recovery never arrives before its outage. This does not block other incidents or other recipients.
         """
         names = await self._recipients(address)
-        blocked, failing = set[tuple[str, str]](), set[str]()
+        blocked = set[tuple[str, str]]()
+        failing = set[str]()
         for queued in [entry for entry in (await self._current_state()).outbox if entry.to == address]:
-            pending, incident = queued, queued.notification.incident
+            pending = queued
+            incident = queued.notification.incident
             if pending.not_before <= self._clock():
                 eligible = [name for name in names if name not in failing and (incident, name) not in blocked]
                 # Drop the entry if its remaining recipients have been removed from the URL.
@@ -412,7 +419,8 @@ class Notifier:
             )
             return True
         url = person.urls[url_index]
-        channel, body = url.partition("://")[0], pending.notification.body
+        channel = url.partition("://")[0]
+        body = pending.notification.body
         if self._contacts.support:
             body += f"\n\n{self._contacts.support}"
         try:

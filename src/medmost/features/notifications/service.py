@@ -54,7 +54,8 @@ async def list_troubles(app: App, _: ListTroubles) -> list[Alert]:
 
 async def acknowledge_troubles(app: App, request: AcknowledgeTroubles) -> Acknowledged:
     """Acknowledge the open incidents, so that they are not escalated to the next contact."""
-    incidents, now = await app.notifier.unacknowledged(), _now(app)
+    incidents = await app.notifier.unacknowledged()
+    now = _now(app)
 
     def write(tx: Transaction) -> None:
         settings.set_setting(tx, silences.ACKNOWLEDGED, now.isoformat())
@@ -79,7 +80,8 @@ async def show_rules(app: App, _: ShowRules) -> Rules:
     Only the scheme of each URL is returned, because the rest may contain a password.
     """
     await app.notifier.refresh_preferences()
-    now, settings = _now(app), app.config.notices
+    now = _now(app)
+    settings = app.config.notices
     people = [
         {
             **msgspec.to_builtins(person),
@@ -110,7 +112,8 @@ async def save_contact(app: App, request: SaveContact) -> dict[str, str]:
     Raises:
         Refused: MM-NTF-CONTACT if an address, duty window, event, kind or system is invalid.
     """
-    person, actor = _validate_contact(app, request), request.actor
+    person = _validate_contact(app, request)
+    actor = request.actor
     for url in with_method_urls(person, app.config.notices.url_templates).urls:
         await _check_destination(app, url)
 
@@ -160,7 +163,10 @@ async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
     Raises:
         Fatal: MM-NTF-SILENCE if the duration, group or system is invalid.
     """
-    group, system, kind, now = request.group, request.system, request.kind, _now(app)
+    group = request.group
+    system = request.system
+    kind = request.kind
+    now = _now(app)
     if not 0 < request.minutes <= MAX_SILENCE_MINUTES:
         raise Fatal("MM-NTF-SILENCE", _("a silence must last from 1 minute to 7 days"))
     if group not in ("", *EVENTS) or system not in ("", *Side):
@@ -171,7 +177,8 @@ async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
             ),
         )
     resolve_kinds(app, kind or None)
-    until, reason = now + timedelta(minutes=request.minutes), mask_user_text(request.reason[:500])
+    until = now + timedelta(minutes=request.minutes)
+    reason = mask_user_text(request.reason[:500])
     silence = SilenceRule(group=group, system=system, kind=kind, until=until, by=request.actor, why=reason)
 
     def write(tx: Transaction) -> None:

@@ -71,7 +71,8 @@ async def _render_page(
 
     If a form was rejected, `entered` contains its values, and its operation name under the key `form`.
     """
-    incidents, rules = await ports.run(ListTroubles()), await ports.run(ShowRules())
+    incidents = await ports.run(ListTroubles())
+    rules = await ports.run(ShowRules())
     return render_screen(
         request,
         "notifications.html",

@@ -128,7 +128,8 @@ def print_pair(cards: list[Card]) -> None:
 
 
 def _state(card: Card) -> str:
-    state, reason = PAIR_STATE_LABELS[lang()].get(card.state, card.state), card.explanation.get(lang())
+    state = PAIR_STATE_LABELS[lang()].get(card.state, card.state)
+    reason = card.explanation.get(lang())
     if reason and card.state == PairState.NO_CONSENT:  # also the state of the records of a suspended link
         return reason
     return state if reason in (None, state) else f"{state}: {reason}"

@@ -74,7 +74,8 @@ def _linked(work: WorkingSet, row: PairRow) -> Iterator[ShownPerson]:
 
 def _incoming(work: WorkingSet, row: PairRow, records: Sequence[MappedObservation]) -> Iterator[ShownPerson]:
     for record in records:
-        side, person = record.observation.side, person_of(record.reading.fields if record.reading else {})
+        side = record.observation.side
+        person = person_of(record.reading.fields if record.reading else {})
         if row.pair.is_policy:
             differs = person != person_at(work.context, row, side)
         else:

@@ -55,7 +55,8 @@ async def list_causes(app: App, request: ListCauses) -> list[UnreadCause]:
                         for row in examples[: MAX_EXAMPLES - len(cause.rows)]
                         for error in row.pair.side(side).problems[position : position + 1]
                     ]
-        unknown_codes, changes = drift.unknown_codes(tx), amendments(tx)
+        unknown_codes = drift.unknown_codes(tx)
+        changes = amendments(tx)
         for (side_name, kind, field, *_), cause in causes.items():
             cause.moved_to = renamed_fields.get((side_name, kind, field), "")
             cause.proposed = _pending_amendment(changes, cause)
@@ -87,7 +88,8 @@ def _groups(
 
 
 def _example(app: App, row: PairRow, side: Side, problem: Problem, include_value: bool) -> UnreadRecord:
-    state, mapping = row.pair.side(side), app.context.mappings[row.pair.kind]
+    state = row.pair.side(side)
+    mapping = app.context.mappings[row.pair.kind]
     value = wire_value(mapping, side, problem.field, state.doc) if include_value else UNSET
     return UnreadRecord(pair=row.pair.id, ref=state.ref, key=masked_key(app, row), value=value)
 
@@ -96,11 +98,10 @@ def _cause_of(
     app: App, causes: dict[tuple[str, ...], UnreadCause], row: PairRow, side: Side, problem: Problem
 ) -> UnreadCause:
     """Return the entry in `causes` for an error, creating it if necessary."""
-    kind, mapping = row.pair.kind, app.context.mappings[row.pair.kind]
-    field, code = (
-        without_row_numbers(problem.field),
-        unknown_code(mapping, side, row.pair.side(side), problem),
-    )
+    kind = row.pair.kind
+    mapping = app.context.mappings[row.pair.kind]
+    field = without_row_numbers(problem.field)
+    code = unknown_code(mapping, side, row.pair.side(side), problem)
     return causes.setdefault(
         (side.value, kind, field, problem.reason, code or problem.value_class),
         UnreadCause(

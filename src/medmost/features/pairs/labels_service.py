@@ -76,7 +76,8 @@ def _short_name(app: App, policy: PairRow) -> str:
 
 
 def _summary(app: App, row: PairRow, study_date: bool) -> list[str]:
-    fields, code_labels = available_fields(app, row), coded_value_labels(app, row.pair.kind)
+    fields = available_fields(app, row)
+    code_labels = coded_value_labels(app, row.pair.kind)
     if study_date or not fields.get("issued_at"):
         fields = fields | {"issued_at": fields.get("taken_at")}
 

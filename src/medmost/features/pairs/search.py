@@ -36,7 +36,8 @@ def find_pair_ids(tx: Transaction, app: App, name: str) -> list[int]:
         Fatal: MM-CLI-SEARCH if `name` is none of these.
     """
     name = name.strip()
-    snils, policy = parse.snils(name), parse.policy_number(name)
+    snils = parse.snils(name)
+    policy = parse.policy_number(name)
     # One patient's document number or account can equal the ID of another patient's record.
     ids = _find_by_identifier(tx, app, name) + _find_by_document_number(tx, app, name)
     cipher = app.context.cipher

@@ -70,7 +70,8 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
 
     def read(tx: Transaction) -> list[PairSummary]:
         record_filter = build_record_filter(tx, app, request.clinic, request.assigned_to)
-        limit, after = request.limit or DEFAULT_PAGE_SIZE, request.after or 0
+        limit = request.limit or DEFAULT_PAGE_SIZE
+        after = request.after or 0
         if request.state == INSURANCE:
             ids = policy_checks.differing(tx, after, limit, record_filter) if POLICY in kinds else []
         elif request.state == GAP:
@@ -95,7 +96,8 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
 
 def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
     """Build the list entry for a pair. If `values` is true, include the invalid values."""
-    kind, pair = row.pair.kind, row.pair
+    kind = row.pair.kind
+    pair = row.pair
     gosuslugi, emias = (SideSummary(pair.side(side).ref, pair.side(side).presence) for side in BOTH)
     return PairSummary(
         pair=pair.id,
@@ -185,7 +187,8 @@ async def show_card(app: App, request: ShowCard) -> Card:
 
 
 def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -> Card:
-    kind_name, card_fields = row.pair.kind, _card_fields(tx, app, row, include_values)
+    kind_name = row.pair.kind
+    card_fields = _card_fields(tx, app, row, include_values)
     fields = [field.name for field in app.context.kind(kind_name).fields]
     conflicts = [get_open(tx, app.context.cipher, row.pair.id, field) for field in card_fields["conflicts"]]
     return Card(

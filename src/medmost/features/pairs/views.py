@@ -35,7 +35,8 @@ from medmost.web.rendering import render_screen
 
 @get("/pairs/{pair:int}", include_in_schema=False, opt=RECORDS)
 async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
-    show_values, lang = current_user(request).may(Right.VALUES), page_language(request)
+    show_values = current_user(request).may(Right.VALUES)
+    lang = page_language(request)
     fingerprint = await fingerprint_of(ports, "record", pair)
     details = await ports.run(ShowCard(pair, show_values))
     history = record_history(
@@ -89,7 +90,8 @@ async def identity(request: WebRequest, ports: Ports, pair: Id) -> Response[str]
 async def accept_identity(request: WebRequest, ports: Ports, pair: Id) -> Redirect:
     """Accept the identity that the user has compared and confirmed."""
     form = await request.form()
-    seen, same_person = str(form.get("seen", "")), form.get("answer") == "same"
+    seen = str(form.get("seen", ""))
+    same_person = form.get("answer") == "same"
     return await _release(request, ports, ReleasePair(pair=pair, seen=seen, same_person=same_person))
 
 

@@ -44,7 +44,8 @@ async def explain_coverage(app: App) -> Coverage:
             for code, count in counts.most_common()
             for described in [explanation(code)]
         ]
-        visible, total = sample.coverage.visible, sample.coverage.total
+        visible = sample.coverage.visible
+        total = sample.coverage.total
         return Coverage(visible, total, sample.coverage.is_sample or step > 1, tuple(causes))
 
     return await app.database.read(read)

@@ -50,7 +50,8 @@ async def find_patients(app: App, request: FindPatients) -> list[int]:
     """Return one matching pair of each patient, preferably a policy. See `find_pair_ids` for the errors."""
 
     def read(tx: Transaction) -> list[int]:
-        found, seen = [], set[bytes]()
+        found = []
+        seen = set[bytes]()
         for id_, number in store.numbers_of(tx, find_pair_ids(tx, app, request.text)).items():
             if number is not None and number not in seen:
                 seen |= patients.group(tx, number)
@@ -62,21 +63,25 @@ async def find_patients(app: App, request: FindPatients) -> list[int]:
 
 async def show_patient(app: App, request: ShowPatient) -> Patient:
     """Return the patient of a pair. A page lists that record first, then wrong and invisible ones."""
-    context, sync_status = app.context, await status(app.engine)
+    context = app.context
+    sync_status = await status(app.engine)
     kinds = personal_kinds(context)
     display: Callable[[str], str] = str if request.values else masked
 
     def read(tx: Transaction) -> Patient:
-        work, number = WorkingSet(tx, context), _number_of(tx, request.pair)
+        work = WorkingSet(tx, context)
+        number = _number_of(tx, request.pair)
         stored = store.versions(tx, work.group(number))
         ids = sorted((id_ for id_, (kind, __) in stored.items() if kind in kinds), reverse=True)
         first = [request.pair] if request.pair in ids and not request.after else []
         ids = [id_ for id_ in ids if id_ != request.pair and (not request.after or id_ < request.after)]
-        policy_ids, page = sorted(id_ for id_ in stored if stored[id_][0] == POLICY), first + ids[:PAGE_SIZE]
+        policy_ids = sorted(id_ for id_ in stored if stored[id_][0] == POLICY)
+        page = first + ids[:PAGE_SIZE]
         rows = pairs.by_ids(tx, context.cipher, policy_ids + page)
         policies = [rows[id_] for id_ in policy_ids if id_ in rows]
         history = links.all_for_patients(tx, context.cipher, work.group(number))
-        obstacle, polled = _obstacle(work, number, history), cursors.cycle_finish_times(tx)
+        obstacle = _obstacle(work, number, history)
+        polled = cursors.cycle_finish_times(tx)
         listed = [rows[id_] for id_ in page if id_ in rows]
         records = explain_records(app, work, listed, sync_status, obstacle=obstacle, values=request.values)
         records.sort(key=lambda item: item.date, reverse=True)
@@ -176,7 +181,8 @@ def _periods(
     display: Callable[[str], str],
 ) -> list[PolicyPeriod]:
     """Return the patient's numbers in EMIAS, the current ones first. Other people's periods are omitted."""
-    cipher, people = app.context.cipher, [person_of(available_fields(app, row)) for row in policies]
+    cipher = app.context.cipher
+    people = [person_of(available_fields(app, row)) for row in policies]
     current = {person.policy_number for person in people if person.policy_number}
     known = current | {number for link in history for number in (link.policy_number, *link.previous_numbers)}
     texts = {links.patient_index(cipher, number): number for number in sorted(known)}

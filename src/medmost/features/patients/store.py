@@ -55,7 +55,8 @@ def sample(tx: Transaction, kinds: Collection[str], is_shown: Callable[[str], bo
         "FROM pair WHERE patient_index IN (?…)) AS sampled"
     )
     rows = query_in(tx, query, (), sorted({row[0] for row in (*linked, *previous)}))
-    total, invisible = 0, []
+    total = 0
+    invisible = []
     for kind, state, behind, copy, id_, source, cause, exposed, edition in sorted(
         rows, key=lambda row: row[:5]
     ):

@@ -38,7 +38,8 @@ def gost_key() -> str | None:
 def ecdsa_key() -> str:
     """Generate an ECDSA P-256 key as PEM, for use with the simulator if the GOST engine is missing."""
     key = ec.generate_private_key(ec.SECP256R1())
-    encoding, form = serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8
+    encoding = serialization.Encoding.PEM
+    form = serialization.PrivateFormat.PKCS8
     return key.private_bytes(encoding, form, serialization.NoEncryption()).decode()
 
 

@@ -110,7 +110,8 @@ def _with_setting(text: str, section: str, key: str, value: str | int) -> str:
     assignment = f"{key} = {json.dumps(value, ensure_ascii=False)}"
     lines = text.splitlines()
     pattern = re.compile(rf"\s*#?\s*{re.escape(key)}\s*=\s*(\"(?:[^\"\\]|\\.)*\"|'[^']*'|[^#]*?)(\s*#.*)?$")
-    in_section, section_end = section == "", 0
+    in_section = section == ""
+    section_end = 0
     for index, line in enumerate(lines):
         if header := _HEADER.match(line):
             in_section = header[1] == section

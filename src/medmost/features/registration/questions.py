@@ -92,7 +92,8 @@ def _uuid(value: str) -> str:
 def _one_of(*choices: str) -> Callable[[str], str]:
     def check(value: str) -> str:
         if value not in choices:
-            first, last = ", ".join(choices[:-1]), choices[-1]
+            first = ", ".join(choices[:-1])
+            last = choices[-1]
             raise ValueError(_("{first} or {last}").format(first=first, last=last))
         return value
 

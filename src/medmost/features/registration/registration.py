@@ -73,7 +73,8 @@ class _RegistrationClient:
             async with self._session.request(
                 method, self._base + path, data=data, headers=headers
             ) as response:
-                status, raw = response.status, await response.read()
+                status = response.status
+                raw = await response.read()
         except (aiohttp.ClientError, TimeoutError, OSError):
             raise Transient(
                 "MM-ACC-UNREACHABLE", _("{reason} cannot be reached").format(reason=text)

@@ -28,7 +28,9 @@ from medmost.systems.signing.signer import ECDSA_WARNING, new_webhook_secret
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
-KEY, CERTIFICATE, REQUEST = "gosuslugi.key.pem", "gosuslugi.cert.pem", "gosuslugi.request.pem"
+KEY = "gosuslugi.key.pem"
+CERTIFICATE = "gosuslugi.cert.pem"
+REQUEST = "gosuslugi.request.pem"
 _SECRETS: Final = {
     "gosuslugi.api_key": "gosuslugi.api-key",
     "emias.client_secret": "emias.client-secret",
@@ -151,7 +153,8 @@ def _ensure_key_and_request(installation: Installation, *, signer_is_explicit: b
                 ),
             )
         if key_pem is None:
-            signer, key_pem = "ecdsa", ecdsa_key()
+            signer = "ecdsa"
+            key_pem = ecdsa_key()
             installation.put("systems.toml", "gosuslugi", "signer", signer)
         installation.put_secret(KEY, key_pem)
     system = installation.value("systems.toml", "gosuslugi", "client")

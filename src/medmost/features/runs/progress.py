@@ -39,7 +39,8 @@ class RunTracker:
         self.id = id_
         self.summary: dict[str, Any] = {}
         self.report: dict[str, Any] | None = None
-        self._app, self._on_progress = app, progress
+        self._app = app
+        self._on_progress = progress
         self._steps: dict[str, list[int | None]] = {}
         self._samples: deque[tuple[float, int]] = deque()
 
@@ -49,12 +50,14 @@ class RunTracker:
 
     def current_progress(self) -> RunProgress:
         """Return the current progress, speed and estimated remaining time."""
-        now, done = self._app.context.clock.now(), sum(step[0] or 0 for step in self._steps.values())
+        now = self._app.context.clock.now()
+        done = sum(step[0] or 0 for step in self._steps.values())
         if not self._samples or self._samples[-1][1] != done:
             self._samples.append((now, done))
         while len(self._samples) > 2 and now - self._samples[0][0] > SPEED_WINDOW_SECONDS:
             self._samples.popleft()
-        elapsed, advanced = now - self._samples[0][0], done - self._samples[0][1]
+        elapsed = now - self._samples[0][0]
+        advanced = done - self._samples[0][1]
         speed = advanced / elapsed if elapsed > 0 else 0.0
         totals = [step[1] for step in self._steps.values()]
         remaining = None if None in totals else sum(total or 0 for total in totals) - done
@@ -89,7 +92,8 @@ async def track_run(
     A `MedmostError` marks the run as failed. A new run is created unless `request.run` identifies a queued
     run that has been claimed, or `resumes` identifies an interrupted run to continue.
     """
-    now, id_ = app.context.clock.now, request.run or resumes
+    now = app.context.clock.now
+    id_ = request.run or resumes
     options = {name: value for name in ("kind", "repair") if (value := getattr(request, name, None))}
     if isinstance(request, AuditNow) and request.scope != "full":
         options["scope"] = request.scope
@@ -137,7 +141,8 @@ async def hold_run_lease(app: App, what: runs.RunType, request: AuditNow | Migra
     await app.database.write(
         partial(runs.mark_others_lost, what=what, but=request.run, at=app.context.clock.now())
     )
-    stop, delivers = asyncio.Event(), what == "migration" and not app.engine.running
+    stop = asyncio.Event()
+    delivers = what == "migration" and not app.engine.running
     renewal = asyncio.create_task(leaders.run_until(stop, delivers=delivers))
     try:
         yield

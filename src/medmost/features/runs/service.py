@@ -31,7 +31,8 @@ MAX_LISTED_RUNS = 500
 
 async def list_runs(app: App, request: ListRuns) -> list[Run]:
     """Return the newest runs of one type. If `request.before` is set, return only runs with a lower ID."""
-    what, limit = _parse_run_type(request.what), max(0, min(request.limit, MAX_LISTED_RUNS))
+    what = _parse_run_type(request.what)
+    limit = max(0, min(request.limit, MAX_LISTED_RUNS))
     newest = await app.database.read(
         lambda tx: runs.newest(tx, what, before=request.before or None, limit=limit)
     )
@@ -76,7 +77,9 @@ async def sign_run(app: App, request: SignRun) -> SignedRun:
         Fatal: MM-RUN-NONE if the run does not exist, or MM-RUN-SIGN if it has not completed or is already
             signed.
     """
-    what, id_, by = _parse_run_type(request.what), request.id, request.by.strip() or request.actor
+    what = _parse_run_type(request.what)
+    id_ = request.id
+    by = request.by.strip() or request.actor
 
     def write(tx: Transaction) -> str:
         run = runs.by_id(tx, id_)
@@ -90,7 +93,8 @@ async def sign_run(app: App, request: SignRun) -> SignedRun:
             )
             raise Fatal("MM-RUN-SIGN", message)
         signed_content = orjson.dumps([run.summary, runs.report(tx, id_)], option=orjson.OPT_SORT_KEYS)
-        digest, now = hashlib.sha256(signed_content).hexdigest(), app.context.clock.now()
+        digest = hashlib.sha256(signed_content).hexdigest()
+        now = app.context.clock.now()
         runs.sign(tx, id_, by, now)
         entry = {"act": f"{what}.sign", "run": id_, "actor": request.actor, "by": by, "report": digest}
         journal.append(tx, app.context.writer, now, entry, [])

@@ -112,7 +112,8 @@ def _describe_change(
     values: bool,
 ) -> HeldChange:
     """Describe the write that would currently be sent for a held delivery."""
-    pair, side = row.pair, Side(held.side)
+    pair = row.pair
+    side = Side(held.side)
     planned = plan_pair(work, row).merged.writes.get(side)
     return HeldChange(
         id=f"{pair.id}.{held.side}",
@@ -130,7 +131,8 @@ def _describe_change(
 def _held_fields(app: App, row: PairRow, side: Side, planned: PlannedWrite | None) -> list[HeldField]:
     if planned is None or planned.op != "put":
         return []
-    kind, current_values = row.pair.kind, row.pair.side(side).current or {}
+    kind = row.pair.kind
+    current_values = row.pair.side(side).current or {}
     code_labels = coded_value_labels(app, kind)
     return [
         HeldField(

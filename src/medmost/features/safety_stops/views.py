@@ -53,7 +53,8 @@ async def _render_safety_stop(
     request: WebRequest, ports: ConsolePorts, id_: int, error: MedmostError | None = None
 ) -> Response[str]:
     """Render a safety stop with the changes that it holds and the affected patients."""
-    show_values, lang = current_user(request).may(Right.VALUES), page_language(request)
+    show_values = current_user(request).may(Right.VALUES)
+    lang = page_language(request)
     only = request.query_params.get("state", "")
     query: dict[str, Any] = list_query(request) | {"state": only if only in CHANGE_FILTERS else "all"}
     details = await ports.run(
@@ -100,7 +101,8 @@ async def safety_stop(request: WebRequest, ports: Ports, id_: Id) -> Response[st
 async def release(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Release all held changes, the selected changes or one kind. Deletions need a second user."""
     form = await request.form()
-    scope, reason = str(form.get("scope", "all")), str(form.get("reason", "")).strip()
+    scope = str(form.get("scope", "all"))
+    reason = str(form.get("reason", "")).strip()
     operation = ReleaseSafetyStops([id_], reason=reason)
     if scope == "marked":
         operation.only = [str(change) for change in form.getall("id", [])]

@@ -32,7 +32,8 @@ from medmost.translation import gettext as _
 
 async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
     """Return the next poll time of each kind, the current limits and the maintenance windows."""
-    now, engine = app.context.clock.now(), app.engine
+    now = app.context.clock.now()
+    engine = app.engine
     await app.live_settings.check()
     finish_times, overrides, last_webhooks, paused = await app.database.read(
         lambda tx: (
@@ -44,7 +45,8 @@ async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
     )
 
     def poll_times(side: Side, kind: str) -> Reading:
-        finished_at, next_at = finish_times.get((side.value, kind)), engine.next_poll.get((side, kind))
+        finished_at = finish_times.get((side.value, kind))
+        next_at = engine.next_poll.get((side, kind))
         return Reading(
             None if finished_at is None else max(0.0, now - finished_at),
             None if next_at is None else max(0.0, next_at - now),
@@ -96,7 +98,8 @@ async def set_limits(app: App, request: SetLimits) -> PlaceLimits:
     Raises:
         Fatal: MM-LIMIT-VALUE if a value is out of range or the section does not exist.
     """
-    section, reason = request.place, mask_user_text(request.reason[:500])
+    section = request.place
+    reason = mask_user_text(request.reason[:500])
     values = msgspec.to_builtins(limits.validate_limits(app.config, section, request.values))
     change = Override(values=values, by=request.actor, at=app.context.clock.now(), why=reason)
 

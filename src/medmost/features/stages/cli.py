@@ -70,7 +70,8 @@ def print_stage_change(result: dict[str, str]) -> None:
     kind, current = next(iter(result.items()))
     out.print(f"{display_name(kind)}: {stage(current)} ({current})")
     if proposed := result.get("proposed"):
-        target, command = f"{stage(proposed)} ({proposed})", result["next"]
+        target = f"{stage(proposed)} ({proposed})"
+        command = result["next"]
         print_localized(
             _("Proposed stage: {target}. Another user must run: {command}").format(
                 target=target, command=command
@@ -107,7 +108,8 @@ def print_gates(gates: list[Gate]) -> None:
 
 def _print_documents(planned: PlannedCounts) -> None:
     """Print how many planned documents are complete, and which data the others are missing."""
-    complete, incomplete = planned.whole, planned.lacking
+    complete = planned.whole
+    incomplete = planned.lacking
     print_localized(
         _("  Documents: {complete} ready, {incomplete} have missing data").format(
             complete=complete, incomplete=incomplete
@@ -119,7 +121,8 @@ def _print_documents(planned: PlannedCounts) -> None:
 
 def _print_forecast(gate: Gate) -> None:
     """Print the next command or the estimated time until the gate opens, and warn of changed settings."""
-    kind, next_stage = gate.kind, gate.next
+    kind = gate.kind
+    next_stage = gate.next
     if gate.open and next_stage:
         print_localized(
             _("  Next: medmost stage set {kind} {next_stage}").format(kind=kind, next_stage=next_stage)

@@ -74,7 +74,8 @@ def start_round(
     tx: Transaction, context: Context, gate: GateSettings, kind: str, actor: str, *, reached: int = 0
 ) -> Trial:
     """Start a new trial round with the current thresholds, and record their hash in the journal first."""
-    previous, now = trials.all_trials(tx).get(kind), context.clock.now()
+    previous = trials.all_trials(tx).get(kind)
+    now = context.clock.now()
     thresholds = msgspec.to_builtins(profile_of(gate, context.declared_kind(kind)))
     profile = orjson.dumps(thresholds, option=orjson.OPT_SORT_KEYS)
     trial = Trial(
@@ -103,7 +104,9 @@ def start_round(
 # ---------------------------------------------------------------- current values
 def collect_statistics(tx: Transaction, context: Context, trial: Trial, stage: Stage) -> TrialStatistics:
     """Collect the current statistics that the gate evaluates."""
-    kind, now, statistics = trial.kind, context.clock.now(), TrialStatistics()
+    kind = trial.kind
+    now = context.clock.now()
+    statistics = TrialStatistics()
     profile = recorded_profile(trial)
     for row in comparisons.sum_counters(tx, [kind], ("operation",), round_=trial.round):
         _add_counts(statistics.whole, row)
@@ -147,7 +150,8 @@ def evaluate(tx: Transaction, context: Context, gate: GateSettings, kind: str) -
     )
     if trial is None:
         return result
-    statistics, profile = collect_statistics(tx, context, trial, stage), recorded_profile(trial)
+    statistics = collect_statistics(tx, context, trial, stage)
+    profile = recorded_profile(trial)
     conditions = criteria.gate(statistics, profile)
     per_day = statistics.whole.of / max(statistics.days, 1 / 1440)
     result.open = criteria.is_gate_open(conditions)

@@ -36,7 +36,8 @@ class TrialMonitor:
     """The trial monitor. It runs in the process that has the `schedule` role."""
 
     def __init__(self, engine: Engine, gate: GateSettings) -> None:
-        self.engine, self.gate = engine, gate
+        self.engine = engine
+        self.gate = gate
         self._last_poll_requests: dict[tuple[Side, str], float] = {}
 
     async def step(self) -> None:
@@ -50,7 +51,8 @@ class TrialMonitor:
         Return the (side, kind) combinations that must be polled before the remaining overdue comparisons can
         be closed.
         """
-        context, database = self.engine.context, self.engine.database
+        context = self.engine.context
+        database = self.engine.database
         if not await database.read(trials.all_trials):
             return set()
         unread: set[tuple[Side, str]] = set()
@@ -81,7 +83,8 @@ def writes_due_for_sampling(
 ) -> dict[str, list[tuple[int, Side]]]:
     """Return the writes (pair ID, side) planned since the last sample, for each kind that is due for one."""
     writes_by_kind: dict[str, list[tuple[int, Side]]] = {}
-    stages, now = kind_stages.stages(tx), context.clock.now()
+    stages = kind_stages.stages(tx)
+    now = context.clock.now()
     for kind, trial in trials.all_trials(tx).items():
         stage = stages[kind].stage
         interval_elapsed = trial.sampled_at is None or now - trial.sampled_at >= gate.sample_every
@@ -124,12 +127,14 @@ def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRo
 
     Return False if the write is no longer planned.
     """
-    kind, state = context.kind(trial.kind), row.pair.side(side)
+    kind = context.kind(trial.kind)
+    state = row.pair.side(side)
     planned = plan_pair(WorkingSet(tx, context), row).merged.writes.get(side)
     if planned is None:
         return False
     now = context.clock.now()
-    observed_at, source = row.observed_at.get(side.other.value), row.pair.side(side.other)
+    observed_at = row.observed_at.get(side.other.value)
+    source = row.pair.side(side.other)
     comparison = EntryComparison(
         kind=kind.name,
         round=trial.round,

@@ -25,7 +25,10 @@ async def set_pause(app: App, request: SetPause) -> dict[str, list[str]]:
     Raises:
         Fatal: MM-PAUSE-END if the duration is out of range, or MM-CLI-KIND if the kind is unknown.
     """
-    target, paused, minutes, now = request.kind, request.paused, request.minutes, app.context.clock.now()
+    target = request.kind
+    paused = request.paused
+    minutes = request.minutes
+    now = app.context.clock.now()
     systems = [target] if target in tuple(Side) else [] if target or paused else list(Side)
     kinds = [] if target in tuple(Side) else resolve_kinds(app, target)
     reason = mask_user_text(request.reason.strip()[:MAX_REASON_LENGTH])

@@ -21,7 +21,8 @@ async def show_stages(app: App, request: ShowStages) -> dict[str, KindState]:
     """Return the stage, safety stop, pause and pending proposal of each kind."""
 
     def query(tx: Transaction) -> dict[str, KindState]:
-        proposals, pauses = trials.proposals(tx), pause_store.active(tx)
+        proposals = trials.proposals(tx)
+        pauses = pause_store.active(tx)
         return {
             kind: KindState(
                 stage=stage,
@@ -45,7 +46,8 @@ async def set_stage(app: App, request: SetStage) -> dict[str, str]:
     A change that does not increase the share of writes takes effect immediately. Raise the same errors as
     `transitions.request_change`.
     """
-    (kind,), settings = resolve_kinds(app, request.kind), app.config.gate
+    (kind,) = resolve_kinds(app, request.kind)
+    settings = app.config.gate
     return await _apply_change(
         app,
         lambda tx: transitions.request_change(
@@ -62,7 +64,8 @@ async def set_stage(app: App, request: SetStage) -> dict[str, str]:
 
 async def approve_stage(app: App, request: ApproveStage) -> dict[str, str]:
     """Approve the stage that another user proposed. Raise the same errors as `transitions.approve`."""
-    (kind,), settings = resolve_kinds(app, request.kind), app.config.gate
+    (kind,) = resolve_kinds(app, request.kind)
+    settings = app.config.gate
     return await _apply_change(
         app, lambda tx: transitions.approve(tx, app.context, settings, kind, request.actor)
     )

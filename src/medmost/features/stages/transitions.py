@@ -52,7 +52,8 @@ def request_change(
         Fatal: MM-STAGE if the stage is invalid, or MM-GATE-SHUT or MM-GATE-STEP if the gate does not allow
             the change.
     """
-    current, stage = _current_stage(tx, kind), stage_named(stage_name, kind)
+    current = _current_stage(tx, kind)
+    stage = stage_named(stage_name, kind)
     if stage.share <= current.share:
         _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes)
         return {kind: stage}
@@ -92,7 +93,8 @@ def approve(tx: Transaction, context: Context, gate: GateSettings, kind: str, ac
 
 def allowed_stages(tx: Transaction, context: Context, gate: GateSettings, kind: str) -> list[str]:
     """Return the stages that `request_change` would currently accept, most restrictive first."""
-    current_share, allowed = _current_stage(tx, kind).share, list[str]()
+    current_share = _current_stage(tx, kind).share
+    allowed = list[str]()
     for stage in stages_of(kind):
         try:
             if stage.share > current_share:
@@ -156,7 +158,8 @@ def _change_stage(
     threshold are released, because the user who sets a stage is assumed to have reviewed them. If `deletes`
     is False and the kind has held deletions, the safety stops stay active.
     """
-    now, previous = context.clock.now(), _current_stage(tx, kind)
+    now = context.clock.now()
+    previous = _current_stage(tx, kind)
     trial = trials.all_trials(tx).get(kind)
     if stage == trial_of(kind):
         trial = stage_gate.start_round(tx, context, gate, kind, actor)
@@ -184,7 +187,8 @@ def _change_stage(
 # ---------------------------------------------------------------- automatic transitions
 def kinds_to_roll_back(tx: Transaction, context: Context, gate: GateSettings) -> dict[str, str]:
     """Return the kinds that must stop writing, each with the criterion that requires the rollback."""
-    stages, reasons = kind_stages.stages(tx), {}
+    stages = kind_stages.stages(tx)
+    reasons = {}
     cutoff = context.clock.now() - gate.patience
     for kind, trial in trials.all_trials(tx).items():
         if kind not in context.mappings or not stages[kind].stage.share:
@@ -202,7 +206,8 @@ def roll_back(tx: Transaction, context: Context, gate: GateSettings) -> dict[str
     """Roll the failing kinds back to their trial stage and start new rounds. Return the reasons by kind."""
     reasons = kinds_to_roll_back(tx, context, gate)
     for kind, reason in reasons.items():
-        now, stage = context.clock.now(), _current_stage(tx, kind)
+        now = context.clock.now()
+        stage = _current_stage(tx, kind)
         kind_stages.set_stage(tx, kind, trial_of(kind))
         trials.withdraw(tx, kind)
         events.add_event(tx, now, "brake", system="", kind=kind, code=ROLLBACK_CODE)
@@ -218,10 +223,12 @@ def start_needed_rounds(tx: Transaction, context: Context, gate: GateSettings) -
     A kind gets a new round if its mapping has changed, because results from the previous mapping no longer
     apply. A kind in its trial stage gets a first round if it has none.
     """
-    stages, started = kind_stages.stages(tx), []
+    stages = kind_stages.stages(tx)
+    started = []
     current_trials = trials.all_trials(tx)
     for kind, mapping in context.mappings.items():
-        stage, trial = stages[kind].stage, current_trials.get(kind)
+        stage = stages[kind].stage
+        trial = current_trials.get(kind)
         if not stage.compares and stage != Stage.FULL:
             continue
         if trial is None and stage == trial_of(kind):  # the settings selected this stage on first startup

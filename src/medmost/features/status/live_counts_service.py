@@ -47,7 +47,8 @@ LISTS: Final[dict[str, tuple[state_counts.CountedTable, tuple[str, ...]]]] = {
 
 async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
     """Return the number of conflicts, held records, pending proposals and other open items, by list."""
-    kinds, open_incidents = list(app.context.mappings), await app.notifier.open_incidents()
+    kinds = list(app.context.mappings)
+    open_incidents = await app.notifier.open_incidents()
 
     def query(tx: Transaction) -> dict[str, int]:
         tasks = snapshot.recent(tx, app.engine).tasks
@@ -150,7 +151,8 @@ def quantile(histogram: list[tuple[float, int]], share: float) -> float | None:
 
     `histogram` contains (seconds rounded up, count) tuples in ascending order of seconds.
     """
-    target, cumulative = share * sum(count for _, count in histogram), 0
+    target = share * sum(count for _, count in histogram)
+    cumulative = 0
     for upper_bound, count in histogram:
         cumulative += count
         if cumulative >= target:

@@ -40,10 +40,9 @@ EXCLUDED_STATES: Final = ("no_consent", "foreign", "withheld")
 DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")
 
 
-TOKEN_WARNING_SECONDS, CERTIFICATE_WARNING_DAYS = (
-    60,
-    30,
-)  # warn if fewer seconds (token) or days (certificate) remain
+# warn if fewer seconds (token) or days (certificate) remain
+TOKEN_WARNING_SECONDS = 60
+CERTIFICATE_WARNING_DAYS = 30
 
 
 SLOW_DELIVERY_SECONDS: Final = 900
@@ -123,7 +122,8 @@ def build_overview(
     coverage: Coverage = _NOT_MEASURED,
 ) -> View:
     """Build the overview from a status, the items that need attention and the readiness failures."""
-    running, tasks = status.healthy and not reasons, status.tasks
+    running = status.healthy and not reasons
+    tasks = status.tasks
     current_concerns = concerns(status, attention, lang, titles)
     health = _overall_health(status, running, bool(current_concerns or tasks.open))
     waiting = Label("Tasks waiting for a reply: {tasks}. Citizens affected: {citizens}.")
@@ -175,7 +175,8 @@ def _queue_figures(status: Status, lang: Lang) -> list[Figure]:
     """Return the share of records in sync, the backlog and its age."""
     in_sync = sum(kind.level for kind in status.kinds.values())
     exchanged = sum(map(_exchanged, status.kinds.values()))
-    waiting, dead = sum(structs.astuple(status.deliveries)), status.deliveries.dead
+    waiting = sum(structs.astuple(status.deliveries))
+    dead = status.deliveries.dead
     oldest = status.oldest_delivery_seconds if waiting else None
     return [
         Figure(
@@ -313,7 +314,8 @@ def _maintenance_and_retry_facts(status: SystemStatus, lang: Lang) -> list[tuple
 
 
 def _kind_view(name: str, status: KindStatus, lang: Lang, titles: Titles) -> KindView:
-    pairs, in_sync = status.pairs, status.level
+    pairs = status.pairs
+    in_sync = status.level
     exchanged = _exchanged(status)
     held = [
         (state, PROBLEM_LABELS[lang][state], getattr(status, state))

@@ -13,7 +13,8 @@ from medmost.store.history.incidents import StoredIncident
 from medmost.store.transaction import Transaction
 
 HOUR = 3600.0
-MAX_INCIDENTS, MAX_ACTIONS = 200, 10_000
+MAX_INCIDENTS = 200
+MAX_ACTIONS = 10_000
 IGNORED_ACTIONS = ("sign-in", "sign-in.refused", "sign-out")
 
 

@@ -63,9 +63,11 @@ Hours = Annotated[float, QueryParameter(gt=0, le=744)]
 async def overview(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> View:
     """Return the overview, restricted to the information that the user may see."""
     status = await ports.status()
-    attention, reasons = await maybe_await(ports.attention()), await maybe_await(ports.ready())
+    attention = await maybe_await(ports.attention())
+    reasons = await maybe_await(ports.ready())
     coverage = await maybe_await(ports.coverage())
-    items, now = filter_for_user(attention, me), datetime.now(UTC)
+    items = filter_for_user(attention, me)
+    now = datetime.now(UTC)
     return build_overview(status, items, reasons, now, lang, titles=ports.titles, coverage=coverage)
 
 
@@ -114,7 +116,8 @@ async def events(request: WebRequest, ports: Ports) -> ServerSentEvent:
 
     The stream continues after the session expires, so that it can be used on a wall display.
     """
-    lang, token = page_language(request), request.cookies.get(ports.auth.cookie, "")
+    lang = page_language(request)
+    token = request.cookies.get(ports.auth.cookie, "")
 
     async def stream() -> AsyncIterator[ServerSentEventMessage]:
         while True:
@@ -138,7 +141,8 @@ async def events(request: WebRequest, ports: Ports) -> ServerSentEvent:
 @get("/events/{of:str}", include_in_schema=False, opt=AUTO_REFRESH)
 async def changes(request: WebRequest, ports: Ports, of: FromPath[str]) -> ServerSentEvent:
     """Stream a fingerprint of the page's data. The browser reloads the page when the fingerprint changes."""
-    token, pair = request.cookies.get(ports.auth.cookie, ""), request.query_params.get("pair", "")
+    token = request.cookies.get(ports.auth.cookie, "")
+    pair = request.query_params.get("pair", "")
 
     async def stream() -> AsyncIterator[ServerSentEventMessage]:
         while await ports.auth.authenticate(token, person=False) is not None:

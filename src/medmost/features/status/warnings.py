@@ -99,7 +99,8 @@ def filter_for_user(attention: Iterable[Attention], me: SignedInUser | None) -> 
 
 def concerns(status: Status, attention: Iterable[Attention], lang: Lang, titles: Titles) -> list[Concern]:
     """Group the items by cause. Approvals come first, then the most severe."""
-    all_items, groups = list(attention), dict[tuple[str, str, str], list[Attention]]()
+    all_items = list(attention)
+    groups = dict[tuple[str, str, str], list[Attention]]()
     paused = {
         (item.get("system", ""), item.get("kind", "")) for item in all_items if item.get("what") == "paused"
     }
@@ -148,7 +149,8 @@ def _items_from_status(status: Status) -> list[Attention]:
 def _build_concern(
     what: str, code: str, note: str, *, items: Sequence[Attention], lang: Lang, titles: Titles
 ) -> Concern:
-    page, severity = PAGES.get(what, ""), SEVERITY[what]
+    page = PAGES.get(what, "")
+    severity = SEVERITY[what]
     counts: dict[tuple[str, str], int] = {}
     for part in (_build_part(item, page, lang, titles) for item in items):
         counts[part.name, part.page] = counts.get((part.name, part.page), 0) + part.count

@@ -133,7 +133,8 @@ async def of_task(
     request: WebRequest, ports: ConsolePorts, details: TaskDetails, filters: Context
 ) -> Context:
     """Return one page of a task's records."""
-    task, show_values = details.task, current_user(request).may(Right.VALUES)
+    task = details.task
+    show_values = current_user(request).may(Right.VALUES)
     if task.cause in ("conflict", "dead"):
         return await of_filter(request, ports, RECORD_LISTS[task.cause], filters) | {"fields": None}
     reported = {item.pair for item in details.items if item.cause in REPORT_CAUSES and show_values}

@@ -101,7 +101,8 @@ def current(tx: Transaction, kinds: Collection[str] | None, now: float) -> list[
 
 
 def _party(problem: Problem, is_widespread: bool) -> Party:
-    side, reason = problem.detail.partition(" ")[0], problem.detail.rpartition(" ")[2]
+    side = problem.detail.partition(" ")[0]
+    reason = problem.detail.rpartition(" ")[2]
     if is_group_visit(problem.detail):
         return Party.OPERATOR
     if problem.cause in ("invalid", "refused") and (is_widespread or reason in _MAPPING_ERRORS):
@@ -143,7 +144,8 @@ def letter_side(problem: Problem) -> Side | None:
 
 def summarize(task: TaskGroups) -> Task:
     """Return the figures of a task that need no further query."""
-    groups, first = list(task.groups), task.problems[0]
+    groups = list(task.groups)
+    first = task.problems[0]
     open_groups = [group for group in groups if group.waiting < group.size]
     exposed = sum(group.exposed for group in groups)
     severities = {CAUSES[group.problem.cause].severity for group in open_groups or groups}

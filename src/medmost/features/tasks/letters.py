@@ -81,7 +81,8 @@ def ref_groups(tx: Transaction, app: App, items: list[ItemRefs], lang: Lang | No
     remarked = pairs.by_ids(
         tx, cipher, {item.pair for item in items if lang and item.problem.cause in _WITH_REMARKS}
     )
-    groups, examples = dict[tuple[Problem, Side, str, str], RefGroup](), list[tuple[int, RefGroup]]()
+    groups = dict[tuple[Problem, Side, str, str], RefGroup]()
+    examples = list[tuple[int, RefGroup]]()
     for item in items:
         side = letter_side(item.problem) or Side.EMIAS
         side = side if item.refs[side] else side.other

@@ -79,7 +79,8 @@ async def show_task(app: App, request: ShowTask) -> TaskDetails:
         # A record can have several items, and a page must end between records.
         items = store.items(tx, task.selection, after=request.after or 0, limit=4 * (request.limit + 1))
         ids = list(dict.fromkeys(item.pair for item in items))
-        page, recipients = ids[: request.limit], letters.recipients(tx, task)
+        page = ids[: request.limit]
+        recipients = letters.recipients(tx, task)
         names = clinic_names(tx, app, [recipient.id for recipient in recipients])
         for recipient in recipients:
             recipient.name = {lang: titles.recipient_name(recipient.id, names, lang) for lang in _LANGUAGES}
@@ -100,7 +101,8 @@ async def show_task(app: App, request: ShowTask) -> TaskDetails:
 
 
 def _suspended_links(tx: Transaction, app: App, policies: list[int]) -> dict[int, SuspendedLink]:
-    found, still_held = {}, causes.of_pairs(tx, policies)
+    found = {}
+    still_held = causes.of_pairs(tx, policies)
     for id_ in store.suspended_links(tx, policies):
         link = links.by_id(tx, app.context.cipher, id_)
         if link is None or link.suspension is None or link.policy_pair is None:
@@ -114,7 +116,8 @@ def _suspended_links(tx: Transaction, app: App, policies: list[int]) -> dict[int
         history = [] if link.policy_pair in still_held else journal.pair_history(tx, link.policy_pair)
         for entry in map(orjson.loads, history):
             if entry.get("accepted") and entry["at"] >= (link.suspended_at or 0) - 1:
-                line.accepted_by, line.accepted_at = entry["actor"], entry["at"]
+                line.accepted_by = entry["actor"]
+                line.accepted_at = entry["at"]
     return found
 
 
@@ -164,7 +167,8 @@ async def update_task(app: App, request: UpdateTask) -> Task:
     Raises:
         Fatal: MM-TASK-INPUT if the owner, date or note is invalid.
     """
-    until, note = _end_of_wait(app, request.waiting_until or ""), request.note.strip()
+    until = _end_of_wait(app, request.waiting_until or "")
+    note = request.note.strip()
     if len(note) > MAX_NOTE_LENGTH:
         raise Fatal(
             "MM-TASK-INPUT", _("the note is longer than {limit} characters").format(limit=MAX_NOTE_LENGTH)
@@ -194,7 +198,8 @@ async def update_task(app: App, request: UpdateTask) -> Task:
 
 
 def _end_of_wait(app: App, day: str) -> float | None:
-    now, until = app.context.clock.now(), start_of_day(day)
+    now = app.context.clock.now()
+    until = start_of_day(day)
     if day and not (until and now < until <= now + MAX_WAIT_SECONDS):
         raise Fatal("MM-TASK-INPUT", _("enter a future date within a year, as YYYY-MM-DD"))
     return until
@@ -211,7 +216,8 @@ async def accept_records(app: App, request: AcceptRecords) -> int:
     problems = [Problem("foreign", kind, "") for kind in app.context.mappings]
 
     def write(tx: Transaction) -> int:
-        selection, ids = Selection(problems, app.context.clock.now()), set(request.pairs)
+        selection = Selection(problems, app.context.clock.now())
+        ids = set(request.pairs)
         count = store.start_wait(
             tx, selection, store.ACCEPTED, author=request.actor, reason=reason, pairs=ids
         )
@@ -266,7 +272,8 @@ def _no_such_task() -> Fatal:
 
 def _describe(tx: Transaction, app: App, tasks: Iterable[TaskGroups]) -> list[Task]:
     """Add the citizens and the titles, at one statement for each task."""
-    listed, personal = list(tasks), personal_kinds(app.context)
+    listed = list(tasks)
+    personal = personal_kinds(app.context)
     names = clinic_names(tx, app, {task.clinic for task in listed if task.clinic})
     described = [grouping.with_citizens(tx, task, personal) for task in listed]
     for task, summary in zip(listed, described, strict=True):

@@ -109,7 +109,8 @@ class Selection(NamedTuple):
         by_table: dict[str, list[Problem]] = {}
         for problem in sorted(self.problems):
             by_table.setdefault(_TABLES.get(problem.cause, "pair_cause"), []).append(problem)
-        parts, values = [], list[Any]()
+        parts = []
+        values = list[Any]()
         for table, problems in by_table.items():
             where = " OR ".join(["(item.cause = ? AND item.kind = ? AND item.detail = ?)"] * len(problems))
             part, leading = _items(table, self.now)

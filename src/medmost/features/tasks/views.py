@@ -83,7 +83,8 @@ async def task_list(request: WebRequest, ports: Ports) -> Response[str] | Redire
     """List the tasks. `next` instead opens the user's open task that follows the given one."""
     if "next" not in request.query_params:
         return await _list_page(request, ports)
-    user, tasks = current_user(request), await ports.run(ListTasks())
+    user = current_user(request)
+    tasks = await ports.run(ListTasks())
     ids = [task.id for task in tasks]
     start = ids.index(request.query_params["next"]) + 1 if request.query_params["next"] in ids else 0
     candidates = [
@@ -101,13 +102,12 @@ def _own(user: SignedInUser, tasks: list[Task]) -> list[Task]:
 async def _list_page(
     request: WebRequest, ports: ConsolePorts, error: MedmostError | None = None, **entered: str
 ) -> Response[str]:
-    filters, lang = _filters(request), page_language(request)
+    filters = _filters(request)
+    lang = page_language(request)
     filters.pop("task", None)
-    cause, kind, listed = (
-        filters.get("cause"),
-        filters.get("kind"),
-        RECORD_LISTS.get(filters.get("cause", "")),
-    )
+    cause = filters.get("cause")
+    kind = filters.get("kind")
+    listed = RECORD_LISTS.get(filters.get("cause", ""))
     live = await _live_updates(ports, listed.name if listed else "")
     query: dict[str, Any] = {name: filters[name] for name in ("clinic", "whose") if name in filters}
     tasks = await ports.run(ListTasks(**to_operation_fields(request, query)))
@@ -158,7 +158,8 @@ async def _task_page(
     entered: Mapping[str, str] = EMPTY_MAPPING,
 ) -> Response[str]:
     filters = {name: value for name, value in _filters(request).items() if name in ("clinic", "after")}
-    show_values, undo_offer = current_user(request).may(Right.VALUES), await last_decision(request, ports)
+    show_values = current_user(request).may(Right.VALUES)
+    undo_offer = await last_decision(request, ports)
     try:
         task = (await ports.run(ShowTask(id_, filters.get("clinic"), limit=0))).task
     except Fatal as missing:
@@ -220,7 +221,8 @@ async def _page_with_error(
 @post("/tasks/{task:str}", include_in_schema=False, opt=WORK, status_code=200)
 async def update(request: WebRequest, ports: Ports, task: FromPath[str]) -> Response[str] | Redirect:
     """Save the fields that the user has changed, so that a note does not undo a colleague's edit."""
-    form, clinic = await request.form(), _filters(request).get("clinic")
+    form = await request.form()
+    clinic = _filters(request).get("clinic")
     entered = {name: str(form.get(name, "")).strip() for name in ("owner", "waiting_until", "note")}
     owner, until = (
         None if entered[name] == form.get(f"previous_{name}", "") else entered[name]
@@ -238,7 +240,8 @@ async def update(request: WebRequest, ports: Ports, task: FromPath[str]) -> Resp
 @post("/tasks/{task:str}/letter", include_in_schema=False, opt=WORK, status_code=200)
 async def write_letter(request: WebRequest, ports: Ports, task: FromPath[str]) -> Response[str] | Redirect:
     form = await request.form()
-    recipient, until = str(form.get("recipient", "")), str(form.get("until", ""))
+    recipient = str(form.get("recipient", ""))
+    until = str(form.get("until", ""))
     try:
         saved = await ports.run(WriteLetter(task, recipient, until))
     except Fatal as error:
@@ -251,7 +254,8 @@ async def write_letter(request: WebRequest, ports: Ports, task: FromPath[str]) -
 async def accept(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Accept the selected records that are not in the source system."""
     form = await request.form()
-    texts, reason = [str(id_) for id_ in form.getall("id", [])], str(form.get("reason", ""))
+    texts = [str(id_) for id_ in form.getall("id", [])]
+    reason = str(form.get("reason", ""))
     ids = [int(text) for text in texts if text.isascii() and text.isdigit() and len(text) < MAX_DIGITS]
     try:
         await ports.run(AcceptRecords(ids, reason))
@@ -270,7 +274,8 @@ async def reopen(ports: Ports, pair: Id) -> Redirect:
 async def decide_report(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Record a decision. A missing choice confirms the report, which never releases a record."""
     form = await request.form()
-    confirmed, reply = form.get("decision") != "reject", str(form.get("reply", ""))
+    confirmed = form.get("decision") != "reject"
+    reply = str(form.get("reply", ""))
     try:
         await ports.run(DecideReport(id_, confirmed, reply))
     except (Fatal, Refused) as error:
@@ -291,7 +296,8 @@ async def report_list(request: WebRequest) -> Redirect:
 
 def _redirect_to_filter(request: WebRequest) -> Redirect:
     """Redirect the URL of a list, such as `/waiting?state=gap`, to the filter with the same records."""
-    name, query = request.url.path.strip("/"), dict(request.query_params)
+    name = request.url.path.strip("/")
+    query = dict(request.query_params)
     causes = {listed.state: cause for cause, listed in RECORD_LISTS.items() if listed.name == name}
     cause = causes.get(query.pop("state", None)) or causes.get(None) or causes["open"]
     return Redirect("/tasks?" + urlencode(query | {"cause": cause}), status_code=302)

@@ -75,12 +75,16 @@ async def sign_in(request: WebRequest, ports: Ports) -> Response[str] | Redirect
     form = await request.form()
     name = str(form.get("name", "")).strip().lower()
     next_url = safe_redirect_target(str(form.get("next", "/")))
-    error_message, status = _WRONG_CREDENTIALS.text(page_language(request)), 401
+    error_message = _WRONG_CREDENTIALS.text(page_language(request))
+    status = 401
     try:
-        password, second_factor_code = str(form.get("password", "")), str(form.get("code", ""))
+        password = str(form.get("password", ""))
+        second_factor_code = str(form.get("code", ""))
         token = await ports.auth.sign_in(name, password, client_address(request), second_factor_code)
     except Fatal as error:
-        token, error_message, status = None, error.en if page_language(request) == "en" else error.ru, 429
+        token = None
+        error_message = error.en if page_language(request) == "en" else error.ru
+        status = 429
     if token is None:
         return _render_form(
             request, ports, next_url, name=name, error_message=error_message, status_code=status
@@ -140,10 +144,12 @@ async def reauthenticate_page(request: WebRequest, ports: Ports) -> Response[str
 @post("/sign-in/again", include_in_schema=False, opt=OWN, status_code=200)
 async def reauthenticate(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Reauthenticate before a sensitive action, so that an unattended session is not sufficient."""
-    form, user = await request.form(), optional_user(request)
+    form = await request.form()
+    user = optional_user(request)
     next_url = safe_redirect_target(str(form.get("next", "/")))
     assert user is not None, "the guard rejects anonymous requests"
-    password, second_factor_code = str(form.get("password", "")), str(form.get("code", ""))
+    password = str(form.get("password", ""))
+    second_factor_code = str(form.get("code", ""))
     if await ports.auth.reauthenticate(user, password, client_address(request), second_factor_code):
         return Redirect(next_url, status_code=303)
     return render_screen(
@@ -163,7 +169,8 @@ async def openid(request: WebRequest, ports: Ports) -> Redirect:
 
     A cross-site request cannot start a sign-in.
     """
-    provider, user = _provider(ports), await _current_user(request, ports)
+    provider = _provider(ports)
+    user = await _current_user(request, ports)
     next_url = safe_redirect_target(request.query_params.get("next", "/"))
     if not same_origin(request):
         return Redirect(f"/sign-in?{urlencode({'next': next_url})}", status_code=303)
@@ -174,7 +181,8 @@ async def openid(request: WebRequest, ports: Ports) -> Redirect:
 @get("/sign-in/openid/return", include_in_schema=False, opt=OPEN)
 async def openid_return(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Handle the provider's callback. Sign the user in, or display the reason for the rejection."""
-    provider, query = _provider(ports), request.query_params
+    provider = _provider(ports)
+    query = request.query_params
     expired_cookie = _openid_cookie(ports, "")
     try:
         attempt = provider.read_attempt(
@@ -215,7 +223,8 @@ async def _current_user(request: WebRequest, ports: ConsolePorts) -> SignedInUse
 
 def _openid_cookie(ports: ConsolePorts, value: str) -> Cookie:
     """Return the OpenID state cookie. It uses `lax` so that it is sent with the provider's redirect."""
-    name, secure = f"__Host-{OPENID}" if ports.auth.secure else OPENID, ports.auth.secure
+    name = f"__Host-{OPENID}" if ports.auth.secure else OPENID
+    secure = ports.auth.secure
     return Cookie(
         name,
         value=value,

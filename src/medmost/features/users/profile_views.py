@@ -29,7 +29,8 @@ async def _render_page(
     recovery_codes: list[str] | None = None,
 ) -> Response[str]:
     """Render the profile page. `recovery_codes` are displayed only once."""
-    user, secret = current_user(request), second_factor.new_secret()
+    user = current_user(request)
+    secret = second_factor.new_secret()
     factor = await ports.auth.get_second_factor(user)
     return render_screen(
         request,
@@ -62,8 +63,10 @@ async def password(request: WebRequest, ports: Ports) -> Response[str] | Redirec
 
     This browser gets a new session, and all other sessions end.
     """
-    user, form = _require_local_user(request), await request.form()
-    current_password, code = str(form.get("password", "")), str(form.get("code", ""))
+    user = _require_local_user(request)
+    form = await request.form()
+    current_password = str(form.get("password", ""))
+    code = str(form.get("code", ""))
     try:
         if not await ports.auth.reauthenticate(user, current_password, client_address(request), code):
             raise Fatal("MM-WEB-PASSWORD", _("the current password or code is incorrect"))
@@ -76,7 +79,8 @@ async def password(request: WebRequest, ports: Ports) -> Response[str] | Redirec
 @post("/own/code", include_in_schema=False, opt=OWN | {"sensitive": True}, status_code=200)
 async def code(request: WebRequest, ports: Ports) -> Response[str]:
     """Enable authenticator app codes for the account, after verifying a code from the app."""
-    user, form = _require_local_user(request), await request.form()
+    user = _require_local_user(request)
+    form = await request.form()
     try:
         recovery_codes = await ports.auth.enable_totp(
             user, str(form.get("secret", "")), str(form.get("code", ""))
@@ -98,7 +102,8 @@ async def passkey_options(request: WebRequest, ports: Ports) -> dict[str, Any]:
 @post("/own/passkey", include_in_schema=False, opt=OWN | {"sensitive": True}, status_code=200)
 async def passkey(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Register the passkey that the browser created."""
-    user, form = _require_local_user(request), await request.form()
+    user = _require_local_user(request)
+    form = await request.form()
     name = str(form.get("name", "")).strip()[:MAX_PASSKEY_NAME_LENGTH] or "passkey"
     try:
         recovery_codes = await ports.auth.add_passkey(user, str(form.get("answer", "")), name)
@@ -111,7 +116,8 @@ async def passkey(request: WebRequest, ports: Ports) -> Response[str] | Redirect
 
 @post("/own/passkey/remove", include_in_schema=False, opt=OWN | {"sensitive": True}, status_code=303)
 async def remove_passkey(request: WebRequest, ports: Ports) -> Redirect:
-    user, form = _require_local_user(request), await request.form()
+    user = _require_local_user(request)
+    form = await request.form()
     index = str(form.get("place", ""))
     if not (index.isascii() and index.isdigit()):
         raise ClientException

@@ -29,7 +29,8 @@ NAME = re.compile(r"[a-z][a-z0-9._-]{1,31}")
 
 async def add_user(app: App, request: AddUser) -> dict[str, str]:
     """Create an account. Raise `Fatal` for a duplicate or invalid name, unknown role or weak password."""
-    name, role = request.name, _parse_role(request.role)
+    name = request.name
+    role = _parse_role(request.role)
     if not NAME.fullmatch(name):
         raise Fatal(
             "MM-USER-NAME",
@@ -91,7 +92,8 @@ async def reset_second_factor(app: App, request: ResetSecondFactor) -> dict[str,
 
 async def set_role(app: App, request: SetRole) -> dict[str, str]:
     """Change a user's role. Raise `Fatal` for an unknown role, an unknown user or an OpenID user."""
-    name, role = request.name, _parse_role(request.role)
+    name = request.name
+    role = _parse_role(request.role)
     snils = _encrypted_snils(app, name, role, request.snils)
 
     def write(tx: Transaction) -> None:
@@ -106,7 +108,8 @@ async def set_role(app: App, request: SetRole) -> dict[str, str]:
 
 async def disable_user(app: App, request: DisableUser) -> dict[str, str]:
     """Disable or enable an account. Raise `Fatal` (MM-USER-SELF) if users try to disable themselves."""
-    name, enable = request.name, request.enable
+    name = request.name
+    enable = request.enable
     if name == request.actor and not enable:
         raise Fatal("MM-USER-SELF", _("you cannot disable your own account"))
 

@@ -61,7 +61,8 @@ async def user_action(request: WebRequest, ports: Ports) -> Response[str] | Redi
     form = await request.form()
     names = ("name", "role", "password", "organization", "snils")
     entered: dict[str, Any] = {name: str(form.get(name, "")) for name in names}
-    action, name = str(form.get("act", "")), entered["name"]
+    action = str(form.get("act", ""))
+    name = entered["name"]
     operations: dict[str, Request[dict[str, str]]] = {
         "add": AddUser(**entered),
         "passwd": SetPassword(name, entered["password"]),

@@ -69,7 +69,8 @@ _OTHER_FORMAT = _(
 
 
 def _check_field(errors: RuleErrors, field: RowField, side: Side, where: str) -> Iterator[Fatal]:
-    lens, location = lens_of(field, side), field.location(side)
+    lens = lens_of(field, side)
+    location = field.location(side)
     if lens is None or location is None:
         return
     if field.codes:
@@ -243,7 +244,8 @@ def _check_sample(
                 read=[reading.fields],
                 where="$.fields",
             )
-            location, rows = field.location(side), reading.fields.get(field.name) or []
+            location = field.location(side)
+            rows = reading.fields.get(field.name) or []
             wire_rows: Any = (
                 paths.value_at(doc, tuple(location.at.split(".")))
                 if location is not None and field.rows
@@ -288,7 +290,8 @@ def _check_misplaced(
         if sample_path != keys and (
             letters or (sample_path[-1:] == keys[-1:] and not _is_mapped(rules, side, sample_path))
         ):
-            actual, declared = ".".join(sample_path), ".".join(keys)
+            actual = ".".join(sample_path)
+            declared = ".".join(keys)
             yield errors.error(
                 f"{where}[{index}].{side}",
                 field.name,
@@ -365,7 +368,8 @@ def _round_trip(
                 )
             continue
         keys = path_writer.keys_of(paths.parse(location.at) or ())
-        written, expected = path_writer.value_at(new, keys), path_writer.value_at(doc, keys)
+        written = path_writer.value_at(new, keys)
+        expected = path_writer.value_at(doc, keys)
         if field.rows or (expected is None and field.name in changed):
             continue
         if written != expected or written.__class__ is not expected.__class__:

@@ -106,7 +106,8 @@ def _check_key(errors: RuleErrors) -> Iterator[Fatal]:
     if not rule.key or len(set(rule.key)) < len(rule.key):
         yield errors.error("$.key", "", _("`key` must list at least one field, without duplicates"))
     for index, name in enumerate(rule.key):
-        field, where = errors.field(name), f"$.key[{index}]"
+        field = errors.field(name)
+        where = f"$.key[{index}]"
         if any(field.location(side) is None for side in BOTH):
             yield errors.error(where, name, _("a key field must exist in both systems"))
         elif field.rows:
@@ -166,7 +167,8 @@ def _check_rejections(errors: RuleErrors) -> Iterator[Fatal]:
             yield errors.error(f"$.on_refused.{code}.at", "", _("unknown system"), sides)
     for code, named in errors.rule.written_on_rejection().items():
         for name, value in named.items():
-            field, where = errors.field(name), f"$.on_refused.{code}.{name}"
+            field = errors.field(name)
+            where = f"$.on_refused.{code}.{name}"
             if name in errors.rule.key:
                 yield errors.error(where, name, _("`on_refused` cannot change a key field"))
             elif value is None:

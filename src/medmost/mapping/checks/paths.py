@@ -20,7 +20,8 @@ def check_paths(errors: RuleErrors, fields: Sequence[RowField], side: Side, wher
     """Validate all paths of one side, including those in list rows."""
     taken: dict[Keys, str] = {}
     for index, field in enumerate(fields):
-        location, at = field.location(side), f"{where}[{index}].{side}"
+        location = field.location(side)
+        at = f"{where}[{index}].{side}"
         if location is None:
             continue
         for text in _all_paths(location):
@@ -118,7 +119,8 @@ def _check_positions(
         for row in sorted(rows)[:-1]:
             if any(field.required or field.empty is not None for __, field in rows[row]):
                 continue
-            (index, field), later = rows[row][0], rows[max(rows)][0][1].name
+            (index, field) = rows[row][0]
+            later = rows[max(rows)][0][1].name
             yield errors.error(
                 f"{where}[{index}].{side}",
                 field.name,
@@ -157,7 +159,8 @@ def _constants(errors: RuleErrors, side: Side, taken: dict[Keys, str]) -> Iterat
     for index, constant in enumerate(errors.rule.constants):
         if constant.side is not side:
             continue
-        where, steps = f"$.constants[{index}]", paths.parse(constant.at)
+        where = f"$.constants[{index}]"
+        steps = paths.parse(constant.at)
         if steps is None or constant.at in errors.envelope[side]:
             yield errors.error(where, "", _('"{at}" is not a valid path').format(at=constant.at), _HINT)
             continue

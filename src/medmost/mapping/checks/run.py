@@ -55,7 +55,8 @@ class KindChecker:
 
     def _names(self) -> Iterator[Fatal]:
         """Validate the names, fields and paths that the later stages depend on."""
-        rule, errors = self.rule, self.errors
+        rule = self.rule
+        errors = self.errors
         if rule.kind != errors.source.path.stem:
             yield errors.error(
                 "$.kind",
@@ -130,7 +131,8 @@ def _check_parent(errors: RuleErrors, name: str, parent: KindRule) -> Fatal | No
                 kind=parent.kind
             ),
         )
-    child_types, parent_types = _canons(errors.rule, name), _canons(parent, parent.key[0])
+    child_types = _canons(errors.rule, name)
+    parent_types = _canons(parent, parent.key[0])
     if child_types == parent_types:
         return None
     type_names = " / ".join(sorted(child_types)), " / ".join(sorted(parent_types))

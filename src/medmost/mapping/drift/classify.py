@@ -26,13 +26,16 @@ LEARNED = 50
 """The number of records to learn from before any change is reported."""
 EXPECTED = 0.5
 """A field is expected if more than this fraction of the records contain it."""
-MAX_SHARE, SIGNIFICANCE = 0.98, 1e-3
+MAX_SHARE = 0.98
+SIGNIFICANCE = 1e-3
 """The cap on a field's estimated frequency, and the probability below which a run is significant."""
 RARE = 0.1
 """An alternative path used by less than this fraction of records does not replace the primary path."""
 MIN_RUN = 3
 """The minimum run of distinct records before a field is considered lost or unreadable."""
-ALWAYS, LONG_RUN, STRICT_SIGNIFICANCE = 0.995, 8, 1e-6
+ALWAYS = 0.995
+LONG_RUN = 8
+STRICT_SIGNIFICANCE = 1e-6
 """A field with a frequency below `ALWAYS` is sometimes omitted, so it needs a longer, less likely run."""
 MIN_SIMILARITY = 0.55
 """The minimum similarity at which two names are considered a rename."""
@@ -238,7 +241,8 @@ def find_missing_fields(
 ) -> frozenset[str]:
     """Return the expected fields that a signature is missing, once enough records are learned."""
     if signature not in profile.missing_fields:
-        schema, present = profile.schema, set(profile.known[signature])
+        schema = profile.schema
+        present = set(profile.known[signature])
         profile.missing_fields[signature] = frozenset(
             field.name
             for field in (rule.fields if schema.records >= LEARNED else ())

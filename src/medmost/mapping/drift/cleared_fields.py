@@ -10,12 +10,14 @@ import math
 
 import msgspec
 
-WINDOW_SECONDS, WINDOW_CHANGES = 3600.0, 100
+WINDOW_SECONDS = 3600.0
+WINDOW_CHANGES = 100
 MIN_CLEARED = 4
 """The minimum number of distinct records that must lose the field within the window."""
 SIGNIFICANCE = 1e-4
 """The significance level. Losses that are less likely than this are attributed to the system."""
-LOST_AT_FIRST, CHANGED_AT_FIRST = 1, 20
+LOST_AT_FIRST = 1
+CHANGED_AT_FIRST = 20
 """The prior estimate: one update in twenty clears the field."""
 
 
@@ -52,7 +54,8 @@ class ClearedCounts(msgspec.Struct):
 
     def by_system(self) -> bool:
         """Return whether the window contains too many losses to attribute to users."""
-        lost, total = sum(change.lost for change in self.recent), len(self.recent)
+        lost = sum(change.lost for change in self.recent)
+        total = len(self.recent)
         if lost < MIN_CLEARED:
             return False
         base_rate = (self.lost + LOST_AT_FIRST) / (self.changed + CHANGED_AT_FIRST)

@@ -68,7 +68,8 @@ def losses(
 
     `unknown` lists the paths in `doc` that no earlier record had. `recent` lists recently added paths.
     """
-    result, mapped = [], names_read(rule, side)
+    result = []
+    mapped = names_read(rule, side)
     for field in rule.fields:
         member = lost_member(known.get(field.name), current.get(field.name))
         if member is None or not (field_paths := _paths(field, side, member)):
@@ -172,11 +173,13 @@ def _new_path(
     rule: RowField = next((row for row in field.rows if row.name == member), field)
     value = next((row[member] for row in known if row.get(member) is not None), None) if member else known
     previous = value_at(previous_doc, at)
-    best, to = 0.0, ""
+    best = 0.0
+    to = ""
     for path, type_ in _added_paths(previous_doc, doc):
         if type_ == NULL or (member and ROWS not in path):
             continue
-        wire, similarity = value_at(doc, path), _similarity(at, path)
+        wire = value_at(doc, path)
+        similarity = _similarity(at, path)
         known_path = path not in unknown and path not in recent
         if known_path and (
             previous_doc is None
@@ -198,7 +201,8 @@ def _new_path(
                 else 0.0
             )
         if score > best:
-            best, to = score, f"{path}[]" if type_ == "list" and not isinstance(previous, list) else path
+            best = score
+            to = f"{path}[]" if type_ == "list" and not isinstance(previous, list) else path
     return to
 
 
@@ -217,7 +221,8 @@ def _added_paths(previous_doc: Doc | None, doc: Doc) -> Iterator[tuple[str, str]
 
 
 def _similarity(at: str, path: str) -> float:
-    name, other = at.rpartition(".")[2].lower(), path.rpartition(".")[2].lower()
+    name = at.rpartition(".")[2].lower()
+    other = path.rpartition(".")[2].lower()
     return float(SequenceMatcher(None, name, other).ratio())
 
 

@@ -107,10 +107,8 @@ class PostgresqlDatabase(Database):
         reconnect_timeout_seconds: float = RECONNECT_TIMEOUT_SECONDS,
         silence: float = SILENT_SECONDS,
     ) -> None:
-        self._writing, self._reading = (
-            ServerConnection(url, password, self._greet_writer, silence),
-            ServerConnection(url, password, self._verify_history),
-        )
+        self._writing = ServerConnection(url, password, self._greet_writer, silence)
+        self._reading = ServerConnection(url, password, self._verify_history)
         self._silence = silence
         self._number: int | None = None
         self._writer_thread = ThreadPoolExecutor(1, thread_name_prefix="state-writer")
@@ -123,7 +121,8 @@ class PostgresqlDatabase(Database):
         self._position: rollback.CommitPosition | None = None  # of this process's last commit
         self._stamped_at = 0.0
         self._rolled_back = False
-        self._old_releases, self._next_release_check = postgresql_releases.OldReleases(allowed=True), 0.0
+        self._old_releases = postgresql_releases.OldReleases(allowed=True)
+        self._next_release_check = 0.0
         self._next_partition_check = 0.0
         self._uncompacted_since: float | None = None  # monotonic time of the first write since a compaction
 
@@ -189,7 +188,8 @@ class PostgresqlDatabase(Database):
             raise rolled_back()
         if self.recovery_files is None:
             return
-        position, stored = self._position, self.recovery_files.positions()
+        position = self._position
+        stored = self.recovery_files.positions()
         with connection.pipeline() as pipeline:
             tx = PostgresqlTransaction(connection, pipeline)
             lost = position is not None and not rollback.contains(tx, position)
@@ -211,7 +211,8 @@ class PostgresqlDatabase(Database):
         deadline = time.monotonic() + self._reconnect_timeout_seconds
         for number in itertools.count(1) if self._number is None else itertools.repeat(self._number):
             if _value(connection, "SELECT pg_try_advisory_lock(%s, %s::integer)", NAMES, number):
-                self._number, self.writer = number, "main" if number == 1 else f"main-{number}"
+                self._number = number
+                self.writer = "main" if number == 1 else f"main-{number}"
                 return
             if self._number is not None:
                 if self._name_lost or not self._waits_until(deadline):
@@ -235,7 +236,9 @@ class PostgresqlDatabase(Database):
 
     # ---------------------------------------------------------------- writing
     def _transaction(self, work: Work[T]) -> T:
-        conflicts, exclusive, stale_keys = 0, False, False
+        conflicts = 0
+        exclusive = False
+        stale_keys = False
         while True:
             try:
                 if stale_keys:
@@ -288,7 +291,9 @@ class PostgresqlDatabase(Database):
                 raise _RetryExclusive
 
         lock = "pg_advisory_xact_lock" if exclusive else "pg_advisory_xact_lock_shared"
-        mark, ending, position = None, False, None
+        mark = None
+        ending = False
+        position = None
         try:
             with connection.pipeline() as pipeline:
                 connection.execute("BEGIN")
@@ -300,7 +305,8 @@ class PostgresqlDatabase(Database):
                 tracked = statements.wrote and self.recovery_files is not None
                 stamp = self._stamp(statements) if tracked else None
                 fetch_position = rollback.query_position(statements, self.writer) if tracked else None
-                mark, ending = statements.mark(), True
+                mark = statements.mark()
+                ending = True
                 self._commit(connection)  # pipelined with the last writes to save a round trip
             position = fetch_position() if fetch_position else None
         except psycopg.Error as error:
@@ -469,7 +475,8 @@ def _run_with_key_check(keys: Keys | None, tx: Transaction, work: Work[T]) -> T:
     """
     if keys is None:
         return work(tx)
-    known, stored_version = keys.version, tx.execute(VERSION_QUERY)
+    known = keys.version
+    stored_version = tx.execute(VERSION_QUERY)
 
     def keys_changed() -> bool:
         return not known == keys.version == int(stored_version.fetchone()[0])

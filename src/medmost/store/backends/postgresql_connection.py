@@ -55,7 +55,9 @@ class ServerConnection:
         or None for a read-only connection, which blocks no other process. A change to `password` applies from
         the next connection.
         """
-        self._url, self.password, self._greet = url, password, on_connect
+        self._url = url
+        self.password = password
+        self._greet = on_connect
         self._settings = {
             "application_name": f"medmost {os.getpid()}{'' if silence else ' reads'}",
             **SETTINGS,

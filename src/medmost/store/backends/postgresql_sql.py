@@ -45,13 +45,18 @@ def in_arrays(query: str) -> tuple[str, tuple[tuple[int, int], ...]]:
 
     Also return the parameter offset and length of each list.
     """
-    parts, groups, at, placeholders = [], [], 0, 0
+    parts = []
+    groups = []
+    at = 0
+    placeholders = 0
     for match in _LIST.finditer(query):
-        before, number = query[at : match.start()], match[1].count("?")
+        before = query[at : match.start()]
+        number = match[1].count("?")
         placeholders += before.count("?")
         groups.append((placeholders, number))
         parts += [before, "= ANY(?)"]
-        placeholders, at = placeholders + number, match.end()
+        placeholders = placeholders + number
+        at = match.end()
     return _without_category_statistics("".join([*parts, query[at:]])), tuple(groups)
 
 
@@ -127,7 +132,8 @@ class _LazyResult:
     """The lazy result of a pipelined statement. It waits for the server only when it is accessed."""
 
     def __init__(self, cursor: psycopg.Cursor, wait: Callable[[], None]) -> None:
-        self._cursor, self._wait = cursor, wait
+        self._cursor = cursor
+        self._wait = wait
 
     def _completed(self) -> psycopg.Cursor:
         if self._cursor.pgresult is None:
@@ -170,8 +176,11 @@ class PostgresqlTransaction:
             acquire_lock: Acquires the exclusive write lock. None if the transaction is read-only.
             exclusive: The transaction already holds that lock.
         """
-        self._exclusive, self._old_releases = exclusive, old_releases
-        self._connection, self._pipeline, self._acquire_lock = connection, pipeline, acquire_lock
+        self._exclusive = exclusive
+        self._old_releases = old_releases
+        self._connection = connection
+        self._pipeline = pipeline
+        self._acquire_lock = acquire_lock
         self._writing = acquire_lock is not None
         self._wrote = False
         self._mark: str | None = None
@@ -188,7 +197,8 @@ class PostgresqlTransaction:
 
     def executemany(self, query: str, rows: Iterable[Sequence[Any]], /) -> None:
         self._wrote = True
-        bulk_insert, remaining = as_bulk_insert(query), iter(rows)
+        bulk_insert = as_bulk_insert(query)
+        remaining = iter(rows)
         while batch := list(islice(remaining, BATCH_SIZE)):
             if bulk_insert is None or len(batch) == 1:
                 self._connection.cursor().executemany(to_postgresql(query, self._writing), batch)

@@ -24,7 +24,8 @@ from medmost.store.backends.sqlite_errors import damaged, is_io_error, translate
 from medmost.store.database import Database, T, Work, close_on_thread
 from medmost.store.schema import upgrade
 
-WRITER_CACHE, READER_CACHE = 24_576, 8_192
+WRITER_CACHE = 24_576
+READER_CACHE = 8_192
 """Page cache sizes in KiB. Other pages come from the OS cache, at a microsecond or two per page."""
 
 MAX_STARTUP_CHECK_BYTES = 64 * 1024**2
@@ -114,7 +115,8 @@ class SqliteDatabase(Database):
             connection.execute("BEGIN IMMEDIATE")
             if self.keys is not None:
                 self.keys.refresh(connection)
-            changes, files = connection.total_changes, self.recovery_files
+            changes = connection.total_changes
+            files = self.recovery_files
             result = work(connection)
             tracked = files is not None and connection.total_changes != changes
             position = rollback.query_position(connection, self.writer)() if tracked else None

@@ -77,7 +77,8 @@ class StateLock:
         Raises:
             Fatal: As in `acquire`, if the holder is not a command.
         """
-        unmarked_attempts, logged = 0, False
+        unmarked_attempts = 0
+        logged = False
         while True:
             try:
                 self.acquire()

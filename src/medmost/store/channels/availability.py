@@ -11,7 +11,8 @@ from typing import NamedTuple
 from medmost.store.rows import insert_statement
 from medmost.store.transaction import Transaction, query_in
 
-DAY, MOSCOW = 86_400, 10_800
+DAY = 86_400
+MOSCOW = 10_800
 """The length of a day and Moscow's UTC offset, in seconds. Days start at midnight Moscow time."""
 
 

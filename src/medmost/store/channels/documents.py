@@ -79,14 +79,16 @@ class DocumentFilter(msgspec.Struct, frozen=True, kw_only=True):
             ("made_at < ?", self.before),
         ):
             if value is not None:
-                sql, values = f"{sql}AND {condition} ", [*values, value]
+                sql = f"{sql}AND {condition} "
+                values = [*values, value]
         for condition, indexes in (
             ("pair IN (SELECT id FROM pair WHERE patient_index IN ({}))", self.patients),
             ("doctor_index IN ({})", self.doctors),
         ):
             if indexes is not None:
                 placeholders = ",".join("?" * len(indexes)) or "NULL"
-                sql, values = f"{sql}AND {condition.format(placeholders)} ", [*values, *sorted(indexes)]
+                sql = f"{sql}AND {condition.format(placeholders)} "
+                values = [*values, *sorted(indexes)]
         return sql, values
 
 
@@ -95,7 +97,8 @@ _IS_CURRENT = (
 )
 ALL_DOCUMENTS = DocumentFilter()
 _COLUMNS = "id, uid, pair, kind, edition, version, made_from, state, made_at, changed_at, patient_index, body"
-_pack, _unpack = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Decoder(DocumentContents).decode
+_pack = msgspec.msgpack.Encoder().encode
+_unpack = msgspec.msgpack.Decoder(DocumentContents).decode
 
 
 def add(tx: Transaction, cipher: Cipher, document: StoredDocument) -> StoredDocument:
@@ -258,7 +261,8 @@ def _read(tx: Transaction, cipher: Cipher, clause: str, values: Sequence[Any]) -
 
 def _decrypt_row(row: Sequence[Any], cipher: Cipher) -> StoredDocument:
     columns = dict(zip(_COLUMNS.split(", "), row, strict=True))
-    patient, body = columns.pop("patient_index"), columns.pop("body")
+    patient = columns.pop("patient_index")
+    body = columns.pop("body")
     contents = _unpack(zlib.decompress(cipher.decrypt(TABLE, columns["id"], patient, body)))
     return StoredDocument(
         **columns | {"state": DocumentState(columns["state"])}, patient=patient, contents=contents

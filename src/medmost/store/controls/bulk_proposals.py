@@ -14,7 +14,9 @@ from medmost.crypto.multi_patient import SharedText
 from medmost.store.rows import insert_returning_id
 from medmost.store.transaction import Transaction, query_in
 
-PROPOSED, DONE, WITHDRAWN = "proposed", "done", "withdrawn"
+PROPOSED = "proposed"
+DONE = "done"
+WITHDRAWN = "withdrawn"
 FREE_TEXT_KEYS: Final = ("value", "reason")
 """The keys of `BulkProposal.how` that contain free text entered by users, which may identify a patient."""
 

@@ -95,7 +95,8 @@ def among(tx: Transaction, selection: Selection, pairs: Sequence[int]) -> dict[s
 
 def let_through(tx: Transaction, safety_stop: SafetyStopRow, ids: Iterable[str], *, deletes: bool) -> int:
     """Exempt the deliveries with these ``pair.side`` IDs from a stop. Return how many were still pending."""
-    exemption, exempted = f" {safety_stop.id}{' ' + DELETES if deletes else ''}", 0
+    exemption = f" {safety_stop.id}{' ' + DELETES if deletes else ''}"
+    exempted = 0
     for pair, _, side in (id_.partition(".") for id_ in ids):
         updated = tx.execute(
             "UPDATE delivery SET let_through = let_through || ?, state = 'due' "

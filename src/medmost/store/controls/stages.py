@@ -51,7 +51,8 @@ class Stages(dict[str, KindStage]):
 
 
 def defer_stages(tx: Transaction) -> Deferred[Stages]:
-    rows, fetch_stops = tx.execute("SELECT kind, stage, paused FROM stage"), safety_stops.defer_active(tx)
+    rows = tx.execute("SELECT kind, stage, paused FROM stage")
+    fetch_stops = safety_stops.defer_active(tx)
     fetch_remapping = mapping_versions.defer_remapping_kinds(tx)
 
     def read() -> Stages:
@@ -60,7 +61,8 @@ def defer_stages(tx: Transaction) -> Deferred[Stages]:
             (kind, KindStage(Stage(stage), _stop_reasons(stops, kind), bool(paused)))
             for kind, stage, paused in rows
         )
-        result.stops, result.read_again = stops, fetch_remapping()
+        result.stops = stops
+        result.read_again = fetch_remapping()
         return result
 
     return read

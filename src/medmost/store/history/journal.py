@@ -313,7 +313,8 @@ def newest(
         if value
     ]
     if act == INCIDENTS:
-        condition, patterns = "(entry LIKE ? OR entry LIKE ?)", ('%"incident"%', '%"report.not_mine"%')
+        condition = "(entry LIKE ? OR entry LIKE ?)"
+        patterns = ('%"incident"%', '%"report.not_mine"%')
         filters.append(_Filter(condition, patterns, condition, patterns))
     if correlation_id:
         listed = "(writer, seq) IN (SELECT writer, seq FROM journal_way WHERE way = ?)"

@@ -39,7 +39,9 @@ class _Chain:
     """The state of one writer's chain: the last entry checked, and the heads that checkpoints confirm."""
 
     def __init__(self, seq: int, digest: bytes) -> None:
-        self.first, self.seq, self.hash = seq, seq, digest
+        self.first = seq
+        self.seq = seq
+        self.hash = digest
         self.heads: dict[int, ConfirmedHead] = {}
         self.confirmed = seq
         self.rewritten = False
@@ -90,7 +92,8 @@ class ChainCheck:
                     writer=writer, seq=seq
                 )
             )
-        state.seq, state.hash = seq, digest
+        state.seq = seq
+        state.hash = digest
         head = state.heads.pop(seq, None)
         if head is not None:
             if head.hash != digest and not state.rewritten:
@@ -142,7 +145,8 @@ class ChainCheck:
         if state.rewritten:
             return
         state.rewritten = True
-        when, first = format_utc_time(head.at), min(state.confirmed + 1, head.seq)
+        when = format_utc_time(head.at)
+        first = min(state.confirmed + 1, head.seq)
         self._report(
             _(
                 "{writer}: entries {first}–{seq} do not match the checkpoint of {when}: "

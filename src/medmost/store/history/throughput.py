@@ -61,12 +61,14 @@ class Throughput:
 
     def take_errors(self) -> Mapping[str, int]:
         """Return the number of failures by system and reset it."""
-        errors, self._errors = self._errors, Counter()
+        errors = self._errors
+        self._errors = Counter()
         return errors
 
     def drain(self) -> Counts:
         """Return the accumulated counts and reset them."""
-        counts, self._counts = self._counts, Counter()
+        counts = self._counts
+        self._counts = Counter()
         return counts
 
 

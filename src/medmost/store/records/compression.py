@@ -26,7 +26,8 @@ MARKER: Final = b"\xc1"
 ID_BYTES: Final = 8
 WINDOW_BITS: Final = 13
 """A window of 8 KiB covers a dictionary and a typical body. A larger one takes longer to set up."""
-LEVEL, MEMORY_LEVEL = 4, 5
+LEVEL = 4
+MEMORY_LEVEL = 5
 
 _loaded: dict[bytes, bytes] = {}
 """Dictionaries by ID. An ID is a hash of the contents, so the cache is valid for every database."""

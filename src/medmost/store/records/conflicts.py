@@ -224,7 +224,8 @@ def page(
     where, values = choice.where()
     keyset_condition, order = ORDERS[choice.order]
     if after is not None:
-        where, values = f"{where}AND {keyset_condition} ", [*values, *[after] * keyset_condition.count("?")]
+        where = f"{where}AND {keyset_condition} "
+        values = [*values, *[after] * keyset_condition.count("?")]
     id_query = f"SELECT id FROM conflict WHERE {where}ORDER BY {order} LIMIT ?"
     query = f"SELECT {_COLUMNS} FROM conflict WHERE id IN ({id_query}) ORDER BY {order}"
     return [_decrypt_row(row, cipher) for row in tx.execute(query, (*values, limit))]

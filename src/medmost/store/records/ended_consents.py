@@ -50,7 +50,8 @@ def _erasure_mark(cipher: Cipher, patient: bytes) -> str:
 
 def _marks(cipher: Cipher, paper: Paper, key: str = "") -> list[str]:
     """Return the marks of the patient's document with this key or, without a key, those of the patient."""
-    account, policy = cipher.blind("account", paper.account), links.patient_index(cipher, paper.policy_number)
+    account = cipher.blind("account", paper.account)
+    policy = links.patient_index(cipher, paper.policy_number)
     marks = [_mark(cipher.stable_index(index), f"{paper.birth_date} {key}") for index in (account, policy)]
     return marks if paper.is_childs else [*marks, _mark(cipher.stable_index(account), key)]
 
@@ -95,14 +96,17 @@ class ConsentHistory:
     """The ended consents of the patients in `papers`, as they were known before the time `before`."""
 
     def __init__(self, tx: Transaction, cipher: Cipher, papers: Sequence[Paper], before: float = inf) -> None:
-        self._tx, self._cipher, self._before = tx, cipher, before
+        self._tx = tx
+        self._cipher = cipher
+        self._before = before
         wanted = {
             mark
             for paper in papers
             for mark in (*self._patient_marks(paper), *_marks(cipher, paper, paper_key(paper.consent)))
         }
         found = list(query_in(tx, "SELECT at, mark FROM consent_mark WHERE mark IN (?…)", (), sorted(wanted)))
-        accounts, numbers = [paper.account for paper in papers], [paper.policy_number for paper in papers]
+        accounts = [paper.account for paper in papers]
+        numbers = [paper.policy_number for paper in papers]
         for link in links.revoked(tx, cipher, accounts, numbers):
             found += [(link.revoked_at or link.created_at, mark) for mark in link_marks(cipher, link)]
         self._times: dict[str, float] = {mark: at for at, mark in sorted(found) if at < before}
@@ -121,7 +125,8 @@ class ConsentHistory:
         ended_at = self.ended_at(paper)
         if ended_at is None:
             return False
-        signed, key = signing_day(paper.consent), paper_key(paper.consent)
+        signed = signing_day(paper.consent)
+        key = paper_key(paper.consent)
         if signed is None and self._unmarked_erasure(paper) is not None:
             return True  # the earlier documents are unknown
         # The clinic's software may date a paper by Moscow time or by UTC.

@@ -50,7 +50,8 @@ def fields_of(tx: Transaction, ids: Sequence[int]) -> dict[int, set[str]]:
 
 def one_pair_per_parent(tx: Transaction) -> Iterator[tuple[str, int]]:
     """Yield each unknown parent's key with one pair that refers to it, without scanning the others."""
-    query, parent = "SELECT parent, pair FROM record_gap WHERE parent > ? ORDER BY parent, pair LIMIT 1", ""
+    query = "SELECT parent, pair FROM record_gap WHERE parent > ? ORDER BY parent, pair LIMIT 1"
+    parent = ""
     while row := tx.execute(query, (parent,)).fetchone():
         parent = row[0]
         yield parent, row[1]

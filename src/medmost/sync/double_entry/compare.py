@@ -47,7 +47,8 @@ def record_entry(
         )
     ):
         return
-    names, pending = _entered_fields(work, row, observation, before), None
+    names = _entered_fields(work, row, observation, before)
+    pending = None
     for comparison in comparisons.unresolved_for_pair(work.tx, row.pair.id):
         if comparison.verdict != WAITING:
             names = _uncovered_fields(names, comparison, comparison.differing)
@@ -102,7 +103,8 @@ def _entered_fields(
     work: UnitOfWork, row: PairRow, observation: Observation, before: Fields | None
 ) -> list[str]:
     """Return the compared fields that this version changed or, if it is invalid, its invalid fields."""
-    state, compared = row.pair.side(observation.side), work.context.compared_fields(observation.kind)
+    state = row.pair.side(observation.side)
+    compared = work.context.compared_fields(observation.kind)
     if observation.gone:
         return []
     if state.current is None:

@@ -27,7 +27,8 @@ def close_due(tx: Transaction, context: Context) -> set[tuple[Side, str]]:
 
     An entry is not reported as missing until its side has been polled after the deadline.
     """
-    overdue, stages = comparisons.due(tx, context.clock.now()), kind_stages.stages(tx)
+    overdue = comparisons.due(tx, context.clock.now())
+    stages = kind_stages.stages(tx)
     rows = context.load_pairs(tx, [comparison.pair for comparison in overdue])
     to_poll: set[tuple[Side, str]] = set()
     verdicts: dict[int, str] = {}
@@ -66,7 +67,8 @@ def _close_overdue(
             comparison.operation == "create"
             and (matched := _match_mistyped_key(tx, context, rows[comparison.pair], comparison)) is not None
         ):
-            comparison, result = replace(comparison, answered=True), matched
+            comparison = replace(comparison, answered=True)
+            result = matched
     if result is not None:
         return close(tx, context, comparison, result)
     return comparisons.save(tx, replace(comparison, verdict=VOID, closed_at=context.clock.now()), comparison)
@@ -99,7 +101,8 @@ def _match_mistyped_key(
     }
     rows = context.load_pairs(tx, others)
     kind = context.kind(comparison.kind)
-    names, candidates = double_entry.shared_fields(kind), []
+    names = double_entry.shared_fields(kind)
+    candidates = []
     for other in rows.values():
         other_fields = other.pair.side(comparison.target).current
         if entered is None or other_fields is None or other.pair.closed:

@@ -37,7 +37,8 @@ def compare_entry(context: Context, row: PairRow, comparison: EntryComparison) -
     Return None if there is nothing to compare because the entry was undone or its data is not available. If a
     record fails validation, its invalid fields count as differing.
     """
-    source, target = row.pair.side(comparison.source), row.pair.side(comparison.target)
+    source = row.pair.side(comparison.source)
+    target = row.pair.side(comparison.target)
     if comparison.operation == "delete":
         if source.presence == Presence.HERE:
             return None
@@ -64,7 +65,8 @@ def compare_values(
 
     `target` must be readable.
     """
-    kind, actual = context.kind(comparison.kind), target.current or {}
+    kind = context.kind(comparison.kind)
+    actual = target.current or {}
     names = comparison.fields
     if comparison.operation == "create":
         names = tuple(double_entry.non_empty(context.compared_fields(comparison.kind), entered, actual))

@@ -116,7 +116,9 @@ def omitted_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:
     A write that replaces the record must include these values, because the system may clear fields that the
     document omits.
     """
-    side_kind, state, watch = (side, row.pair.kind), row.pair.side(side), work.context.schema_watch
+    side_kind = (side, row.pair.kind)
+    state = row.pair.side(side)
+    watch = work.context.schema_watch
     held = watch.held.get(side_kind, frozenset())
     names = set(watch.retained_fields(side_kind, state.ref)) - held
     if held:

@@ -112,7 +112,8 @@ def _drop_stale_body(work: UnitOfWork, task: Task, id_: int) -> None:
     if doc is None or state.presence != Presence.HERE:
         return
     reading = work.context.mappings[task.kind].read(task.side, doc)
-    known_value, doc_value = (state.current or {}).get(task.field), reading.fields.get(task.field)
+    known_value = (state.current or {}).get(task.field)
+    doc_value = reading.fields.get(task.field)
     if (
         state.current is not None
         and not reading.problems
@@ -127,5 +128,7 @@ def _drop_stale_body(work: UnitOfWork, task: Task, id_: int) -> None:
     had_value = known_value is not None or task.field in state.dropped_fields
     if had_value and doc_value is None and task.field not in state.omitted_fields:
         state.omitted_fields = (*state.omitted_fields, task.field)
-    state.doc, state.current, state.problems = None, None, ()
+    state.doc = None
+    state.current = None
+    state.problems = ()
     work.context.schema_watch.to_read.add(task.side)

@@ -31,7 +31,8 @@ def missing_refs(watch: SchemaWatch, side_kind: SideKind) -> dict[str, list[str]
 
 def accept_missing(work: UnitOfWork, side_kind: SideKind, field: str) -> None:
     """Accept that a field is optional, and schedule a read of the records that retained its value."""
-    (side, kind), watch = side_kind, work.context.schema_watch
+    (side, kind) = side_kind
+    watch = work.context.schema_watch
     for ref in sorted(watch.suspect_refs.pop((side, kind, field), ())):
         id_, _ = work.alias(kind, side, ref)
         row = work.rows.get(id_) if id_ is not None else None
@@ -48,7 +49,9 @@ def accept_missing(work: UnitOfWork, side_kind: SideKind, field: str) -> None:
         if field in state.dropped_fields:  # medmost's write lost the value; no user cleared it
             state.omitted_fields = (*state.omitted_fields, field)
         # A document without the field is also unsafe as the basis of an update.
-        state.doc, state.current, state.problems = None, None, ()
+        state.doc = None
+        state.current = None
+        state.problems = ()
         watch.to_read.add(side)
         replan(work, row)
 
@@ -60,4 +63,5 @@ def restore(work: UnitOfWork) -> None:
         for side in BOTH:
             for field, refs in drift.unconfirmed_missing(work.tx, side.value, kind).items():
                 key: tuple[Side, str, str] = (side, kind, field)
-                watch.suspect_refs[key], watch.missing_refs[key] = set(refs), set(refs)
+                watch.suspect_refs[key] = set(refs)
+                watch.missing_refs[key] = set(refs)

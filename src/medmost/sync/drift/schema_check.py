@@ -36,7 +36,8 @@ class SchemaCheck:
     """
 
     def __init__(self, system: System, now: Callable[[], float]) -> None:
-        self._system, self._now = system, now
+        self._system = system
+        self._now = now
         self._observed_at: dict[str, dict[TypedPath, float]] = defaultdict(dict)
         self._validity: dict[tuple[str, Hashable], tuple[float, float]] = {}
         """The time range in which all paths are assumed to exist, by kind and document structure."""
@@ -65,7 +66,8 @@ class SchemaCheck:
             raise
         if record is None or record.doc is None:
             return record
-        present, now = _typed_paths(record.doc), self._now()
+        present = _typed_paths(record.doc)
+        now = self._now()
         for missing in _typed_paths(base) - present:
             self._observed_at[kind].pop(missing, None)
         self._observed_at[kind].update(dict.fromkeys(present, now))
@@ -73,7 +75,8 @@ class SchemaCheck:
         return record
 
     def _is_verified(self, kind: str, base: Doc) -> bool:
-        cache_key, now = (kind, _structure(base)), self._now()
+        cache_key = (kind, _structure(base))
+        now = self._now()
         if cache_key not in self._validity:
             timestamps = [self._observed_at[kind].get(path, 0.0) for path in _typed_paths(base)] or [now]
             self._validity[cache_key] = max(timestamps), min(timestamps) + SCHEMA_TTL_SECONDS

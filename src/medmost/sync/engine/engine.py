@@ -50,7 +50,8 @@ from medmost.sync.stops.environment import EnvironmentGuard
 from medmost.systems.contract import System
 
 log = structlog.get_logger()
-WATCH_SECONDS, CHECKPOINT_SECONDS = 2.0, 60.0
+WATCH_SECONDS = 2.0
+CHECKPOINT_SECONDS = 60.0
 STANDBY_SECONDS = 5.0
 """The interval at which a standby poller tries to become the leader."""
 READ_GRACE_SECONDS = 1.0
@@ -77,7 +78,10 @@ class Engine:
         queue: Queue | None = None,
         leaders: Leaders | None = None,
     ) -> None:
-        self.context, self.database, self.systems, self.wakeup = context, database, systems, wakeup
+        self.context = context
+        self.database = database
+        self.systems = systems
+        self.wakeup = wakeup
         self.leaders = leaders or Leaders(context.clock, context.writer, database)
         self.pollers = {side: Poller(context, database, system, wakeup) for side, system in systems.items()}
         self.deliverers = {
@@ -177,7 +181,8 @@ class Engine:
 
         Return False if there is no progress for `context.wait_timeout` seconds.
         """
-        min_remaining, deadline = math.inf, 0.0
+        min_remaining = math.inf
+        deadline = 0.0
         while True:
             remaining, pause_seconds = await timed_read(self.database, self._count_sendable, 0.1)
             if not (
@@ -187,7 +192,8 @@ class Engine:
             ):
                 return True
             if remaining < min_remaining:
-                min_remaining, deadline = remaining, self.context.clock.now() + self.context.wait_timeout
+                min_remaining = remaining
+                deadline = self.context.clock.now() + self.context.wait_timeout
             elif self.context.clock.now() > deadline:
                 return False
             await self.wakeup.wait("quiet", pause_seconds)
@@ -325,7 +331,8 @@ class Engine:
 
         If `may_lead` is true, this process can also become the leader that runs the shared housekeeping.
         """
-        leader, next_check = self.leaders.leader_for("schedule"), 0.0
+        leader = self.leaders.leader_for("schedule")
+        next_check = 0.0
         while not stop.is_set():
             if (now := self.context.clock.now()) >= next_check:
                 await self.database.check()
@@ -372,7 +379,8 @@ class Engine:
 
 async def cancel_on_stop(work: Coroutine[Any, Any, object], stop: asyncio.Event) -> None:
     """Run work that is safe to interrupt, and cancel it if it is still running shortly after `stop`."""
-    task, stopping = asyncio.create_task(work), asyncio.create_task(stop.wait())
+    task = asyncio.create_task(work)
+    stopping = asyncio.create_task(stop.wait())
     try:
         await asyncio.wait((task, stopping), return_when=asyncio.FIRST_COMPLETED)
         await asyncio.wait((task,), timeout=READ_GRACE_SECONDS)

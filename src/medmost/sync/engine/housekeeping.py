@@ -28,7 +28,8 @@ MAX_PRUNE_BATCHES = 200
 
 async def run_housekeeping(context: Context, database: Database, leadership: Leadership) -> None:
     """Purge expired data, one batch per transaction, while this process holds the leader lease."""
-    now, periods = context.clock.now(), context.retention
+    now = context.clock.now()
+    periods = context.retention
     journal_cutoff = now - periods.journal * DAY
 
     async def in_batches(purge: Callable[[Transaction], int]) -> None:
@@ -92,23 +93,29 @@ class ClockMonitor:
     def __init__(
         self, context: Context, database: Database, leader: Leader, on_set_back: Callable[[float], None]
     ) -> None:
-        self._context, self._database, self._leader = context, database, leader
+        self._context = context
+        self._database = database
+        self._leader = leader
         self._on_set_back = on_set_back
         self._last_check: tuple[float, float] | None = None  # (wall time, monotonic time)
         # The size of the last rollback and the monotonic time at which it was detected.
-        self._offset_seconds, self._detected_at = 0.0, -CLOCK_PROPAGATION_SECONDS
+        self._offset_seconds = 0.0
+        self._detected_at = -CLOCK_PROPAGATION_SECONDS
 
     async def check(self) -> None:
         """Compare the wall clock with the monotonic clock, or on the first call with the last stored time."""
-        now, monotonic = self._context.clock.now(), asyncio.get_running_loop().time()
-        last_check, self._last_check = self._last_check, (now, monotonic)
+        now = self._context.clock.now()
+        monotonic = asyncio.get_running_loop().time()
+        last_check = self._last_check
+        self._last_check = (now, monotonic)
         if last_check is None:
             seconds = await self._database.read(self._latest_timestamp) - now
         else:
             seconds = (monotonic - last_check[1]) - (now - last_check[0])
         if seconds > MAX_CLOCK_LAG_SECONDS:
             log.warning("local clock was set back, adjusting deadlines", seconds=round(seconds))
-            self._offset_seconds, self._detected_at = seconds, monotonic
+            self._offset_seconds = seconds
+            self._detected_at = monotonic
             if last_check is not None:
                 self._on_set_back(seconds)
         elif not self._database.shared or monotonic - self._detected_at > CLOCK_PROPAGATION_SECONDS:

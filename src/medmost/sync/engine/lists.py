@@ -37,7 +37,8 @@ class ListReaders(Generic[T]):
 
     async def start(self, kind: str, poll: Callable[[ProgressCallback], Awaitable[T]]) -> None:
         """Start a cycle, and return when the next one may start. `poll` must report each page."""
-        may_continue, pages = asyncio.Event(), 0
+        may_continue = asyncio.Event()
+        pages = 0
 
         def on_page(_read: int, _total: int | None) -> None:
             nonlocal pages

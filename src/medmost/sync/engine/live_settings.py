@@ -81,7 +81,8 @@ class LiveSettings:
 
     def __init__(self, config: Config, engine: Engine, mappings: AmendedMappings | None = None) -> None:
         self.config = self._file_config = config
-        self._engine, self._mappings = engine, mappings
+        self._engine = engine
+        self._mappings = mappings
         self._changes: Mapping[str, Override] = {}
         self._poll_request: str | None = None
 
@@ -100,7 +101,8 @@ class LiveSettings:
             self._apply_overrides(overrides)
 
     def _apply_overrides(self, overrides: Mapping[str, Override]) -> None:
-        self._changes, valid = overrides, {}
+        self._changes = overrides
+        valid = {}
         for section, change in overrides.items():
             try:
                 valid[section] = limits.validate_limits(self._file_config, section, change.values)
@@ -111,7 +113,8 @@ class LiveSettings:
                     code=error.code,
                 )
         self.config = limits.apply_overrides(self._file_config, valid)
-        context, config = self._engine.context, self.config
+        context = self._engine.context
+        config = self.config
         for name, value in msgspec.structs.asdict(limits_of(config)).items():
             setattr(context.limits, name, value)
         poll_interval = self._engine.freshness.poll_interval = PollInterval(config.poll.min, config.poll.max)

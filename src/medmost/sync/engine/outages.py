@@ -27,7 +27,8 @@ from medmost.systems.error_mapping import RESPONSE_TOO_LARGE, GatewayError
 from medmost.translation import gettext as _
 
 log = structlog.get_logger()
-PROBE_SECONDS, OUTAGE_PROBE_SECONDS = 5.0, 2.0
+PROBE_SECONDS = 5.0
+OUTAGE_PROBE_SECONDS = 2.0
 """The intervals between health checks of a reachable system and of an unreachable system."""
 INTERRUPTED_WRITE_CODES = ("MM-SYS-DOWN", "MM-SYS-LOST")
 """The error codes of writes that were interrupted by an outage and may have been applied."""
@@ -65,8 +66,12 @@ class OutageMonitor:
         *,
         subscribe: Subscribe | None = None,
     ) -> None:
-        self._context, self._database, self._systems, self._wakeup = context, database, systems, wakeup
-        self._on_recovery, self._subscribe = on_recovery, subscribe
+        self._context = context
+        self._database = database
+        self._systems = systems
+        self._wakeup = wakeup
+        self._on_recovery = on_recovery
+        self._subscribe = subscribe
         self.reachable: dict[Side, bool] = dict.fromkeys(BOTH, True)
         self._available_since: dict[Side, float] = dict.fromkeys(BOTH, context.clock.now())
         self._probed_at: dict[Side, float] = {}

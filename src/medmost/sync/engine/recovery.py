@@ -52,7 +52,8 @@ async def check_for_rollback(context: Context, database: Database, files: Recove
 
 async def _confirm_switchover(database: Database, files: RecoveryFiles) -> None:
     """Accept a promoted standby if it has every commit. Otherwise, `_check` finds a changed server."""
-    deadline, previous = time.monotonic() + CONFIRMATION_SECONDS, "unchanged"
+    deadline = time.monotonic() + CONFIRMATION_SECONDS
+    previous = "unchanged"
     while True:
         verdict = await database.write(lambda tx: switchover.confirm(tx, files, database.server_identity))
         if verdict not in (previous, "unchanged"):
@@ -148,7 +149,8 @@ def _dispute_again(tx: Transaction, context: Context, entries: Sequence[DisputeE
 
 def _erase_again(tx: Transaction, context: Context, entry: ErasureEntry) -> None:
     """Repeat an erasure, unless the patient has given a new consent since."""
-    cipher, marks = context.cipher, set(entry.marks)
+    cipher = context.cipher
+    marks = set(entry.marks)
     erasure.delete_erased(tx, cipher)
     patients = erasure.marked_patients(tx, cipher, marks, entry.at)
     erasure.erase(tx, cipher, patients, name=entry.id, at=entry.at, by=entry.actor)

@@ -47,7 +47,8 @@ class PollSchedule:
     """The polling interval and the next poll time (UTC seconds) of each system and kind."""
 
     def __init__(self, context: Context, poll_interval: PollInterval) -> None:
-        self.context, self.poll_interval = context, poll_interval
+        self.context = context
+        self.poll_interval = poll_interval
         self.next_poll: dict[tuple[Side, str], float] = {}
         self._delays: dict[tuple[Side, str], float] = {}
         self.intervals: dict[tuple[Side, str], float] = {}
@@ -129,7 +130,8 @@ class PollSchedule:
 
     def set_interval(self, poll_interval: PollInterval) -> None:
         """Set new interval bounds, and shorten any wait that exceeds the new maximum."""
-        self.poll_interval, latest = poll_interval, self.context.clock.now() + poll_interval.max_seconds
+        self.poll_interval = poll_interval
+        latest = self.context.clock.now() + poll_interval.max_seconds
         for (side, kind), at in self.next_poll.items():
             if at > latest:
                 self._schedule_in(side, kind, poll_interval.max_seconds)
@@ -175,8 +177,10 @@ class Freshness:
         poll_interval: PollInterval,
         stale_grace_seconds: float = 300.0,
     ) -> None:
-        self.context, self.database = context, database
-        self.poll_interval, self._grace_seconds = poll_interval, stale_grace_seconds
+        self.context = context
+        self.database = database
+        self.poll_interval = poll_interval
+        self._grace_seconds = stale_grace_seconds
         self.stale: set[tuple[Side, str]] = set()
         self._has_checked = False
 
@@ -202,7 +206,8 @@ class Freshness:
                 if available_since is None or stages[kind].stage == Stage.STOPPED:
                     continue
                 age = now - max(passes.get((side.value, kind)) or 0.0, available_since)
-                was_stale, is_stale = (side, kind) in self.stale, age > self.limit
+                was_stale = (side, kind) in self.stale
+                is_stale = age > self.limit
                 # The first check also clears alerts that a previous process raised.
                 if is_stale != was_stale or not (self._has_checked or is_stale):
                     events.append(("stale" if is_stale else "stale-ok", side, kind))

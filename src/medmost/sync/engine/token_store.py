@@ -33,7 +33,8 @@ class TokenStore:
     """Encrypted token storage in the state database. If it is shared, only the leader renews a token."""
 
     def __init__(self, database: Database, cipher: Cipher, leaders: Leaders | None = None) -> None:
-        self._database, self._cipher = database, cipher
+        self._database = database
+        self._cipher = cipher
         self._leaders = leaders if database.shared else None
 
     def renewal_lease(self, name: str) -> Leader | None:

@@ -58,7 +58,8 @@ def _flag(kind: str) -> str:
 
 def _any_overdue(tx: Transaction, context: Context, kind: Kind) -> bool:
     """Return whether a booking has waited too long. Users enter those that the rollout stage excludes."""
-    now, stage = context.clock.now(), stages.stages(tx)[kind.name].stage
+    now = context.clock.now()
+    stage = stages.stages(tx)[kind.name].stage
     if not stage.share:
         return False
     queued = deliveries.queued_before(
@@ -78,7 +79,8 @@ def _any_overdue(tx: Transaction, context: Context, kind: Kind) -> bool:
 
 def _unconfirmed_start(pair: Pair, kind: Kind) -> float | None:
     """Return the time of the portal's booking if EMIAS does not have that slot for it."""
-    booking, visit = summary_of(kind, pair.gosuslugi), summary_of(kind, pair.emias)
+    booking = summary_of(kind, pair.gosuslugi)
+    visit = summary_of(kind, pair.emias)
     if booking is None or (pair.emias.is_unread if visit is None else visit.digest == booking.digest):
         return None
     return booking.booked_until

@@ -40,7 +40,8 @@ def merge_people(
 
 def similar_holders(work: WorkingSet, row: PairRow) -> list[Assignment]:
     """Return the assignments in which the recipient's own card showed a similar but not identical person."""
-    history, recipient = work.numbers.history(row.patient_index), recipient_of(work, row)
+    history = work.numbers.history(row.patient_index)
+    recipient = recipient_of(work, row)
     cards = {item.pair for item in history if is_same(item.person, recipient)}
     return [
         item

@@ -32,10 +32,12 @@ def is_of_other_erased_patient(cipher: Cipher, number: bytes | None, person: Per
 
 def restore_history(work: WorkingSet, numbers: Iterable[bytes]) -> None:
     """Add the periods in which each erased number may have belonged to somebody other than its holder."""
-    context, cipher = work.context, work.context.cipher
+    context = work.context
+    cipher = work.context.cipher
     for number in sorted(filter(cipher.was_erased, numbers)) if cipher.has_erasures else ():
         periods = number_assignments.take_periods(work.tx, cipher, number)
-        history, link = work.numbers.history(number), work.link(number)
+        history = work.numbers.history(number)
+        link = work.link(number)
         policies = work.open_pairs(patients.policies_by_number(work.tx, [number]).get(number, ()))
         holders = [link.holder if link else None, *(person_on(context, row) for row in policies)]
         if not any(item.start == FIRST_HOLDER and not item.pair for item in history) and any(

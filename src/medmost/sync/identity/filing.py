@@ -15,8 +15,11 @@ from medmost.sync.pairs.working_set import WorkingSet
 def file_record(work: WorkingSet, row: PairRow, record: MappedObservation, *, readable: bool) -> None:
     """Update the pair's filing before a version is stored, if the record is new or has a new number."""
     record_reference(work, record)
-    observation, pair, number = record.observation, row.pair, record.patient_index
-    side, state = observation.side, pair.side(observation.side)
+    observation = record.observation
+    pair = row.pair
+    number = record.patient_index
+    side = observation.side
+    state = pair.side(observation.side)
     if number is None or not work.context.kind(pair.kind).personal or observation.version < state.version:
         return
     if side is Side.GOSUSLUGI and pair.emias.version >= 0:

@@ -29,13 +29,15 @@ def previous_consenter(work: WorkingSet, pair: int, number: bytes) -> Person | N
 
 def first_assignments(work: WorkingSet, row: PairRow, policy: PolicySnapshot) -> Iterator[Assignment]:
     """Yield the assignments that describe a policy up to the time of its snapshot."""
-    id_, person = row.pair.id, policy.person() or person_on(work.context, row)
+    id_ = row.pair.id
+    person = policy.person() or person_on(work.context, row)
     if policy.number is None or (person is None and row.pair.emias.ref is row.pair.gosuslugi.ref is None):
         return  # it has no number yet, or its record was merged into another pair
     consenter = previous_consenter(work, id_, policy.number) or person
     numbers = {policy.number, *number_history.numbers_of(work.tx, id_)}
     for side in BOTH:
-        card, state = policy.cards.get(side), row.pair.side(side)
+        card = policy.cards.get(side)
+        state = row.pair.side(side)
         changed_ms = (card or state).modified_ms or work.context.system_time_ms(side, work.now)
         number = None if card is None else number_on(work, card) or policy.number
         for previous in sorted(numbers - {number}) if card or policy.deleted else ():

@@ -86,7 +86,8 @@ def _record(work: UnitOfWork, ids: set[int], changes: Changes) -> None:
         work.load(ids)
         tracked = {item.pair for item in work.numbers.of_policies(ids)}
         for id_ in sorted(ids & work.policies_at_load.keys()):
-            row, before = work.rows[id_], changes.get(id_, work.policies_at_load[id_])
+            row = work.rows[id_]
+            before = changes.get(id_, work.policies_at_load[id_])
             for item in first_assignments(work, row, before) if before and id_ not in tracked else ():
                 work.numbers.save(item)
             for side in (Side.EMIAS, Side.GOSUSLUGI) if id_ in changes else ():
@@ -100,7 +101,8 @@ def _record(work: UnitOfWork, ids: set[int], changes: Changes) -> None:
 
 def _update_side(work: UnitOfWork, row: PairRow, side: Side, before: PolicySnapshot | None) -> None:
     """Make the policy's open assignment in one system agree with its newest known version."""
-    id_, state = row.pair.id, row.pair.side(side)
+    id_ = row.pair.id
+    state = row.pair.side(side)
     cards = work.policies_at_load[id_].cards
     card = work.unstored_cards.get((id_, side)) if state.unstored_version >= 0 else cards.get(side)
     if card is None and state.presence == Presence.HERE:
@@ -152,7 +154,8 @@ def _period(
 ) -> tuple[int, int]:
     """Return the period in which a policy changed. If versions were skipped, both holders share it."""
     last = None if before is None else before.cards.get(side)
-    seen_version, seen_ms = 0, UNKNOWN_START
+    seen_version = 0
+    seen_ms = UNKNOWN_START
     if before is not None and last is not None and last.ref == card.ref:
         seen_version = max(last.version, before.unstored_versions.get(side, 0))
         seen_ms = max(last.modified_ms or UNKNOWN_START, previous.start if previous else UNKNOWN_START)

@@ -74,7 +74,8 @@ class LinkReview:
 
     def apply(self, stored: list[StoredLink], contested: set[bytes]) -> None:
         """Review these links, the policies with the `contested` numbers, and the affected records."""
-        work, reviewed = self.work, deepcopy(stored)
+        work = self.work
+        reviewed = deepcopy(stored)
         groups = {link.id: work.group(self._index(link)) for link in stored}
         for link in stored:
             if link.policy_pair is None:
@@ -99,7 +100,8 @@ class LinkReview:
             if (old.suspension, old.policy_number) != (new.suspension, new.policy_number):
                 self.affected |= groups[old.id] | work.group(self._index(new))
                 self._report(old, new)
-        numbers, work.numbers.changed = work.numbers.changed, set()
+        numbers = work.numbers.changed
+        work.numbers.changed = set()
         if self.confirmed:
             review_policies(work, numbers)
         moved = {row.patient_index for row in work.open_pairs(self.changes if contested else ())}
@@ -141,7 +143,8 @@ class LinkReview:
     # ------------------------------------------------------------ the policies of a link
     def _covered_policies(self, link: StoredLink) -> list[PairRow]:
         """Return the policy that the consent was given for, followed by the holder's other policies."""
-        work, inherited = self.work, link.holder is None
+        work = self.work
+        inherited = link.holder is None
         primary = next(iter(self._policies([link.policy_pair])), None) if link.policy_pair else None
         primary = primary or self._find_primary(link)
         if primary is None:
@@ -196,7 +199,9 @@ class LinkReview:
         person = person_on(self.work.context, primary)
         if accept:
             merge_people(self.work, [primary.pair.id], link.holder, person)
-            link.holder, link.confirmed, link.suspension = person or link.holder, {}, None
+            link.holder = person or link.holder
+            link.confirmed = {}
+            link.suspension = None
         elif link.holder is None:
             before = self.changes.get(primary.pair.id)
             link.holder = (before.person() if before else None) or person
@@ -211,7 +216,8 @@ class LinkReview:
 
         `inherited` is true at the first review. An earlier release did not record who confirmed a policy.
         """
-        work, id_ = self.work, row.pair.id
+        work = self.work
+        id_ = row.pair.id
         person = person_on(work.context, row)
         if link.holder is None or person is None or shares_snils_with_consenter(link.holder, person):
             return True
@@ -244,7 +250,8 @@ class LinkReview:
     # ------------------------------------------------------------ the number of a link
     def _move(self, reviewed: list[StoredLink], covered: Mapping[int, list[PairRow]]) -> None:
         """Move each link to the current number of its policy, unless another link stays on that number."""
-        work, cipher = self.work, self.work.context.cipher
+        work = self.work
+        cipher = self.work.context.cipher
         targets: dict[str, StoredLink] = {}
         for link in reviewed:
             row = next(
@@ -282,7 +289,8 @@ class LinkReview:
     def _set_suspension(self, link: StoredLink, covered: list[PairRow], with_number: list[PairRow]) -> None:
         work = self.work
         if self.confirmed and link.suspension == Suspension.DECEASED:
-            link.death_dismissed, link.suspension = True, None
+            link.death_dismissed = True
+            link.suspension = None
         live = [row for row in covered if not is_deleted(row)]
         self._store_age(link, live)
         others = [row for row in with_number if row not in covered]
@@ -316,7 +324,8 @@ class LinkReview:
         if link.holder is None or link.holder.birth_date is None:
             return
         people = [person_on(self.work.context, row) for row in live if self._compare(link, row) == "same"]
-        born, limits = link.holder.birth_date, self.work.context.ages
+        born = link.holder.birth_date
+        limits = self.work.context.ages
         link.birth_date = min(
             [born, *(person.birth_date for person in people if person and person.birth_date)]
         )

@@ -117,7 +117,8 @@ def is_excluded_by_user(work: UnitOfWork, row: PairRow, linked: PairRow) -> bool
 
 
 def _verdict(row: PairRow, other: PairRow) -> IdentityVerdict:
-    fields, other_fields = last_known_fields(row), last_known_fields(other)
+    fields = last_known_fields(row)
+    other_fields = last_known_fields(other)
     if fields is None or other_fields is None:  # unreadable; compared again when it becomes readable
         return IdentityVerdict("different")
     return same_holder(person_of(fields), person_of(other_fields))

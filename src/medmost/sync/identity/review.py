@@ -27,7 +27,8 @@ def protect_erased_patients(work: UnitOfWork, changes: Mapping[int, PolicySnapsh
     """Hold each policy that has received an erased patient's number, whose records medmost does not know."""
     cipher = work.context.cipher
     for row in work.open_pairs(changes) if cipher.has_erasures else ():
-        before, person = changes[row.pair.id], person_on(work.context, row)
+        before = changes[row.pair.id]
+        person = person_on(work.context, row)
         had, has = (
             {number_on(work, card) for card in policy.cards.values()} if policy else set()
             for policy in (before, work.policies_at_load[row.pair.id])

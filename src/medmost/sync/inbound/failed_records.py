@@ -32,7 +32,8 @@ class IsolatedIngest:
         ingest: Callable[[Sequence[Observation]], Awaitable[IngestResult]],
         expected: tuple[type[Exception], ...] = (MedmostError,),
     ) -> None:
-        self._ingest, self._expected = ingest, expected
+        self._ingest = ingest
+        self._expected = expected
         self.skipped: list[tuple[str, str]] = []
 
     async def ingest(self, observations: Sequence[Observation]) -> IngestResult:

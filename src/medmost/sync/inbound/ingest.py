@@ -50,7 +50,8 @@ from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
 
-WEBHOOK, READ = "webhook", "read"
+WEBHOOK = "webhook"
+READ = "read"
 """The actions for webhooks and single-record reads. A newer version may have been stored in the meantime."""
 CITIZEN_REQUEST = "asked"
 """The action for a booking or cancellation that a citizen requests through medmost."""
@@ -59,9 +60,11 @@ REPAIR = "audit.repair"
 
 It also accepts fields that were previously missing from the same version.
 """
-VERIFY, FOUND_AGAIN = "verify", "verify.found"
+VERIFY = "verify"
+FOUND_AGAIN = "verify.found"
 """The actions for a record that verification has read, and for one that it has found after its deletion."""
-MIN_SAMPLE_SIZE, MAX_SAMPLE_STEP = 10, 50
+MIN_SAMPLE_SIZE = 10
+MAX_SAMPLE_STEP = 50
 """Unchanged records are sampled for schema drift: about 10 per page, or every 50th on a large page."""
 _NO_COUNTS: Final[Mapping[tuple[Side, str], int]] = MappingProxyType({})
 T = TypeVar("T")
@@ -180,7 +183,8 @@ def _differing_fields(work: UnitOfWork, records: Sequence[MappedObservation]) ->
     for record in records:
         row = work.rows.get(_pair_id(work, record.observation) or 0)
         if row is not None and record.reading is not None:
-            state, fields = row.pair.side(record.observation.side), record.reading.fields
+            state = row.pair.side(record.observation.side)
+            fields = record.reading.fields
             if state.current and record.observation.version > state.version:
                 differences[row.pair.id] = [
                     name for name in fields if fields[name] != state.current.get(name)
@@ -190,7 +194,8 @@ def _differing_fields(work: UnitOfWork, records: Sequence[MappedObservation]) ->
 
 def _mark_unknown_keys(work: UnitOfWork, records: Sequence[MappedObservation]) -> None:
     """Track the invalid records without a key. Any create could duplicate such a record."""
-    readable, unreadable = [], []
+    readable = []
+    unreadable = []
     for record in records:
         if record.key_index is None and record.reading is not None and record.reading.problems:
             unreadable.append(record.observation)
@@ -358,7 +363,9 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
         correct_row = reassign_record(work, row, record)
         if correct_row is None:
             return True
-        row, is_newer, other_patient = correct_row, True, False
+        row = correct_row
+        is_newer = True
+        other_patient = False
     # Any other change of patient is an incident, and none of the data is stored (rule: patient-stays).
     if other_patient:
         work.count(observation.side, observation.kind, "quarantined")
@@ -483,7 +490,9 @@ def _retry_stalled_deliveries(work: UnitOfWork, row: PairRow) -> None:
         if delivery is None:
             continue
         if delivery.state == DeliveryState.FAILED:
-            delivery.state, delivery.first_at, delivery.attempts = DeliveryState.DUE, work.now, 0
+            delivery.state = DeliveryState.DUE
+            delivery.first_at = work.now
+            delivery.attempts = 0
             work.save_delivery(delivery)
         elif delivery.state == DeliveryState.WAITING and delivery.reason == WaitReason.UNREADABLE:
             delivery.state = DeliveryState.DUE

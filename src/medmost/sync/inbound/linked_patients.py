@@ -20,7 +20,8 @@ class LinkedPatients:
     """The `PatientDirectory` of the state database. A suspended link is polled, because retractions apply."""
 
     def __init__(self, context: Context, database: Database) -> None:
-        self._context, self._database = context, database
+        self._context = context
+        self._database = database
 
     async def count(self) -> int:
         return await self._database.read(link_queries.count_active)
@@ -29,7 +30,8 @@ class LinkedPatients:
         return await self._database.read(partial(self._batch, kind=kind, after=after))
 
     def _batch(self, tx: Transaction, kind: str, after: int) -> PatientBatch:
-        cipher, stored = self._context.cipher, dict[Patient, list[str]]()
+        cipher = self._context.cipher
+        stored = dict[Patient, list[str]]()
         batch = links.active_after(tx, cipher, after, LINKS_PER_BATCH)
         for link in batch:
             numbers = sorted(patients.group(tx, links.patient_index(cipher, link.policy_number)))

@@ -14,10 +14,12 @@ from medmost.sync.pairs.context import MappedObservation
 
 def marked_reading(kind: Kind, pair: Pair, record: MappedObservation, now: float) -> Reading | None:
     """Return the reading to store for a new version, with the date of its latest correction."""
-    observation, reading = record.observation, record.reading
+    observation = record.observation
+    reading = record.reading
     if reading is None or reading.problems or not _is_source_result(kind, record):
         return reading
-    stamp, previous = observation.stamp, pair.emias.stamp
+    stamp = observation.stamp
+    previous = pair.emias.stamp
     if stamp is None or (previous is not None and stamp <= previous):  # for example, only a row has changed
         stamp = datetime.fromtimestamp(now, UTC)
     return replace(reading, fields=marks.with_marks(kind, pair, observation.doc or {}, reading.fields, stamp))
@@ -25,7 +27,8 @@ def marked_reading(kind: Kind, pair: Pair, record: MappedObservation, now: float
 
 def is_rewording(kind: Kind, pair: Pair, record: MappedObservation) -> bool:
     """Return whether a record may differ from the stored one only because medmost words it differently."""
-    state, reading = pair.emias, record.reading
+    state = pair.emias
+    reading = record.reading
     if reading is None or reading.problems or not _is_source_result(kind, record):
         return False
     is_edited = record.observation.version != state.version and marks.is_worded(state.doc)
@@ -34,7 +37,8 @@ def is_rewording(kind: Kind, pair: Pair, record: MappedObservation) -> bool:
 
 def needs_no_repair(kind: Kind, pair: Pair, record: MappedObservation) -> bool:
     """Return whether a stored version differs from a new read only in marks, or in wording that is signed."""
-    state, reading = pair.emias, record.reading
+    state = pair.emias
+    reading = record.reading
     if reading is None or reading.problems or state.current is None or not _is_source_result(kind, record):
         return False
     if record.observation.version != state.version or reading.restricted != state.restricted:

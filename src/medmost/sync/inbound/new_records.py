@@ -21,7 +21,9 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 def is_new_record(work: UnitOfWork, record: MappedObservation) -> bool:
     """Return whether a record is valid and no pair has ever had its ID, natural key or origin ID."""
-    observation, reading, context = record.observation, record.reading, work.context
+    observation = record.observation
+    reading = record.reading
+    context = work.context
     return (
         reading is not None
         and not reading.problems
@@ -36,11 +38,13 @@ def is_new_record(work: UnitOfWork, record: MappedObservation) -> bool:
 
 def ingest_new_record(work: UnitOfWork, record: MappedObservation) -> None:
     """Create the pair for a new record, and a delivery if the other system should receive the record."""
-    observation, reading = record.observation, record.reading
+    observation = record.observation
+    reading = record.reading
     assert reading is not None  # guaranteed by `is_new_record`
     kind = work.context.kind(observation.kind)
     row = work.new_pair(observation.kind)
-    row.pair.side(observation.side).ref, row.pair.requested = observation.ref, record.requested
+    row.pair.side(observation.side).ref = observation.ref
+    row.pair.requested = record.requested
     work.bind(observation.kind, observation.side, observation.ref, row.pair.id)
     work.index_patient(row, record.patient_index)
     work.index_key(row, record.key_index, live=not kind.key_released(reading.fields))

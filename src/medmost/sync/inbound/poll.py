@@ -40,8 +40,10 @@ from medmost.systems.adapter.record_headers import headers_only_for
 from medmost.systems.contract import Page, System
 from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS, set_temporarily
 
-READ_BATCH_SIZE, MAX_CONCURRENT_READS = 200, 16
-MAX_RETRIES, MAX_RETRY_DELAY_SECONDS = 5, 60.0
+READ_BATCH_SIZE = 200
+MAX_CONCURRENT_READS = 16
+MAX_RETRIES = 5
+MAX_RETRY_DELAY_SECONDS = 60.0
 """The maximum consecutive retries and the maximum delay in seconds for `Retry-After` responses."""
 OUTAGE_RETRY_DELAYS = (2.0, 5.0)
 """The delays in seconds between successive retries after other transient errors, such as an outage."""
@@ -87,7 +89,10 @@ class Poller:
     """A reader that polls one system for changes, one kind at a time."""
 
     def __init__(self, context: Context, database: Database, system: System, wakeup: Wakeup) -> None:
-        self.context, self.database, self.system, self.wakeup = context, database, system, wakeup
+        self.context = context
+        self.database = database
+        self.system = system
+        self.wakeup = wakeup
         self.side: Side = system.side
         self.read_backoff = ReadBackoff(context)
         self.on_records: Callable[[Sequence[Observation]], None] | None = None  # receives every listed record
@@ -121,7 +126,8 @@ class Poller:
         Committed pages are retained between attempts. A prolonged outage or a non-transient error ends the
         loop.
         """
-        total, failures = PollResult(), 0
+        total = PollResult()
+        failures = 0
         while True:
             previously_read = total.read
             result = await self.poll_once(
@@ -130,7 +136,8 @@ class Poller:
             total.read = previously_read + result.read
             total.live = total.live + result.live
             total.new = total.new + result.new
-            total.error, total.lease_lost = result.error, result.lease_lost
+            total.error = result.error
+            total.lease_lost = result.lease_lost
             # An incomplete list returns the same records in every attempt, which is no progress.
             is_incomplete = result.error is not None and result.error.code == "MM-SYS-PAGE"
             has_progressed = result.new if is_incomplete else result.read
@@ -148,7 +155,8 @@ class Poller:
         result: PollResult,
         on_progress: ProgressCallback,
     ) -> None:
-        side, now = self.side.value, self.context.clock.now
+        side = self.side.value
+        now = self.context.clock.now
         await self._write(leadership, lambda tx: cursors.start_cycle(tx, side, kind, now()))
         position = await self.database.read(lambda tx: cursors.cursor(tx, side, kind))
         # Per-patient lists omit the stored records of patients who are no longer linked.
@@ -294,7 +302,8 @@ class Poller:
         share of requests can always fail. The first error is raised at the end. Return the number of records
         that contained new data.
         """
-        new_count, first_error = 0, None
+        new_count = 0
+        first_error = None
         for start in range(0, len(refs), READ_BATCH_SIZE):
             batch = refs[start : start + READ_BATCH_SIZE]
             semaphore = asyncio.Semaphore(MAX_CONCURRENT_READS)
@@ -338,7 +347,8 @@ class Poller:
 
 
 # ---------------------------------------------------------------- backoff for failed reads
-MIN_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 5.0, 600.0
+MIN_BACKOFF_SECONDS = 5.0
+MAX_BACKOFF_SECONDS = 600.0
 """The initial and maximum backoff in seconds. Each consecutive failure doubles the delay."""
 SHORT_BACKOFF_SECONDS = 60.0
 """A backoff longer than this many seconds is left to the housekeeping loop, which runs once a minute."""

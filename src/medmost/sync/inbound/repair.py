@@ -50,7 +50,8 @@ def reset_if_content_changed(pair: Pair, mapped: MappedObservation) -> None:
     A value that changed without a new version is not a user's edit, so the field's baseline is discarded.
     """
     side = mapped.observation.side
-    state, reading = pair.side(side), mapped.reading
+    state = pair.side(side)
+    reading = mapped.reading
     if (
         state.version != mapped.observation.version
         or state.presence != Presence.HERE
@@ -97,7 +98,8 @@ def repair_pairs(
 
 
 def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
-    pair, kind = row.pair, work.context.kind(row.pair.kind)
+    pair = row.pair
+    kind = work.context.kind(row.pair.kind)
     lost = [side for side in task.lost if _can_reset(pair.side(side), work.now)]
     for side in lost:
         if pair.side(side.other).presence == Presence.HERE:
@@ -122,7 +124,8 @@ def _can_reset(state: SideState, now: float) -> bool:
 
 
 def _differing_fields(pair: Pair, fields: Sequence[str]) -> list[str]:
-    gosuslugi_fields, emias_fields = pair.gosuslugi.current, pair.emias.current
+    gosuslugi_fields = pair.gosuslugi.current
+    emias_fields = pair.emias.current
     return (
         []
         if gosuslugi_fields is None or emias_fields is None

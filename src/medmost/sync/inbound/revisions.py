@@ -18,7 +18,8 @@ def is_revised(work: WorkingSet, row: PairRow, record: MappedObservation) -> boo
 
     Only a response that was requested after the pair was stored counts, because an earlier one may be older.
     """
-    observation, reading = record.observation, record.reading
+    observation = record.observation
+    reading = record.reading
     state = row.pair.side(observation.side)
     if observation.version != state.version or state.presence != Presence.HERE or state.sent is not None:
         return False
@@ -51,7 +52,8 @@ def is_renumbered(work: WorkingSet, row: PairRow, record: MappedObservation) -> 
 
     The policy's own pair decides whose number that is (rule: record-has-owner).
     """
-    observation, state = record.observation, row.pair.side(record.observation.side)
+    observation = record.observation
+    state = row.pair.side(record.observation.side)
     if not record.requested_at or not work.context.declared_kind(observation.kind).patient:
         return False
     if (
@@ -62,7 +64,8 @@ def is_renumbered(work: WorkingSet, row: PairRow, record: MappedObservation) -> 
         return True
     if not observation.may_be_revised:  # a reference to another patient would have got a new version
         return True
-    stored, doc = state.doc, observation.doc
+    stored = state.doc
+    doc = observation.doc
     if stored is None or doc is None:
         return doc is not None and ADDED in doc
     return {**stored, ADDED: None} == {**doc, ADDED: None}

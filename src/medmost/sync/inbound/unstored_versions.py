@@ -24,8 +24,10 @@ MAX_AGE_AT_FIRST_READ_SECONDS: Final = 3600.0
 
 def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *, readable: bool) -> None:
     """Set or clear the summary of a side before a version is applied to it."""
-    observation, reading = record.observation, record.reading
-    kind, state = work.context.declared_kind(row.pair.kind), row.pair.side(observation.side)
+    observation = record.observation
+    reading = record.reading
+    kind = work.context.declared_kind(row.pair.kind)
+    state = row.pair.side(observation.side)
     if not kind.personal or observation.version < state.version:
         return
     if reading is None or (readable and not reading.problems):
@@ -39,13 +41,15 @@ def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *,
 
 def lacks_summary(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
     """Return whether a known version of an appointment has no summary, although a decision needs one."""
-    kind, state = work.context.declared_kind(row.pair.kind), row.pair.side(record.observation.side)
+    kind = work.context.declared_kind(row.pair.kind)
+    state = row.pair.side(record.observation.side)
     return kind.is_appointment and summary_of(kind, state) is None and _is_answered_booking(work, row, record)
 
 
 def _is_answered_booking(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
     """Return whether a record belongs to an appointment that medmost keeps true without storing it."""
-    kind, number = work.context.declared_kind(record.observation.kind), record.patient_index
+    kind = work.context.declared_kind(record.observation.kind)
+    number = record.patient_index
     if not kind.is_appointment or record.reading is None:
         return False
     if row.pair.gosuslugi.summary is not None or row.pair.emias.summary is not None:
@@ -62,7 +66,8 @@ def _is_answered_booking(work: WorkingSet, row: PairRow, record: MappedObservati
 
 def _is_handled_without_link(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
     """Return whether `legal.unlinked_bookings` applies. Staff enter the bookings that a stage excludes."""
-    observation, context = record.observation, work.context
+    observation = record.observation
+    context = work.context
     if observation.side is not Side.GOSUSLUGI or context.unlinked_bookings is UnlinkedBookings.IGNORE:
         return False
     is_old = observation.stamp and work.now - observation.stamp.timestamp() > MAX_AGE_AT_FIRST_READ_SECONDS

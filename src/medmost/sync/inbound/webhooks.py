@@ -72,7 +72,10 @@ class Receiver:
     def __init__(
         self, context: Context, database: Database, system: System, wakeup: Wakeup, secret: str
     ) -> None:
-        self.context, self.database, self.system, self.wakeup = context, database, system, wakeup
+        self.context = context
+        self.database = database
+        self.system = system
+        self.wakeup = wakeup
         self._verifiers = [(Webhook(secret), math.inf)]
         """The accepted signing secrets with their expiration times, newest first."""
         self._batcher = Batcher(self._process_batch)
@@ -310,7 +313,8 @@ class Batcher(Generic[Call, Result]):
 
     async def _process_pending(self) -> None:
         while self._pending:
-            batch, self._pending = self._pending[:MAX_BATCH_SIZE], self._pending[MAX_BATCH_SIZE:]
+            batch = self._pending[:MAX_BATCH_SIZE]
+            self._pending = self._pending[MAX_BATCH_SIZE:]
             try:
                 results = await self._process_batch([call for call, _ in batch])
             except Exception as error:

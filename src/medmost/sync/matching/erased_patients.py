@@ -18,10 +18,13 @@ def is_blocked_by_erasure(work: UnitOfWork, record: MappedObservation) -> bool:
     A policy with a new number is detected by its SNILS and birth date. In that case the new number is also
     marked as erased. The ID of a blocked record is stored, so that a new link can read the record.
     """
-    tx, cipher, patient = work.tx, work.context.cipher, record.patient_index
+    tx = work.tx
+    cipher = work.context.cipher
+    patient = record.patient_index
     if not cipher.has_erasures or patient is None or record.requested or work.linked(patient):
         return False
-    observation, number_erased = record.observation, cipher.was_erased(patient)
+    observation = record.observation
+    number_erased = cipher.was_erased(patient)
     if record.reading is not None and work.context.kind(observation.kind).is_policy:
         holder_index = erasure.holder_index(cipher, record.reading.fields)
         if not number_erased and (holder_index is None or not cipher.was_erased(holder_index)):

@@ -64,7 +64,8 @@ def _hold_if_orphaned(work: UnitOfWork, row: PairRow, observation: Observation) 
     After a rollback or an erasure, the source may have been moved or deleted. Creating it from the copy would
     then duplicate or revive it.
     """
-    kind, origin = work.context.kind(row.pair.kind), work.context.cipher.parse_origin_id(observation.origin)
+    kind = work.context.kind(row.pair.kind)
+    origin = work.context.cipher.parse_origin_id(observation.origin)
     if row.pair.side(observation.side.other).ref is not None:
         row.pair.holds.discard(Hold.ORPHANED)
     elif origin and origin[0] not in work.rows and (kind.personal or kind.is_policy):
@@ -83,7 +84,8 @@ def replace_adopted(work: UnitOfWork, row: PairRow, created: Observation) -> boo
     receives the booking first. Return False if medmost created both records, because an operator must then
     decide which to retain.
     """
-    side, adopted = created.side, row.pair.side(created.side)
+    side = created.side
+    adopted = row.pair.side(created.side)
     if work.context.cipher.parse_origin_id(adopted.origin) is not None:
         return False
     assert adopted.ref is not None
@@ -142,7 +144,8 @@ def match(work: UnitOfWork, record: MappedObservation, origin_row: PairRow | Non
     `origin_row` is the pair that created the record, if any. Return None if the record belongs to an erased
     patient.
     """
-    observation, reading = record.observation, record.reading
+    observation = record.observation
+    reading = record.reading
     assert reading is not None  # the caller handles tombstones
     kind = work.context.kind(observation.kind)
     if origin_row is not None:
@@ -215,18 +218,18 @@ def follow_moved_visit(
         work.bind(observation.kind, observation.side, successor, row.pair.id)
         _vacate(row.pair, observation.side, successor)
         state = row.pair.side(observation.side)
-        state.presence, state.current, state.doc = (
-            Presence.HERE,
-            None,
-            None,
-        )  # exists, but has not been read yet
+        # exists, but has not been read yet
+        state.presence = Presence.HERE
+        state.current = None
+        state.doc = None
     elif _is_empty(row.pair) or merge_halves(
         work, row, work.rows[successor_pair_id], except_side=observation.side
     ):  # the successor was ingested first
         work.bind(observation.kind, observation.side, observation.ref, successor_pair_id)
         state = row.pair.side(observation.side)
         # An earlier record in the chain of moves may have marked this side as present.
-        state.ref, state.presence = None, Presence.NEVER
+        state.ref = None
+        state.presence = Presence.NEVER
     else:
         return False
     if key is not None:
@@ -311,7 +314,8 @@ def _vacate(pair: Pair, side: Side, ref: str | None = None) -> None:
     the new record.
     """
     state = pair.side(side)
-    state.ref, state.version = ref, -1
+    state.ref = ref
+    state.version = -1
     if state.sent is not None and state.sent.op != "create":
         pairing.record_late_values(state, state.sent.fields)
         state.sent = None
@@ -339,7 +343,8 @@ def _is_same_occurrence(kind: Kind, pair: Pair, observation: Observation, readin
     other = pair.side(observation.side.other)
     if other.current is None:
         return True
-    ended_here, ended_there = kind.key_released(reading.fields), kind.key_released(other.current)
+    ended_here = kind.key_released(reading.fields)
+    ended_there = kind.key_released(other.current)
     rejected_here, rejected_there = (
         is_rejected_record(kind, fields) for fields in (reading.fields, other.current)
     )

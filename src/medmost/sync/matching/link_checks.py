@@ -29,7 +29,8 @@ def review_next_batch(tx: Transaction, context: Context) -> tuple[bool, list[Pai
     """
     if ids := links.ids_unreviewed(tx, BATCH_SIZE):
         return True, review_links(tx, context, ids)
-    now, limits = context.clock.now(), context.ages
+    now = context.clock.now()
+    limits = context.ages
     check = f"{datetime.fromtimestamp(now, MOSCOW):%F} {limits.own_consent} {limits.representation_ends}"
     last_check, _, position = (settings.setting(tx, AGES_CHECKED) or "").rpartition(" ")
     after = position if last_check == check else "0"

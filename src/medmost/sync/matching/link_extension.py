@@ -37,7 +37,8 @@ BATCH_SIZE: Final = 200
 
 def _extend_confirmed(work: UnitOfWork, row: PairRow, linked: PairRow, **entry: object) -> list[int]:
     """Extend a link to a policy that an operator, the citizen or a register has confirmed, and commit."""
-    tx, cipher = work.tx, work.context.cipher
+    tx = work.tx
+    cipher = work.context.cipher
     ids = extend_link(work, row, linked)
     extended = [link for id_ in ids if (link := links.by_id(tx, cipher, id_))]
     for link in extended:

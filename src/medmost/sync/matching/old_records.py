@@ -64,7 +64,8 @@ def _has_pair(work: UnitOfWork, record: MappedObservation) -> bool:
 
 def _is_too_old(work: UnitOfWork, record: MappedObservation) -> bool:
     """Return whether a record without a pair is past its end of life and cannot belong to any pair."""
-    kind, side = record.observation.kind, record.observation.side
+    kind = record.observation.kind
+    side = record.observation.side
     if (
         record.reading is None
         or record.requested
@@ -103,7 +104,8 @@ def was_changed_after_pruning(work: WorkingSet, observation: Observation, previo
     if previous.version is not None:
         return observation.version > previous.version
     # Without a stored version, any change after the earliest possible time of pruning counts.
-    limit, mapping = work.context.horizons.get(observation.kind), work.context.mappings[observation.kind]
+    limit = work.context.horizons.get(observation.kind)
+    mapping = work.context.mappings[observation.kind]
     ends_at = limit.ends_at(mapping.read(observation.side, observation.doc).fields) if limit else None
     since = float(settings.setting(work.tx, f"horizon.since.{observation.kind}") or 0)
     return observation.stamp is None or observation.stamp.timestamp() >= max(ends_at or 0, since)

@@ -34,7 +34,8 @@ OTHER_PERSON = "MM-OTHER-PERSON"
 # ---------------------------------------------------------------- inbound records
 def refers_to_other_patient(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> bool:
     """Return whether this version of a known record refers to a different patient than its pair."""
-    observation, kind = mapped.observation, work.context.kind(mapped.observation.kind)
+    observation = mapped.observation
+    kind = work.context.kind(mapped.observation.kind)
     if kind.personal:
         if observation.version < row.pair.side(observation.side).version:
             return False  # an older version may refer to a previous patient, and it is never stored
@@ -120,7 +121,8 @@ def run_deferred_identity_check(
 
 def release_identity_hold(row: PairRow) -> None:
     """Release an identity hold automatically if the records match after a correction."""
-    gosuslugi_fields, emias_fields = row.pair.gosuslugi.current, row.pair.emias.current
+    gosuslugi_fields = row.pair.gosuslugi.current
+    emias_fields = row.pair.emias.current
     if (
         row.pair.hold == Hold.IDENTITY
         and row.pair.is_policy
@@ -188,7 +190,8 @@ def quarantine_observed(work: UnitOfWork, row: PairRow, mapped: MappedObservatio
     """Quarantine the pair because of this version of its record. Return False if that changes nothing."""
     side = mapped.observation.side
     is_policy = row.pair.is_policy
-    state, version = row.pair.side(side), mapped.observation.version
+    state = row.pair.side(side)
+    version = mapped.observation.version
     # A version that is not newer comes from a faulty cache, so it says nothing about the policy's holder.
     if is_policy and version > max(state.version, state.unstored_version):
         assert mapped.reading is not None  # a tombstone describes no patient
@@ -207,7 +210,8 @@ def record_reread(work: UnitOfWork, row: PairRow, mapped: MappedObservation, *, 
 
     A change of patient is confirmed only if a direct read repeats it, and only in a new version.
     """
-    state, version = row.pair.side(mapped.observation.side), mapped.observation.version
+    state = row.pair.side(mapped.observation.side)
+    version = mapped.observation.version
     if mapped.patient_index is None or version < state.version:
         return
     previous = state.reread

@@ -27,7 +27,8 @@ def restore(work: UnitOfWork, record: MappedObservation, ref: str, counterpart: 
     `ref` is the ID of `record`, or of the visit that was moved to it.
     """
     observation = record.observation
-    kind, side = observation.kind, observation.side
+    kind = observation.kind
+    side = observation.side
     pair_id, gone_version = work.alias(kind, side, ref)
     is_outdated = gone_version is not None and not observation.gone and observation.version <= gone_version
     if pair_id is not None or is_outdated or is_blocked_by_erasure(work, record):
@@ -68,7 +69,8 @@ def resume(work: UnitOfWork, row: PairRow, record: MappedObservation) -> PairRow
         _drop_side(work, row, side)
         return None
     if moved:
-        source, row = row, separate_copy(work, row)
+        source = row
+        row = separate_copy(work, row)
         replan(work, source)
     if record.reading and not record.reading.problems and _is_untouched(work, record, previous):
         for at in BOTH:  # every difference is the clinic's change
@@ -92,7 +94,8 @@ def _start_read(work: UnitOfWork, row: PairRow, side: Side) -> Counterpart | Non
 
     That state is deleted when the second record is read.
     """
-    pair, copy_ref = row.pair, row.pair.gosuslugi.ref
+    pair = row.pair
+    copy_ref = row.pair.gosuslugi.ref
     if copy_ref is None or not _was_never_read(pair.side(side)):
         return None
     previous = counterparts.find(work.tx, pair.kind, Side.GOSUSLUGI, [copy_ref]).get(copy_ref)
@@ -103,7 +106,8 @@ def _start_read(work: UnitOfWork, row: PairRow, side: Side) -> Counterpart | Non
 
 def _is_quarantined_copy(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
     """Return whether a repair has read a deleted pair's copy that was quarantined when it met its source."""
-    observation, pair = record.observation, row.pair
+    observation = record.observation
+    pair = row.pair
     if not record.read_at or Hold.QUARANTINED not in pair.holds or observation.side is Side.EMIAS:
         return False
     origin = work.context.cipher.parse_origin_id(observation.origin)

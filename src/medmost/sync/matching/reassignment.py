@@ -100,7 +100,8 @@ def reassign_record(work: UnitOfWork, row: PairRow, record: MappedObservation) -
     The caller must still store the record in the returned pair. Return None if the correct patient was
     erased.
     """
-    observation, pair = record.observation, row.pair
+    observation = record.observation
+    pair = row.pair
     kind = work.context.kind(observation.kind)
     old_fields = pair.side(observation.side).current
     other = pair.side(observation.side.other)
@@ -152,8 +153,10 @@ def _create_stray_pair(work: UnitOfWork, kind: str, side: Side) -> PairRow:
 
 def separate_copy(work: UnitOfWork, row: PairRow) -> PairRow:
     """Move the Gosuslugi record to a new pair that deletes it. The caller must replan both pairs."""
-    copy, stray = row.pair.gosuslugi, _create_stray_pair(work, row.pair.kind, Side.GOSUSLUGI)
-    stray.pair.gosuslugi, row.pair.gosuslugi = copy, SideState(incarnation=copy.incarnation)
+    copy = row.pair.gosuslugi
+    stray = _create_stray_pair(work, row.pair.kind, Side.GOSUSLUGI)
+    stray.pair.gosuslugi = copy
+    row.pair.gosuslugi = SideState(incarnation=copy.incarnation)
     row.pair.emias.baseline = None
     work.bind(row.pair.kind, Side.GOSUSLUGI, copy.ref or "", stray.pair.id)
     work.count_delete(stray.pair.id, Side.EMIAS)
@@ -169,7 +172,9 @@ def verify_mismatch(work: UnitOfWork, row: PairRow, record: MappedObservation, *
     The record itself stays quarantined, so the other patient does not receive it. The copy is retained if the
     ID may denote another record now, because it could be the last one. Return whether it is being removed.
     """
-    observation, pair, kind = record.observation, row.pair, work.context.kind(row.pair.kind)
+    observation = record.observation
+    pair = row.pair
+    kind = work.context.kind(row.pair.kind)
     if (
         not kind.personal
         or observation.side is not Side.EMIAS
@@ -202,8 +207,11 @@ def defer_until_policy(work: UnitOfWork, row: PairRow, record: MappedObservation
     The number may be the same patient's new one. The record is read again until its system's policies have
     been polled past the change, so the result does not depend on the order of the lists.
     """
-    observation, context, number = record.observation, work.context, record.patient_index
-    side, modified_ms = observation.side, observation.modified_ms
+    observation = record.observation
+    context = work.context
+    number = record.patient_index
+    side = observation.side
+    modified_ms = observation.modified_ms
     is_candidate = context.kind(observation.kind).is_appointment and POLICY in context.mappings
     if not is_candidate or number is None or modified_ms is None or record.identity_confirmed:
         return False
@@ -225,7 +233,8 @@ def awaits_holder_review(work: WorkingSet, row: PairRow, record: MappedObservati
     The copy is still accurate, so it stays until a new read applies the decision. A card with only a
     similar name does not count, because a namesake is the most likely owner of a misfiled record.
     """
-    kind, status = work.context.kind(row.pair.kind), work.link_status(row.patient_index)
+    kind = work.context.kind(row.pair.kind)
+    status = work.link_status(row.patient_index)
     stored = row.pair.emias.current
     if not (kind.personal and status and stored and record.reading and record.patient_index):
         return False

@@ -33,7 +33,8 @@ def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing:
     and it is created again where the kind allows that.
     """
     observation = record.observation
-    side, kind = observation.side, work.context.kind(observation.kind)
+    side = observation.side
+    kind = work.context.kind(observation.kind)
     if not kind.is_remote(side):
         return
     pair_id, gone_version = work.alias(observation.kind, side, observation.ref)
@@ -71,7 +72,8 @@ def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing:
 
 def _detach(work: UnitOfWork, row: PairRow, side: Side) -> None:
     """Free the ID for another record. Hold the copy if the lost record cannot be created again from it."""
-    kind, state = work.context.kind(row.pair.kind), row.pair.side(side)
+    kind = work.context.kind(row.pair.kind)
+    state = row.pair.side(side)
     work.bind(kind.name, side, state.ref or "", None)
     if state.presence == Presence.HERE and not row.pair.closed:
         if _has_last_copy(kind, row, side):
@@ -87,7 +89,8 @@ def _has_last_copy(kind: Kind, row: PairRow, side: Side) -> bool:
 
 def is_other_document(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
     """Return whether a known ID has another document number and other content, so it may have been reused."""
-    kind, state = work.context.kind(row.pair.kind), row.pair.side(record.observation.side)
+    kind = work.context.kind(row.pair.kind)
+    state = row.pair.side(record.observation.side)
     if kind.patient in kind.key or record.reading is None or row.key_index is None:
         return False
     if record.key_index in (None, row.key_index):
@@ -117,8 +120,10 @@ def _would_replace_copy(work: UnitOfWork, row: PairRow, record: MappedObservatio
 
 def _rewind(work: UnitOfWork, row: PairRow, record: MappedObservation, *, edited: bool) -> None:
     """Prepare the pair to accept a version that is not newer than the stored one."""
-    observation, reading = record.observation, record.reading
-    side, kind = observation.side, work.context.kind(observation.kind)
+    observation = record.observation
+    reading = record.reading
+    side = observation.side
+    kind = work.context.kind(observation.kind)
     fields = None if reading is None or reading.problems else reading.fields
     rewind_side(row.pair, kind, side, observation.version, fields, edited=edited)
     if observation.gone and kind.source is None:
@@ -146,7 +151,8 @@ def _follows_tombstone(
 def _diverges(work: UnitOfWork, row: PairRow, record: MappedObservation, order: int) -> bool:
     """Return whether a version that is not newer is the record's current state and not a delayed response."""
     observation = record.observation
-    state, stored_at = row.pair.side(observation.side), row.observed_at.get(observation.side.value, work.now)
+    state = row.pair.side(observation.side)
+    stored_at = row.observed_at.get(observation.side.value, work.now)
     current = record.read_at >= stored_at
     if observation.version == state.version:
         is_trusted = order > 0 or (order < 0 and (current or not work.may_be_outdated))
@@ -158,7 +164,8 @@ def _diverges(work: UnitOfWork, row: PairRow, record: MappedObservation, order: 
 
 
 def _has_same_content(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
-    observation, reading = record.observation, record.reading
+    observation = record.observation
+    reading = record.reading
     state = row.pair.side(observation.side)
     if reading is None or state.presence != Presence.HERE:
         return False
@@ -176,7 +183,8 @@ def _has_same_content(work: UnitOfWork, row: PairRow, record: MappedObservation)
 
 def _is_different_record(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
     """Return whether the ID was given to a new record. A result with the same number is a correction."""
-    observation, kind = record.observation, work.context.kind(row.pair.kind)
+    observation = record.observation
+    kind = work.context.kind(row.pair.kind)
     if observation.gone:
         return False
     if is_for_other_patient(work, row, record):
@@ -239,15 +247,18 @@ def _reconcile_previous_id(work: UnitOfWork, row: PairRow, record: MappedObserva
     pair's previous record, which the restore brought back, so an operator must review it. A portal booking
     gets a pair of its own, so that it can be rejected if the clinic does not have it (rule: booking-is-true).
     """
-    observation, kind = record.observation, work.context.kind(row.pair.kind)
-    side, reading = observation.side, record.reading
+    observation = record.observation
+    kind = work.context.kind(row.pair.kind)
+    side = observation.side
+    reading = record.reading
     if reading is None or record.moved_to is not None:
         return
     if is_for_other_patient(work, row, record):
         work.bind(kind.name, side, observation.ref, None)
     elif side is Side.GOSUSLUGI and kind.is_appointment and kind.has_initial_status(reading.fields):
         orphan = work.new_pair(kind.name).pair
-        orphan.gosuslugi.ref, orphan.holds = observation.ref, {Hold.ORPHANED}
+        orphan.gosuslugi.ref = observation.ref
+        orphan.holds = {Hold.ORPHANED}
         work.bind(kind.name, side, observation.ref, orphan.id)
     elif not (
         row.pair.closed or Hold.SURPLUS in row.pair.holds or _is_harmless_leftover(kind, row, reading, side)
@@ -278,7 +289,8 @@ def _refresh_time(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
         if row.state == PairState.IN_SYNC:
             refs.backfill_modified(work.tx, row.pair.id, observation.side.value, state.modified_ms)
     elif not work.may_be_outdated:
-        state.stamp, state.skew_ms = observation.stamp, observation.skew_ms
+        state.stamp = observation.stamp
+        state.skew_ms = observation.skew_ms
         work.dirty.add(row.pair.id)
 
 
@@ -287,7 +299,8 @@ def _report(work: UnitOfWork, record: MappedObservation) -> None:
 
     Records that the restore only reverted have old modification times, so an ordinary poll never lists them.
     """
-    side, kind = record.observation.side, record.observation.kind
+    side = record.observation.side
+    kind = record.observation.kind
     work.older_versions[side, kind] += 1
     work.add_journal_note("incident", f"{RESTORED} {side.value}")
     if not recently_restored(work, side):

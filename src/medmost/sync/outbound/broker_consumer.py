@@ -55,7 +55,10 @@ class BrokerFeed:
     """
 
     def __init__(self, context: Context, queue: Queue, side: Side, wakeup: Wakeup) -> None:
-        self._context, self._queue, self._side, self._wakeup = context, queue, side, wakeup
+        self._context = context
+        self._queue = queue
+        self._side = side
+        self._wakeup = wakeup
         self.topic = f"deliver.{side}"
         self.disconnected = True
         """True while no consumer is connected. Deliveries are then claimed directly from the database."""
@@ -117,7 +120,8 @@ class BrokerFeed:
         Return False if the claim processed no references. A failed acknowledgment is harmless because the
         redelivered message causes a claim that finds nothing to do.
         """
-        processed, self._requested = set(self._requested) - self._unclaimed, []
+        processed = set(self._requested) - self._unclaimed
+        self._requested = []
         self._unclaimed = set()
         completed = []
         for pending in self._pending:
@@ -179,7 +183,8 @@ class BrokerFeed:
     def _mark_connected(self) -> None:
         if self.disconnected:
             log.info("broker consumer connected", topic=self.topic)
-        self.disconnected, self._logged_code = False, ""
+        self.disconnected = False
+        self._logged_code = ""
 
     def _mark_disconnected(self, error: MedmostError) -> None:
         if error.code != self._logged_code:

@@ -38,7 +38,10 @@ class Relay:
     """The outbox relay for both sides. Any number of processes can run a relay concurrently."""
 
     def __init__(self, context: Context, database: Database, queue: Queue, wakeup: Wakeup) -> None:
-        self._context, self._database, self._queue, self._wakeup = context, database, queue, wakeup
+        self._context = context
+        self._database = database
+        self._queue = queue
+        self._wakeup = wakeup
         self.errors: dict[Side, MedmostError | None] = dict.fromkeys(BOTH)
         for side in BOTH:
             wakeup.forward(f"deliver.{side}", f"relay.{side}")
@@ -60,7 +63,8 @@ class Relay:
                 if not published and (last := self.errors[side]) and last.code != "MM-QUEUE-FULL":
                     await self._queue.prepare()  # otherwise, an idle relay would report the error forever
                     log.info("publishing to the broker resumed", side=side.value)
-                    self.errors[side], attempts = None, 0
+                    self.errors[side] = None
+                    attempts = 0
             except Unusable:
                 raise
             except MedmostError as error:
@@ -82,7 +86,8 @@ class Relay:
                 await self._wakeup.wait(f"relay.{side}", IDLE_SECONDS)
             elif self.errors[side] is not None:
                 log.info("publishing to the broker resumed", side=side.value)
-                self.errors[side], attempts = None, 0
+                self.errors[side] = None
+                attempts = 0
 
     async def publish_due(self, side: Side) -> int:
         """Publish the due deliveries that are not in the broker and return their number.

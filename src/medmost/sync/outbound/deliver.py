@@ -58,7 +58,10 @@ class Deliverer:
         on_results: Callable[[list[Outcome]], None] = lambda _: None,
         feed: BrokerFeed | None = None,
     ) -> None:
-        self.context, self.database, self.system, self.wakeup = context, database, system, wakeup
+        self.context = context
+        self.database = database
+        self.system = system
+        self.wakeup = wakeup
         self.side: Side = system.side
         self.topic = f"deliver.{self.side}"
         self._slots = SendSlots(in_flight)
@@ -129,7 +132,8 @@ class Deliverer:
 
     def _dispatch(self) -> None:
         """Start the requests that have a free connection, and release those that must not be sent now."""
-        now, draining = self.context.clock.now(), self._draining
+        now = self.context.clock.now()
+        draining = self._draining
         for request in self._slots.start_ready(now) if not draining else ():
             task = asyncio.create_task(self._execute(request))
             self._in_flight.add(task)
@@ -222,13 +226,15 @@ class Deliverer:
     async def _commit(self, capacity: int) -> Claimed:
         """Commit results and new claims in one transaction, which halves the number of commits."""
         async with self._commit_lock:
-            results, self._results = self._results, []
+            results = self._results
+            self._results = []
             capacity = min(capacity, 1) if self._single_claims else capacity
             claim_filter = self._claim_filter(capacity)
             if not results and claim_filter is None:
                 return EMPTY_CLAIM
             started_at = self.context.clock.now()
-            active_tokens, slots = self._slots.tokens(), self._slots.snapshot()
+            active_tokens = self._slots.tokens()
+            slots = self._slots.snapshot()
             for outcome in results:
                 active_tokens.pop(outcome.request.pair, None)
             turns = self._slots.turns.next_pairs(self._slots.free_patient_slots) if capacity else []

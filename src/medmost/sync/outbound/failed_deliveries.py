@@ -30,7 +30,8 @@ async def hold_delivery(
 
 
 def _hold(tx: Transaction, context: Context, side: Side, pair: int, token: int | None) -> None:
-    kind, now = deliveries.mark_failed(tx, pair, side.value, RECORD_FAILED, token), context.clock.now()
+    kind = deliveries.mark_failed(tx, pair, side.value, RECORD_FAILED, token)
+    now = context.clock.now()
     if kind is not None:
         events.add_event(tx, now, "dead", system=side.value, kind=kind, code=RECORD_FAILED)
         entry = {"act": "answer", "side": side.value, "code": RECORD_FAILED, "pairs": {str(pair): "dead"}}

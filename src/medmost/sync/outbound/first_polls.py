@@ -21,7 +21,9 @@ class FirstPolls:
     """The checks for the deliveries of one claim. They query the cursors only if a delivery needs them."""
 
     def __init__(self, work: UnitOfWork, side: Side, recovered_at: float | None) -> None:
-        self._work, self._side, self._recovered_at = work, side, recovered_at
+        self._work = work
+        self._side = side
+        self._recovered_at = recovered_at
 
     def may_miss_counterpart(self, row: PairRow, op: str) -> bool:
         """Return whether a create or the rejection of a booking relies on a list that is still unread."""
@@ -55,7 +57,8 @@ class FirstPolls:
 
     def has_outdated_source(self, row: PairRow) -> bool:
         """Return whether the source record was stored before a recovery and has not been polled since."""
-        source, kind = self._side.other, self._work.context.kind(row.pair.kind)
+        source = self._side.other
+        kind = self._work.context.kind(row.pair.kind)
         if self._recovered_at is None or row.observed_at.get(source.value, 0.0) >= self._recovered_at:
             return False
         if not kind.is_remote(source) or row.pair.side(source).presence != Presence.HERE:

@@ -96,7 +96,9 @@ def prepare_request(
     search: CreateSearch,
 ) -> OutboundRequest | None:
     """Build the request for a claimed delivery, or return None if there is nothing to send now."""
-    work, row, side = claim.work, claim.row, claim.side
+    work = claim.work
+    row = claim.row
+    side = claim.side
     # Derive the fencing token from the clock so that it stays unique after a restore from backup.
     claim.delivery.token = int(work.now * 1e6) + row.row_version
     pair = row.pair
@@ -137,7 +139,8 @@ def prepare_request(
 
 def _forward_booking(claim: Claim) -> None:
     """Synchronize this one visit without a link. Its values were not stored, so it is read again."""
-    work, pair = claim.work, claim.row.pair
+    work = claim.work
+    pair = claim.row.pair
     pair.requested = True
     work.add_journal_note("basis", work.context.booking_basis)
     work.request_read(pair.kind, Side.GOSUSLUGI, pair.gosuslugi.ref or "")
@@ -173,7 +176,9 @@ def _prepare_read_back(claim: Claim, plan: Plan) -> OutboundRequest:
     After the read-back, a create may be resent unchanged, unless its source record has since reached a final
     state (for example, a rejected visit or a past slot). For all other operations, the request only reads.
     """
-    work, row, side = claim.work, claim.row, claim.side
+    work = claim.work
+    row = claim.row
+    side = claim.side
     pair = row.pair
     sent = pair.side(side).sent
     other = pair.side(side.other)
@@ -200,7 +205,9 @@ def _prepare_read_back(claim: Claim, plan: Plan) -> OutboundRequest:
 
 def _prepare_write(claim: Claim, merged: MergeResult) -> OutboundRequest | None:
     """Build and record the write that the merge requires. Return None if a guard blocks it."""
-    work, row, side = claim.work, claim.row, claim.side
+    work = claim.work
+    row = claim.row
+    side = claim.side
     pair = row.pair
     planned = merged.writes[side]
     state = pair.side(side)
@@ -255,7 +262,9 @@ def _prepare_write(claim: Claim, merged: MergeResult) -> OutboundRequest | None:
 
 def _prepare_retraction(claim: Claim, plan: Plan) -> OutboundRequest | None:
     """Build and record a retraction. The record may not be stored, so an update is built from a new read."""
-    work, row, side = claim.work, claim.row, claim.side
+    work = claim.work
+    row = claim.row
+    side = claim.side
     if may_forward(work, row, plan.visibility):
         _forward_booking(claim)
         return None
@@ -315,7 +324,9 @@ def _build_request(
     base: Doc | None = None,
 ) -> OutboundRequest:
     """Build the request for a recorded write. `base` is the document on which an update is based."""
-    work, row, side = claim.work, claim.row, claim.side
+    work = claim.work
+    row = claim.row
+    side = claim.side
     state = row.pair.side(side)
     mapping = work.context.mappings[row.pair.kind]
     kind = mapping.kind

@@ -44,7 +44,10 @@ class SmevReplyConsumer:
     def __init__(
         self, context: Context, database: Database, events: StatusEvents, notify: Callable[[], None]
     ) -> None:
-        self._context, self._database, self._events, self._notify = context, database, events, notify
+        self._context = context
+        self._database = database
+        self._events = events
+        self._notify = notify
 
     async def check(self) -> int:
         """Process all pending replies and return their number.
@@ -94,7 +97,8 @@ def apply_reply(tx: Transaction, context: Context, response: Smev3Response) -> b
         sent = None if row is None else row.pair.side(G).sent
         if delivery is None or sent is None or delivery.state is not DeliveryState.AWAITING:
             continue  # the event is already in the history, or it is being resent
-        delivery.state, delivery.lease_until = DeliveryState.IN_FLIGHT, context.clock.now() + context.lease
+        delivery.state = DeliveryState.IN_FLIGHT
+        delivery.lease_until = context.clock.now() + context.lease
         deliveries.save(tx, [delivery])
         request = OutboundRequest(
             pair=pair,

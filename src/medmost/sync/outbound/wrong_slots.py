@@ -37,7 +37,8 @@ async def reject_wrong_slot(
     If the booking cannot be undone, the outcome stays, because the portal must show what the clinic has.
     It also stays if the response describes another record, which the patient check then handles.
     """
-    request, created = outcome.request, outcome.observation
+    request = outcome.request
+    created = outcome.observation
     if created is None or not _has_wrong_slot(outcome, created, mapping):
         return outcome
     if created.origin not in (None, request.origin) or await is_foreign(request, created):
@@ -56,7 +57,8 @@ async def reject_wrong_slot(
 
 def _has_wrong_slot(outcome: Outcome, created: Observation, mapping: KindMapping) -> bool:
     """Compare the response to a first attempt. A later one may include a change by the clinic's staff."""
-    request, kind = outcome.request, mapping.kind
+    request = outcome.request
+    kind = mapping.kind
     is_booking = request.op == "create" and request.side is Side.EMIAS and kind.is_appointment
     is_response = outcome.result == SendResult.OK and not (request.unconfirmed or created.read_back)
     if not (is_booking and is_response) or request.doc is None or created.doc is None:

@@ -59,7 +59,8 @@ def authorize(
 
 def visibility_of(work: WorkingSet, row: PairRow, *, viewer: Person | None = None) -> Visibility:
     """Return what the citizen should see of a personal record. See `authorize` for `viewer`."""
-    pair, context = row.pair, work.context
+    pair = row.pair
+    context = work.context
     is_old = pair.kind in context.horizons and context.is_past(pair.kind, pair.emias.current or {}, work.now)
     consent = consent_of(work, row.patient_index, pair, viewer=viewer)
     return visibility(pair, context.declared_kind(pair.kind), consent, beyond_horizon=is_old)

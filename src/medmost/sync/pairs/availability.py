@@ -46,7 +46,9 @@ def index_offers(tx: Transaction, rows: Iterable[PairRow]) -> None:
 
 def offer_of(row: PairRow) -> Offer | None:
     """Return the offer for a free slot, an open schedule or an active organization, otherwise None."""
-    state, kind, id_ = row.pair.emias, row.pair.kind, row.pair.id
+    state = row.pair.emias
+    kind = row.pair.kind
+    id_ = row.pair.id
     if (
         state.presence != Presence.HERE
         or state.current is None
@@ -59,7 +61,8 @@ def offer_of(row: PairRow) -> Offer | None:
     if kind == "slot" and fields["status"] == "free":
         return Offer(id_, kind, under=str(fields["schedule_id"]), at=to_timestamp(fields["starts_at"]))
     if kind == "schedule" and fields["self_booking"] is not False:
-        name, clinic = str(fields["schedule_id"]), str(fields["organization_oid"])
+        name = str(fields["schedule_id"])
+        clinic = str(fields["organization_oid"])
         return Offer(id_, kind, name, clinic, _open_until(fields), str(fields["speciality_code"] or ""))
     if kind == "organization" and fields["active"]:
         return Offer(id_, kind, str(fields["oid"]))

@@ -27,7 +27,8 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
 
     If `now` is None, the stored start times are retained.
     """
-    listed, ended = [], []
+    listed = []
+    ended = []
     for row in rows:
         pair = row.pair
         exposed = shows_wrong_copy(pair, row.state, row.behind) and context.kind(pair.kind).personal

@@ -269,7 +269,8 @@ class Context:
         """Recompute blind indexes that are missing or were computed before a key rotation."""
         for mapped in observations:
             if mapped.key_version != self.cipher.version and mapped.reading is not None:
-                kind, fields = self.declared_kind(mapped.observation.kind), mapped.reading.fields
+                kind = self.declared_kind(mapped.observation.kind)
+                fields = mapped.reading.fields
                 mapped.key_index = self.key_index(kind, fields)
                 mapped.patient_index = self.patient_index(kind, fields)
                 mapped.key_version = self.cipher.version
@@ -277,11 +278,13 @@ class Context:
     def _map_observation(
         self, observation: Observation, kind: Kind, read: Reader, indexed: bool
     ) -> MappedObservation:
-        doc, key_version = observation.doc, self.cipher.version if indexed else NO_KEYS
+        doc = observation.doc
+        key_version = self.cipher.version if indexed else NO_KEYS
         if doc is None:
             return MappedObservation(observation, None)
         if (limited := within_limits(doc)) is not doc:
-            doc, observation = limited, msgspec.structs.replace(observation, doc=limited)
+            doc = limited
+            observation = msgspec.structs.replace(observation, doc=limited)
         reading = read(doc)
         return MappedObservation(
             self._correct_clock_skew(observation, kind),

@@ -30,7 +30,8 @@ def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
         triggers = " ".join(_triggers(pair, work.context.kind(pair.kind), side, plan))
         clinic = (clinic_of(row) or delivery.clinic) if triggers else ""
         if (triggers, clinic) != (delivery.triggers, delivery.clinic):
-            delivery.triggers, delivery.clinic = triggers, clinic
+            delivery.triggers = triggers
+            delivery.clinic = clinic
             if delivery.state == DeliveryState.WAITING and delivery.reason == WaitReason.STOP:
                 delivery.state = DeliveryState.DUE  # the stop may no longer apply
             work.save_delivery(delivery)
@@ -38,7 +39,9 @@ def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
 
 def _triggers(pair: Pair, kind: Kind, side: Side, plan: Plan) -> list[str]:
     """Return the triggers of the write to `side`. A first copy, a booking and its rejection have none."""
-    source, target, write = pair.side(side.other), pair.side(side), plan.merged.writes.get(side)
+    source = pair.side(side.other)
+    target = pair.side(side)
+    write = plan.merged.writes.get(side)
     reasons = plan.visibility.reasons if plan.retracts and plan.visibility else ()
     if not FORBIDDING.isdisjoint(reasons):
         return []  # the copy must be withdrawn even if the suspect change is a mistake

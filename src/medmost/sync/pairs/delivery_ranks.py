@@ -14,7 +14,9 @@ CURRENT_SECONDS = DAY_SECONDS
 
 def rank_of(context: Context, pair: Pair, side: Side, now: float, *, retracts: bool) -> int:
     """Return the rank of the write that `side` needs."""
-    kind, source, target = context.kind(pair.kind), pair.side(side.other), pair.side(side)
+    kind = context.kind(pair.kind)
+    source = pair.side(side.other)
+    target = pair.side(side)
     start = starts_at(kind, pair.gosuslugi.current or pair.emias.current or {}) or 0.0
     is_upcoming = kind.is_appointment and start > now
     is_booking = is_upcoming and (side is Side.EMIAS or pair.emias.presence == Presence.NEVER)

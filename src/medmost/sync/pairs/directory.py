@@ -40,7 +40,8 @@ def record_reference(work: WorkingSet, record: MappedObservation) -> None:
 
 def plan_for_directory(work: WorkingSet, pair: Pair, kind: Kind, merged: MergeResult) -> None:
     """Adjust the write to Gosuslugi if it concerns an organization that EMIAS no longer lists."""
-    write, copy = merged.writes.get(Side.GOSUSLUGI), pair.gosuslugi.current
+    write = merged.writes.get(Side.GOSUSLUGI)
+    copy = pair.gosuslugi.current
     if write is None or copy is None:
         return
     if write.op == "put":  # the copy's own reference would make Gosuslugi reject any update

@@ -14,7 +14,8 @@ class NumberHistoryCache:
     """Reads the assignments of all expected numbers in one query, when the first of them is needed."""
 
     def __init__(self, tx: Transaction, cipher: Cipher) -> None:
-        self._tx, self._cipher = tx, cipher
+        self._tx = tx
+        self._cipher = cipher
         self._expected: set[bytes] = set()
         self._by_number: dict[bytes, list[Assignment]] = {}
         self.changed: set[bytes] = set()  # the numbers whose history was changed
@@ -27,7 +28,8 @@ class NumberHistoryCache:
         if number is None:
             return []
         if number not in self._by_number:
-            wanted, self._expected = {number, *self._expected} - self._by_number.keys(), set()
+            wanted = {number, *self._expected} - self._by_number.keys()
+            self._expected = set()
             self._by_number |= {index: [] for index in wanted}
             for item in number_assignments.of_numbers(self._tx, self._cipher, wanted):
                 self._by_number[item.number].append(item)

@@ -67,7 +67,8 @@ def blocking_policy(work: WorkingSet, row: PairRow, target: Side) -> int | None:
 
 def would_expose_records(work: WorkingSet, policy: PairRow) -> bool:
     """Return whether the planned write of a policy's number or identity could expose another's records."""
-    pair, kind = policy.pair, work.context.kind(POLICY)
+    pair = policy.pair
+    kind = work.context.kind(POLICY)
     for target, write in merge(replace(pair, owner_unclear=False), kind).writes.items():
         if write.fields.keys().isdisjoint(ATTRIBUTES):
             continue

@@ -59,7 +59,8 @@ class PolicySnapshot(NamedTuple):
 
 
 def snapshot(context: Context, row: PairRow) -> PolicySnapshot:
-    cards, unstored_versions = {}, {}
+    cards = {}
+    unstored_versions = {}
     for side in BOTH:
         state = row.pair.side(side)
         if fields := _fields(context, row, side) or (state.is_unread and state.baseline):

@@ -56,7 +56,8 @@ def may_forward(work: WorkingSet, row: PairRow, visible: Visibility | None) -> b
     As for a booking through FER, the policy must be known to EMIAS, must not be held, and must certainly
     describe the person who books.
     """
-    pair, kind = row.pair, work.context.kind(row.pair.kind)
+    pair = row.pair
+    kind = work.context.kind(row.pair.kind)
     is_candidate = (
         work.context.unlinked_bookings is UnlinkedBookings.FORWARD
         and visible is not None
@@ -71,7 +72,8 @@ def may_forward(work: WorkingSet, row: PairRow, visible: Visibility | None) -> b
     policies = [policy.pair for policy in work.open_pairs(ids)]
     if len(policies) != 1 or policies[0].hold is not None:
         return False
-    account, card = policies[0].gosuslugi.current, policies[0].emias.current
+    account = policies[0].gosuslugi.current
+    card = policies[0].emias.current
     return (
         account is not None
         and card is not None

@@ -37,7 +37,8 @@ def verify_channels(tx: Transaction, context: Context, channels: Mapping[str, st
     if records were exchanged through a channel other than the configured channel.
     """
     for kind in context.mappings:
-        configured, stored = channels.get(kind, EXCHANGE), settings.setting(tx, f"channel.{kind}") or EXCHANGE
+        configured = channels.get(kind, EXCHANGE)
+        stored = settings.setting(tx, f"channel.{kind}") or EXCHANGE
         if configured == stored or {configured, stored} <= EXCHANGE_CHANNELS:
             continue
         if pairs.ids_at_side(tx, kind, Side.GOSUSLUGI.value, 0, 1):
@@ -68,7 +69,8 @@ async def reset_channel(context: Context, database: Database, kind: str, actor: 
     total = after = 0
     while True:
         last_id, count = await database.write(partial(_reset_batch, context=context, kind=kind, after=after))
-        total, after = total + count, last_id
+        total = total + count
+        after = last_id
         if not count:
             break
 

@@ -24,7 +24,8 @@ FORMAT: Final = "not ended"
 
 async def apply_end_dates(context: Context, database: Database) -> bool:
     """Once a day, map the records that have an end date again. Return whether any has changed."""
-    today, is_changed = moscow_date(context.clock.now()).isoformat(), False
+    today = moscow_date(context.clock.now()).isoformat()
+    is_changed = False
     for kind, mapping in list(context.mappings.items()):
         places = (field.location(side) for field in mapping.rule.fields for side in BOTH)
         if not any(place is not None and place.form == FORMAT for place in places):

@@ -42,7 +42,8 @@ class AmendedMappings:
     def __init__(
         self, context: Context, database: Database, in_person_codes: Callable[[Transaction], Sequence[str]]
     ) -> None:
-        self._context, self._database = context, database
+        self._context = context
+        self._database = database
         self._read_in_person_codes = in_person_codes
         self.in_person_codes: Sequence[str] = ()
         self._file_mappings: Mapping[str, KindMapping] = dict(context.mappings)

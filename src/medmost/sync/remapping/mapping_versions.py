@@ -95,7 +95,8 @@ def _hold_for_approval(
 
 def _release_reverted(tx: Transaction, context: Context) -> None:
     """Release the safety stop of each mapping that was reverted to its approved version."""
-    approved, now = mapping_versions.in_state(tx, "approved"), context.clock.now()
+    approved = mapping_versions.in_state(tx, "approved")
+    now = context.clock.now()
     for safety_stop in safety_stops.active(tx):
         approved_version = approved.get(safety_stop.kind)
         if safety_stop.code != CODE or safety_stop.kind not in context.mappings or approved_version is None:
@@ -111,7 +112,8 @@ def approve(tx: Transaction, context: Context, kinds: list[str], actor: str) -> 
 
     Return the kinds that were awaiting approval.
     """
-    now, waiting = context.clock.now(), mapping_versions.in_state(tx, "waiting")
+    now = context.clock.now()
+    waiting = mapping_versions.in_state(tx, "waiting")
     approved_kinds = [kind for kind in kinds if kind in waiting]
     for kind in approved_kinds:
         mapping_versions.retire(tx, kind, "approved")

@@ -42,7 +42,8 @@ def schedule_remap(tx: Transaction, context: Context, kind: str) -> None:
     If the new version only accepts more input than the previous version, only invalid records are remapped.
     """
     rule = context.mappings[kind].rule
-    version, (stored_version, last_id) = kind_hash(rule), mapping_versions.remap_progress(tx, kind)
+    version = kind_hash(rule)
+    (stored_version, last_id) = mapping_versions.remap_progress(tx, kind)
     if stored_version.removesuffix(INVALID_ONLY_SUFFIX) != version:
         previous = mapping_versions.by_hash(tx, kind, stored_version.removesuffix(INVALID_ONLY_SUFFIX))
         fully_remapped = last_id is None or stored_version.endswith(INVALID_ONLY_SUFFIX)

@@ -37,7 +37,9 @@ class CurrentVersions:
 
     def __init__(self, poller: Poller, kind: str, *, infers_deletes: bool) -> None:
         """Initialize the collector. With `infers_deletes`, a failed read is the only sign of a deletion."""
-        self._poller, self._context, self._kind = poller, poller.context, kind
+        self._poller = poller
+        self._context = poller.context
+        self._kind = kind
         self._infers_deletes = infers_deletes
         self._pending: dict[str, MappedObservation] = {}
         self._reads_work = False
@@ -63,7 +65,8 @@ class CurrentVersions:
 
     async def flush(self) -> None:
         """Ingest the retained records. Deletions are dropped if they cannot be trusted."""
-        records, self._pending = list(self._pending.values()), {}
+        records = list(self._pending.values())
+        self._pending = {}
         if self._infers_deletes and any(record.observation.gone for record in records):
             try:
                 await self._check_reads()
@@ -114,12 +117,16 @@ class CurrentVersions:
         self, tx: Transaction, records: Sequence[Observation], requested_at: float
     ) -> tuple[list[MappedObservation], list[str], tuple[int, int]]:
         """Return the differing records, the IDs stored as deleted, and the limits for deletes and changes."""
-        context, side, work = self._context, self._poller.side, WorkingSet(tx, self._context)
+        context = self._context
+        side = self._poller.side
+        work = WorkingSet(tx, self._context)
         locations = refs.find(tx, self._kind, side.value, [record.ref for record in records])
         work.load([pair for pair, __ in locations.values() if pair is not None])
-        differing, deleted = [], []
+        differing = []
+        deleted = []
         for record in context.map_page([record for record in records if not record.known]):
-            observation, record.requested_at = record.observation, requested_at
+            observation = record.observation
+            record.requested_at = requested_at
             pair, gone_version = locations.get(observation.ref, (None, None))
             row = work.rows.get(pair or 0)
             state = None if row is None else row.pair.side(side)

@@ -38,7 +38,8 @@ def recheck_next_batch(tx: Transaction, context: Context) -> bool:
 
 def _reopen_rejection(pair: Pair, kind: Kind) -> None:
     """Pass a rejection that an earlier release held to the decision table. The request is not repeated."""
-    rejection, copy = pair.rejection, pair.gosuslugi
+    rejection = pair.rejection
+    copy = pair.gosuslugi
     if rejection is None or not kind.is_appointment:
         return
     portal = value_of(kind, copy)

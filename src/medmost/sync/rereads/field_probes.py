@@ -15,7 +15,8 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 PROBE_COUNT = 3
 """The number of records read per probe. Some of them may have been updated or deleted since the last read."""
-PROBE_SCAN_BATCH_SIZE, MAX_PROBE_SCAN_PAIRS = 200, 10_000
+PROBE_SCAN_BATCH_SIZE = 200
+MAX_PROBE_SCAN_PAIRS = 10_000
 """The batch size and the maximum number of pairs to scan for records that have a field."""
 
 FieldProbe = tuple[Side, str, str]
@@ -28,7 +29,8 @@ async def read_probe_records(context: Context, database: Database, poller: Polle
     other records that had the field distinguishes the two cases. The responses are checked like any other
     page (`sync.drift.schema_drift`).
     """
-    side, watch = poller.side, context.schema_watch
+    side = poller.side
+    watch = context.schema_watch
     questions = {probe: refs for probe, refs in watch.sample_requests.items() if probe[0] is side}
     if not questions:
         return 0
@@ -48,7 +50,9 @@ async def read_probe_records(context: Context, database: Database, poller: Polle
 def find_refs_with_field(tx: Transaction, context: Context, probe: FieldProbe) -> frozenset[str]:
     """Return the IDs of a few records that had the field when last read and are not suspect themselves."""
     side, kind, field = probe
-    suspect_refs, refs, after = context.schema_watch.suspect_refs.get(probe, set()), set[str](), 0
+    suspect_refs = context.schema_watch.suspect_refs.get(probe, set())
+    refs = set[str]()
+    after = 0
     for _ in range(MAX_PROBE_SCAN_PAIRS // PROBE_SCAN_BATCH_SIZE):
         ids = pairs.ids_in_states(tx, [kind], [PairState.IN_SYNC], PROBE_SCAN_BATCH_SIZE, after=after)
         for row in pairs.by_ids(tx, context.cipher, ids).values():

@@ -28,7 +28,9 @@ class HeldRereads:
     """A round-robin reader of one system's held records."""
 
     def __init__(self, poller: Poller, system: ComposesRecords) -> None:
-        self._poller, self._system, self._context = poller, system, poller.context
+        self._poller = poller
+        self._system = system
+        self._context = poller.context
         self._last_ids: dict[str, int] = {}
 
     async def read_batch(self, kind: str) -> None:
@@ -52,7 +54,8 @@ class HeldRereads:
         return ids[-1] if len(ids) == BATCH_SIZE else 0, held
 
     def _ingest_valid(self, tx: Transaction, held: Held, observations: Sequence[Observation]) -> IngestResult:
-        work, valid = UnitOfWork(tx, self._context, READ), []
+        work = UnitOfWork(tx, self._context, READ)
+        valid = []
         work.load([pair for pair, __ in held.values()])
         for observation in observations:
             pair, version = held[observation.ref]

@@ -14,7 +14,9 @@ from medmost.systems.contract import Cursor, Page, System
 ROUNDING_MS: Final = 1000
 """The margin at both ends of a range, because some responses omit fractions of a second."""
 MAX_ATTEMPTS: Final = 3
-RETRY_SECONDS, MAX_RETRY_SECONDS = 2.0, 60.0  # a per-minute rate limit resets within 60 seconds
+# a per-minute rate limit resets within 60 seconds
+RETRY_SECONDS = 2.0
+MAX_RETRY_SECONDS = 60.0
 
 
 class ListRange(Protocol):

@@ -63,7 +63,8 @@ async def reread_quarantined(
     This releases no pair (rule: retractions-pass). Records in `requested` are skipped, and the others are
     added to it.
     """
-    side, setting = poller.side, f"quarantine_reread.{poller.side}"
+    side = poller.side
+    setting = f"quarantine_reread.{poller.side}"
     kinds = [name for name, mapping in context.mappings.items() if mapping.kind.personal]
 
     def next_batch(tx: Transaction) -> tuple[int, dict[int, PairRow]]:

@@ -65,8 +65,11 @@ class Verification:
     def __init__(
         self, poller: Poller, system: SystemFile, connection: EmiasSettings, audit: AuditSettings
     ) -> None:
-        self._poller, self._context, self._database = poller, poller.context, poller.database
-        self._audit, self._settings = audit, connection
+        self._poller = poller
+        self._context = poller.context
+        self._database = poller.database
+        self._audit = audit
+        self._settings = connection
         self.definitions = {name: system.for_kind(name) for name in self._context.mappings}
         self.promises = {
             name: promises.promises_for(self._context.kind(name), definition, audit)
@@ -112,7 +115,8 @@ class Verification:
     def _is_due(
         self, tx: Transaction, promise: Promise, *, if_small: bool = False, if_old: bool = True
     ) -> bool:
-        kind, now = promise.kind, self._context.clock.now()
+        kind = promise.kind
+        now = self._context.clock.now()
         is_polled = cursors.cycle_finish_times(tx).get((SIDE.value, kind)) is not None
         if not is_polled or stages.stages(tx)[kind].stage == Stage.STOPPED:
             return False
@@ -142,7 +146,9 @@ class Verification:
 
     # ------------------------------------------------------------ one pass
     async def _verify(self, promise: Promise) -> None:
-        kind, group, clock = promise.kind, promise.group, self._context.clock
+        kind = promise.kind
+        group = promise.group
+        clock = self._context.clock
         passes = await self._database.read(partial(promises.load, kind=kind, group=group))
         started_at = passes.started_at = passes.started_at or clock.now()
         records = self.collector(kind)
@@ -199,7 +205,8 @@ class Verification:
 
     async def _upcoming(self, kind: str, since_ms: int) -> dict[str, int]:
         """Return the modification time of each upcoming appointment that has changed since a time, by ID."""
-        definition, now = self._context.kind(kind), self._context.clock.now()
+        definition = self._context.kind(kind)
+        now = self._context.clock.now()
         ids = await self._database.read(partial(pair_queries.ids_with_copies, kind=kind, since_ms=since_ms))
         upcoming = {}
         for start in range(0, len(ids), 500):
@@ -246,7 +253,8 @@ class Verification:
 
     async def check_ages(self) -> None:
         """Raise or end the alert of each kind whose oldest unverified record has crossed its limit."""
-        ages, now = await self.ages(), self._context.clock.now()
+        ages = await self.ages()
+        now = self._context.clock.now()
         statuses = await self._database.read(stages.stages)
         overdue = {age.kind: False for age in ages}
         overdue |= {age.kind: statuses[age.kind].stage != Stage.STOPPED for age in ages if age.overdue}

@@ -55,7 +55,9 @@ class EnvironmentGuard:
         canaries: Mapping[Side, Canary] | None = None,
         environment: str = "",
     ) -> None:
-        self.context, self.database, self.systems = context, database, systems
+        self.context = context
+        self.database = database
+        self.systems = systems
         self._canaries = dict(canaries or {})
         self._environment = environment
 

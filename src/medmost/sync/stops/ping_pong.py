@@ -29,7 +29,8 @@ def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, 
             continue
         if kind.field(name).style is not Style.REPLACE:
             continue
-        history, current_digest = tuple(pair.recent_flips.get(name) or ()), _digest(target_fields.get(name))
+        history = tuple(pair.recent_flips.get(name) or ())
+        current_digest = _digest(target_fields.get(name))
         if history and history[-1].to == side.value and history[-1].value == current_digest:
             history = ()  # only one side is changing this value, so there is no loop
         if all(name not in (pair.side(either).baseline or {}) for either in BOTH):

@@ -25,8 +25,10 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 VERSIONS = "MM-BRAKE-VERSIONS"
 ROLLBACK = "MM-BRAKE-ROLLBACK"
-RULES, CANARY = "MM-BRAKE-RULES", "MM-BRAKE-CANARY"
-REVIEWED_RULES_SETTING, CURRENT_RULES_SETTING = "rules.looked_at", "rules.present"
+RULES = "MM-BRAKE-RULES"
+CANARY = "MM-BRAKE-CANARY"
+REVIEWED_RULES_SETTING = "rules.looked_at"
+CURRENT_RULES_SETTING = "rules.present"
 THRESHOLD_CODES = ("MM-BRAKE-DELETES", "MM-BRAKE-CHANGES", "MM-BRAKE-EMPTY", VERSIONS)
 """Codes of the threshold-based safety stops. Setting a kind's stage counts as reviewing them."""
 
@@ -36,7 +38,8 @@ def check_safety_stops(work: UnitOfWork) -> None:
 
     Kinds that expire are skipped, because their records are removed automatically.
     """
-    writes, limits = _suspect_writes(work), work.context.limits
+    writes = _suspect_writes(work)
+    limits = work.context.limits
     for side, kind in sorted({*work.older_versions, *((side, kind) for side, kind, _ in writes)}):
         if work.context.kind(kind).expires:
             continue
@@ -130,7 +133,8 @@ def trigger_safety_stop(
     tx: Transaction, context: Context, verdict: SafetyStopVerdict, side: Side | None, kind: str = ""
 ) -> bool:
     """Trigger a safety stop without a unit of work. Return False if the stop was already active."""
-    system, now = side.value if side is not None else "", context.clock.now()
+    system = side.value if side is not None else ""
+    now = context.clock.now()
     if not safety_stops.hold(tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=now):
         return False
     events.add_event(tx, now, "brake", system=system, kind=kind, code=verdict.code)

@@ -19,8 +19,10 @@ BATCH_SIZE = 250
 
 def omit_unknown_parents(work: UnitOfWork, row: PairRow, target: Side) -> bool:
     """Omit the optional references whose parents are not on their way. Return whether there were any."""
-    context, source = work.context, row.pair.side(target.other)
-    kind, fields = context.kind(row.pair.kind), source.current or {}
+    context = work.context
+    source = row.pair.side(target.other)
+    kind = context.kind(row.pair.kind)
+    fields = source.current or {}
     omitted = [
         Problem(name, UNKNOWN_PARENT, value_class(fields[name]))
         for name, parent in kind.parents.items()
@@ -56,7 +58,8 @@ def _close_gaps(work: UnitOfWork, row: PairRow) -> bool:
         for gap in source.gaps:
             parents = _parents(work, row, gap.field, target) if gap.reason == UNKNOWN_PARENT else []
             if any(parent.pair.side(target).presence == Presence.HERE for parent in parents):
-                source.gaps, closed = tuple(other for other in source.gaps if other != gap), True
+                source.gaps = tuple(other for other in source.gaps if other != gap)
+                closed = True
     if closed:
         replan(work, row)
     return closed

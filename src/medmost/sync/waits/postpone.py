@@ -47,7 +47,8 @@ def pending_parent(work: UnitOfWork, row: PairRow, side: Side) -> int | None:
 
 def _inherit_priority(work: UnitOfWork, child: PairRow, parent: PairRow, side: Side) -> None:
     """Move a parent out of the history if a current change waits for it."""
-    waiting, needed = work.delivery(child.pair.id, side), work.delivery(parent.pair.id, side)
+    waiting = work.delivery(child.pair.id, side)
+    needed = work.delivery(parent.pair.id, side)
     if waiting is not None and needed is not None and waiting.rank < FIRST_HISTORY_RANK:
         work.promote_delivery(needed, min(waiting.rank, work.context.kind_order(needed.kind)))
 
@@ -95,7 +96,9 @@ def wait(work: UnitOfWork, row: PairRow, delivery: Delivery, until: float, reaso
 
     A delivery that is more than three days old becomes a failed delivery and requires manual review.
     """
-    delivery.state, delivery.not_before, delivery.reason = DeliveryState.WAITING, until, reason
+    delivery.state = DeliveryState.WAITING
+    delivery.not_before = until
+    delivery.reason = reason
     if work.now - delivery.first_at > FAIL_AFTER_SECONDS:
         delivery.state = DeliveryState.FAILED
         work.emit_event("dead", delivery.side, delivery.kind, "MM-DELIVERY-DEAD")

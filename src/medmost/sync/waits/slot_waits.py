@@ -51,7 +51,9 @@ def release_waiting_visits(work: UnitOfWork, fresh: Iterable[MappedObservation] 
     keys: defaultdict[str, set[bytes | None]] = defaultdict(set)
     free_slots: defaultdict[tuple[str, Side], set[bytes]] = defaultdict(set)
     for id_ in work.fields_at_load.keys() & work.dirty:
-        row, before, previous_key = work.rows[id_], work.fields_at_load[id_], work.key_at_load(id_)
+        row = work.rows[id_]
+        before = work.fields_at_load[id_]
+        previous_key = work.key_at_load(id_)
         kind = work.context.kind(row.pair.kind)
         released += [
             (kind, side, _released_visit(kind, before[side], row.pair.side(side).current)) for side in BOTH
@@ -160,7 +162,8 @@ def refresh_stale_slots(work: UnitOfWork, observations: Iterable[MappedObservati
     source_side = _slot_source(work)
     outdated: dict[bytes | None, tuple[Side, str]] = {}  # slot key -> status that is now stale
     for mapped in observations:
-        observation, kind = mapped.observation, work.context.kind(mapped.observation.kind)
+        observation = mapped.observation
+        kind = work.context.kind(mapped.observation.kind)
         if observation.side is not source_side or not kind.releases_key:
             continue
         after = mapped.reading.fields if mapped.reading is not None else None
@@ -185,7 +188,9 @@ def _slot_source(work: UnitOfWork) -> Side | None:
 
 def _schedule_reread(work: UnitOfWork, row: PairRow, side: Side) -> None:
     state = row.pair.side(side)
-    state.doc, state.current, state.problems = None, None, ()
+    state.doc = None
+    state.current = None
+    state.problems = ()
     work.context.schema_watch.to_read.add(side)
     replan(work, row)
 

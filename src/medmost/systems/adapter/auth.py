@@ -40,7 +40,8 @@ def constant_header(login: Login, settings: EmiasSettings) -> dict[str, str]:
 
 def _basic(settings: EmiasSettings) -> str:
     """Encode the Basic credentials. Without a client ID, the secret is an API key sent as the username."""
-    name, password = settings.client_id, settings.client_secret
+    name = settings.client_id
+    password = settings.client_secret
     return base64.b64encode((f"{name}:{password}" if name else f"{password}:").encode()).decode()
 
 
@@ -78,9 +79,12 @@ def obtain_by_call(login: Login, http: HttpClient, settings: EmiasSettings) -> O
         body = urlencode({"grant_type": "client_credentials", **credentials, **form}).encode()
         content_type = FORM_CONTENT_TYPE
     elif login.by == "smart":
-        body, content_type = None, FORM_CONTENT_TYPE  # each request needs a new assertion
+        # each request needs a new assertion
+        body = None
+        content_type = FORM_CONTENT_TYPE
     elif login.by == "session" and form:
-        body, content_type = urlencode(form).encode(), FORM_CONTENT_TYPE
+        body = urlencode(form).encode()
+        content_type = FORM_CONTENT_TYPE
     elif login.by == "session":
         body = None if login.body is None else encode_json(filled_body(login.body, secrets))
         content_type = "application/json"

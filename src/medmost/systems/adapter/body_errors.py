@@ -19,7 +19,8 @@ class EnvelopeRules:
         self._errors = system.errors
 
     def failed(self, body: Any) -> bool:
-        fails, succeeds = self._fails, self._succeeds
+        fails = self._fails
+        succeeds = self._succeeds
         return bool(fails is not None and fails(body)) or (succeeds is not None and not succeeds(body))
 
     def session_over(self, status: int, body: Any) -> bool:

@@ -33,7 +33,8 @@ _ID = re.compile(r"([^/?]+)(?:/_history/[^/?]*)?/?$")
 """The ID at the end of a URL, optionally followed by a version or a slash."""
 _KEY = re.compile(r"\w+\((?:\w+=)?(?:guid)?'?([^'()]+)'?\)")
 """An ID in parentheses after the name of its collection, as in `Patients(17)`."""
-NO_CONTENT, HTTP_ERRORS = 204, 400
+NO_CONTENT = 204
+HTTP_ERRORS = 400
 HEADER = "header "
 """The prefix of a path that refers to a response header."""
 
@@ -152,7 +153,8 @@ class RequestBuilder:
 
     def record_of(self, kind: str, response: SystemResponse) -> Any:
         """Return the record in a response, or None if it contains none."""
-        path, body = self._system.answer.record, response.object()
+        path = self._system.answer.record
+        body = response.object()
         body.pop("@odata.context", None)  # it describes the response, so a listed record does not have it
         return body if path is None else self._reader(kind, path)(body)
 
@@ -175,7 +177,8 @@ class RequestBuilder:
         `link` is the URL of a page, if the system provided it.
         """
         route = self._route(at, kind)
-        body, known = None, self._known(kind, values or {})
+        body = None
+        known = self._known(kind, values or {})
         path = _filled_path(route if ref is None else route.replace("{id}", segment(ref)), known)
         if link is not None:
             path = self._linked_path(path, link)

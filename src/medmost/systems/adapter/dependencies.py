@@ -79,7 +79,8 @@ class EmbeddedChanges:
     """The list of changes of a kind that declares `depends`."""
 
     def __init__(self, client: DeclarativeSystem, embedded: Sequence[Embedded]) -> None:
-        self._client, self.embedded = client, embedded
+        self._client = client
+        self.embedded = embedded
         self._clock = client.remote_clock
         self._handled = _Changes({})  # the previous cycle, whose rows the overlap repeats
         self._paths = {entry.config.at for entry in embedded if entry.config.at is not None}

@@ -33,7 +33,8 @@ from medmost.translation import gettext as _
 
 CACHE_SECONDS = 3600.0
 """The cache lifetime of a referenced record, in seconds. A write always verifies its match."""
-BETWEEN_LISTS, BETWEEN_UPDATES = 60.0, 5.0
+BETWEEN_LISTS = 60.0
+BETWEEN_UPDATES = 5.0
 """The minimum interval in seconds between full scans of a collection, and between lists of its changes."""
 FRESH_SINCE: ContextVar[float] = ContextVar("fresh_since", default=-math.inf)
 """The monotonic time before which the current task does not trust cached records, except policies."""
@@ -89,8 +90,11 @@ class NamedRecords:
     ) -> None:
         """Initialize the resolver. `policies` is the name of the collection of policies."""
         self.enabled = bool(definition or composites.names)
-        self._requests, self._configs, self._collections = requests, definition, collections
-        self._policies, self._composites = policies, composites
+        self._requests = requests
+        self._configs = definition
+        self._collections = collections
+        self._policies = policies
+        self._composites = composites
         self._now = requests.clock.monotonic
         self._known = {name: _Cache() for name in definition}
 
@@ -169,10 +173,12 @@ class NamedRecords:
         A reference that is the same in `base`, the document that `doc` was derived from, is left unchanged.
         Raises Refused unless exactly one record matches. A search omits an ambiguous reference instead.
         """
-        added, previous = doc.get(ADDED) or {}, (base or {}).get(ADDED) or {}
+        added = doc.get(ADDED) or {}
+        previous = (base or {}).get(ADDED) or {}
         copy = {name: value for name, value in doc.items() if name != ADDED}
         for name, config in self._following(None).items():
-            wanted, keys = self._wanted(name, added), keys_at(config.writes or config.id)
+            wanted = self._wanted(name, added)
+            keys = keys_at(config.writes or config.id)
             if isinstance(copy.get(name), dict) and name not in (keys[0], keys_at(config.id)[0]):
                 del copy[name]  # the referenced record itself, which the system has embedded
             if wanted == self._wanted(name, previous):
@@ -193,7 +199,8 @@ class NamedRecords:
 
     def _wanted(self, name: str, added: Doc) -> dict[str, dict[str, Any]]:
         """Return the values that identify a referenced record and those that it refers to, by reference."""
-        config, given = self._configs[name], added.get(name)
+        config = self._configs[name]
+        given = added.get(name)
         values = given if isinstance(given, dict) else {"": given}
         members = config.shown if config.match is None else config.match
         own = {member: _comparable(values[member]) for member in members if values.get(member) is not None}
@@ -281,10 +288,12 @@ class NamedRecords:
                     known.listed = known.cursor = None  # the collection cannot be filtered by time
             if known.listed is None:
                 await self._scan(name, known.cursor)
-                known.listed, known.cursor = self._now(), None
+                known.listed = self._now()
+                known.cursor = None
 
     async def _scan(self, name: str, cursor: Cursor | None) -> None:
-        known, collection = self._known[name], self._configs[name].of
+        known = self._known[name]
+        collection = self._configs[name].of
         with set_temporarily(KNOWN, None):
             async for page in self._collections(collection).raw_changes(collection, cursor):
                 self.cache_records(collection, page.observations)

@@ -70,7 +70,8 @@ def has_path(doc: Any, path: str) -> bool:
 @cache
 def path_reader(path: str) -> Callable[[Any], Any]:
     """Return a function that reads a path from a document, or returns None if it is missing."""
-    keys, candidates = keys_at(path), spellings(path)
+    keys = keys_at(path)
+    candidates = spellings(path)
     if len(keys) == 1 and isinstance(keys[0], str):
         name = keys[0]
         return lambda doc: doc.get(name) if doc.__class__ is dict else None

@@ -34,7 +34,8 @@ from medmost.translation import gettext as _
 RATE_LIMIT_SHARE: Final = 0.5
 """The share of the rate limit for all per-patient lists. The rest remains for writes and other lists."""
 MAX_CONCURRENT_LISTS: Final = 4
-MAX_ATTEMPTS, MAX_RETRY_DELAY_SECONDS = 3, 60.0
+MAX_ATTEMPTS = 3
+MAX_RETRY_DELAY_SECONDS = 60.0
 _RATE_LIMIT_CODES: Final = ("MM-SYS-BUSY", "MM-SYS-LIMIT")
 _OUTAGE_CODES: Final = (*_RATE_LIMIT_CODES, "MM-SYS-BREAKER", "MM-SYS-CREDENTIALS", "MM-SYS-TOKEN")
 
@@ -49,7 +50,8 @@ class Pacer:
 
     def __init__(self, clock: Clock, per_minute: int) -> None:
         self.per_minute = per_minute
-        self._clock, self._next_start = clock, 0.0
+        self._clock = clock
+        self._next_start = 0.0
         self._slots = asyncio.Semaphore(MAX_CONCURRENT_LISTS)
 
     async def run(self, read: Callable[[], Awaitable[list[Observation]]]) -> list[Observation] | MedmostError:
@@ -76,7 +78,9 @@ class PerPatientClient:
     def __init__(
         self, client: DeclarativeSystem, directory: Callable[[], PatientDirectory], pacer: Pacer
     ) -> None:
-        self._client, self._directory, self._pacer = client, directory, pacer
+        self._client = client
+        self._directory = directory
+        self._pacer = pacer
         self._definition = client.definition
         self._nested = client.definition.nested_in_patient
         self._needs_id = self._nested or "patient_id" in client.definition.list_placeholders
@@ -95,7 +99,8 @@ class PerPatientClient:
             records, errors = await self._read_batch(kind, batch)
             if outage := next((error for error in errors if error.code in _OUTAGE_CODES), None):
                 raise outage  # the next cycle resumes with this batch
-            first_error, after = first_error or next(iter(errors), None), batch.after
+            first_error = first_error or next(iter(errors), None)
+            after = batch.after
             if records or not errors or position or after is not None:
                 yield Page(tuple(records), {"patients_after": after or 0})
             position = after
@@ -159,7 +164,8 @@ class PerPatientClient:
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
     ) -> list[Observation]:
         """Search for a record. Without a search by key, the patient's list is compared with the key."""
-        directory, search = self._directory(), self._definition.find.key
+        directory = self._directory()
+        search = self._definition.find.key
         if not natural:  # an origin ID does not identify the patient
             return [] if self._nested else await self._client.find(kind, origin=origin)
         patient = await directory.owner_of(kind, natural)

@@ -102,7 +102,8 @@ class RecordForm:
         Raises Transient MM-SYS-PAGE if the ID or version is missing, because such a row cannot even be stored
         as invalid.
         """
-        ref, version = self._ref(row), self.version(self._version(row))
+        ref = self._ref(row)
+        version = self.version(self._version(row))
         if ref.__class__ is int:
             ref = str(ref)
         if ref.__class__ is not str or not ref or version is None:

@@ -39,8 +39,11 @@ class RecordHeaderReader:
     """
 
     def __init__(self, system: SystemFile) -> None:
-        config, pages, deleted = system.list, system.list.pages, system.record.deleted
-        self._items, self._record = config.items, config.record
+        config = system.list
+        pages = system.list.pages
+        deleted = system.record.deleted
+        self._items = config.items
+        self._record = config.record
         named = [self._items] if self._record is None else [self._items, self._record]
         page_members = _members_in(*pages.paths, config.clock)
         # The rows and their records stay undecoded, so no other path may lead into them.

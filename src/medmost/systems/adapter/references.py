@@ -62,7 +62,8 @@ class ReferenceExpander:
         unchanged = {_reference_key(node) for node in _objects(base)}
         copy: Doc = _copied(doc)
         for node in _objects(copy):
-            resource, identifier = node.get("type"), node.get("identifier")
+            resource = node.get("type")
+            identifier = node.get("identifier")
             if "reference" in node:
                 for member in self._members.get(str(resource), ()):
                     node.pop(member, None)  # it belongs to the referenced resource
@@ -72,7 +73,8 @@ class ReferenceExpander:
                 or resource not in self._identifiers
             ):
                 continue
-            value, system = identifier.get("value"), identifier.get("system", self._identifiers[resource])
+            value = identifier.get("value")
+            system = identifier.get("system", self._identifiers[resource])
             if (
                 system != self._identifiers[resource]
                 or not value
@@ -98,7 +100,8 @@ class ReferenceExpander:
     ) -> dict[tuple[str, str], dict[str, Any]]:
         """Return the identifier and the mapped members of each target."""
         form = {"_id": ",".join(refs), "_count": str(len(refs))}
-        system, members = self._identifiers[resource], self._members.get(resource, ())
+        system = self._identifiers[resource]
+        members = self._members.get(resource, ())
         found: dict[tuple[str, str], dict[str, Any]] = {}
         for target in await self._search(resource, form, until):
             details = {name: target[name] for name in members if name in target}

@@ -249,7 +249,8 @@ class DeclarativeSystem:
     async def find(
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
     ) -> list[Observation]:
-        find, until = self._system.find, self._end()
+        find = self._system.find
+        until = self._end()
         if natural and self._named.enabled:
             try:
                 natural = await self._named.written(natural, None, until, for_search=True)
@@ -324,7 +325,8 @@ class DeclarativeSystem:
             raise
 
     async def _write(self, write: Write, until: float) -> Observation | Accepted:
-        doc, method = write.doc, _METHODS[write.ref is None]
+        doc = write.doc
+        method = _METHODS[write.ref is None]
         config: language.Write
         if self._references.enabled:
             doc = await self._with_ids(write, until)
@@ -351,7 +353,8 @@ class DeclarativeSystem:
             "version": version,
             "tag": tag,
         }
-        response, is_partial = None, write.ref is not None and write.base is None
+        response = None
+        is_partial = write.ref is not None and write.base is None
         if self._bulk is not None and not is_partial:
             response = await self._bulk.write(
                 write.kind, write.ref, values, record=sent, until=until, ok=config.expected_statuses
@@ -386,7 +389,8 @@ class DeclarativeSystem:
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
         self._check_writable(kind, delete=True)
-        until, config = self._end(), self._system.delete
+        until = self._end()
+        config = self._system.delete
         current_doc = None
         if config.guard is not None or self._form.tagged:
             current_doc = (await self._guard(kind, ref, expected)).doc

@@ -18,9 +18,13 @@ from medmost.systems.settings import (
 def with_set_paths(system: SystemFile, settings: SystemSettings) -> SystemFile:
     """Return the definition with `token_path` and `api_path` or `exchange_path` applied, if they are set."""
     if isinstance(settings, EmiasSettings):
-        api, default_api, default_token = settings.api_path, EMIAS_API, EMIAS_TOKEN
+        api = settings.api_path
+        default_api = EMIAS_API
+        default_token = EMIAS_TOKEN
     else:
-        api, default_api, default_token = settings.exchange_path, EXCHANGE, ESIA_TOKEN
+        api = settings.exchange_path
+        default_api = EXCHANGE
+        default_token = ESIA_TOKEN
     if settings.token_path != default_token:
         system = msgspec.structs.replace(
             system, login=msgspec.structs.replace(system.login, at=settings.token_path)

@@ -66,7 +66,9 @@ class Bookings:
     """The Appointment writes of one server. `until` is a monotonic deadline."""
 
     def __init__(self, http: HttpClient, client: FhirClient, system: SystemFile) -> None:
-        self._http, self._client, self._system = http, client, system
+        self._http = http
+        self._client = client
+        self._system = system
         self._options = system.fhir or FhirOptions()
         self._root = system.records.removesuffix("/{collection}")
         self._is_known_nonatomic = False
@@ -122,7 +124,8 @@ class Bookings:
                     await self.slots.restore(slot, until)
                 return None
             await self._release(_left_behind(change), owner, until)
-        outcome, resource = results[-1]["response"], results[-1].get("resource")
+        outcome = results[-1]["response"]
+        resource = results[-1].get("resource")
         headers = {name: outcome[name.lower()] for name in ("Location", "ETag") if name.lower() in outcome}
         return SystemResponse(self._http.side, 200, headers, encode_json(resource) if resource else b"")
 

@@ -76,7 +76,10 @@ class ChangeFeed:
     def __init__(
         self, client: FhirClient, reader: FhirReader, lists: PageReader, types: Mapping[str, str]
     ) -> None:
-        self._client, self._reader, self._lists, self._types = client, reader, lists, types
+        self._client = client
+        self._reader = reader
+        self._lists = lists
+        self._types = types
         self._scanner = ListScanner(client)
         self._last_cycles: dict[str, tuple[Cursor, set[int]]] = {}
 
@@ -98,7 +101,8 @@ class ChangeFeed:
             yield replace(page, cursor={})
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
-        began, is_stored = self._client.clock.monotonic(), KNOWN.get() is not None
+        began = self._client.clock.monotonic()
+        is_stored = KNOWN.get() is not None
         # The cached versions are valid only for the reader that stored them, and not after a rewind.
         last_cursor, versions = self._last_cycles.get(kind, (None, set()))
         earlier = versions if is_stored and cursor == last_cursor else set()
@@ -169,7 +173,8 @@ class ChangeFeed:
 
     async def _changed(self, cycle: _Cycle) -> AsyncIterator[ScanBatch]:
         """Yield the changed resources. The first response of a cycle determines its bounds."""
-        since, template = instant(cycle.cursor.get("from")), self._lists.definition.ask
+        since = instant(cycle.cursor.get("from"))
+        template = self._lists.definition.ask
         batches = self.scan(cycle.type, template, since)
         first = await anext(batches)
         if "started" not in cycle.cursor:
@@ -190,7 +195,8 @@ class ChangeFeed:
     async def _page(self, cycle: _Cycle, batch: ScanBatch) -> Page:
         """Normalize the resources, except those whose version is already stored."""
         changed = resources = batch.resources
-        known, has_parts = KNOWN.get(), self._reader.has_parts(cycle.type)
+        known = KNOWN.get()
+        has_parts = self._reader.has_parts(cycle.type)
         if has_parts:
             changed = [resource for resource in resources if not cycle.is_handled(_version(resource))]
         elif known is not None:
@@ -251,7 +257,8 @@ class ChangeFeed:
 
     async def _as_results(self, cycle: _Cycle, observations: list[Doc]) -> list[Observation]:
         """Return the records of the standalone Observations, and tombstones for those that no longer are."""
-        reader, by_id = self._reader, {str(entry.get("id")): entry for entry in observations}
+        reader = self._reader
+        by_id = {str(entry.get("id")): entry for entry in observations}
         paired = await reader.standalone_ids(cycle.kind, by_id)
         candidates = [
             entry
@@ -290,12 +297,14 @@ class ChangeFeed:
 
     async def _rechecked(self, cycle: _Cycle) -> AsyncIterator[Page]:
         """Yield the Observations whose wait ended before the cycle. It has read all reports until then."""
-        reader, index = self._reader, self._reader.index
+        reader = self._reader
+        index = self._reader.index
         if index is None or cycle.type != REPORT:
             return
         if await index.is_catching_up():
             await reader.catch_up(cycle.kind)
-        token, started = secrets.token_hex(8), instant(cycle.cursor["started"])
+        token = secrets.token_hex(8)
+        started = instant(cycle.cursor["started"])
         assert started is not None
         seen: set[str] = set()
         while not await index.is_catching_up():
@@ -309,14 +318,17 @@ class ChangeFeed:
 
     async def _finish_rechecks(self, cursor: Cursor) -> None:
         """Delete the rechecks of the previous cycle. Its final cursor proves that its pages were stored."""
-        finished, index = instant(cursor.get("after")), self._reader.index
+        finished = instant(cursor.get("after"))
+        index = self._reader.index
         if index is not None and finished is not None and "rechecked" in cursor:
             await index.store.finish(finished.timestamp(), cursor["rechecked"])
 
     async def _deleted(self, cycle: _Cycle, type_: str, since: datetime) -> AsyncIterator[Page]:
         """Yield the records that were deleted or, if `type_` is the type of their parts, that lost one."""
-        reader, position = self._reader, f"{type_}/_history"
-        path, link = await reader.history_path(type_, PER_REQUEST), cycle.cursor.get(position)
+        reader = self._reader
+        position = f"{type_}/_history"
+        path = await reader.history_path(type_, PER_REQUEST)
+        link = cycle.cursor.get(position)
         if path is None or link == "":  # an empty link marks the end
             return
         async for page in reader.history(path, since, PER_REQUEST, link):
@@ -347,7 +359,8 @@ class ChangeFeed:
         filters.pop("_sort", None)
         if filters and owners:
             type_ = owners[0]["resourceType"]
-            ids, owners = [str(owner["id"]) for owner in owners], []
+            ids = [str(owner["id"]) for owner in owners]
+            owners = []
             for start in range(0, len(ids), BATCH_SIZE):
                 selected = {"_id": ",".join(ids[start : start + BATCH_SIZE])}
                 owners += await self._client.search(type_, filters | selected, PER_REQUEST)

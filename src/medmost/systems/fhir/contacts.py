@@ -31,7 +31,8 @@ def name_parts(name: Doc) -> tuple[str, list[str]]:
     Older N3.Health services write the patronymic as a second family name. A name that only has `text` is not
     split, because the order of its words is unknown.
     """
-    family, given = strings(name, "family"), strings(name, "given")
+    family = strings(name, "family")
+    given = strings(name, "given")
     if not family and not given:
         return string(name, "text"), []
     given += family[1:]

@@ -120,7 +120,8 @@ def unit_of(quantity: Doc) -> str:
 
     Any other number is an unresolved dictionary code, and a value without its unit could be misread.
     """
-    code, is_russian = string(quantity, "code"), "1.2.643." in string(quantity, "system")
+    code = string(quantity, "code")
+    is_russian = "1.2.643." in string(quantity, "system")
     unit = string(quantity, "unit") or code
     if unit == code == "1" and not is_russian:
         return string(quantity, "unit")
@@ -199,11 +200,13 @@ def date_text(text: str) -> str:
 
 def period_days(period: Doc) -> dict[str, str]:
     """Return the first and last day of a Period. A partial date includes its entire year or month."""
-    start, end = day_of(string(period, "start")), day_of(string(period, "end"))
+    start = day_of(string(period, "start"))
+    end = day_of(string(period, "end"))
     if is_partial(start):
         start = f"{start}-01-01"[:DATE_LENGTH]
     if is_partial(end):
-        year, month = int(end[:4]), int(end[5:] or 12)
+        year = int(end[:4])
+        month = int(end[5:] or 12)
         end = f"{end[:4]}-{month:02}-{calendar.monthrange(year, month)[1]}"
     return {name: day for name, day in (("start", start), ("end", end)) if day}
 

@@ -83,8 +83,10 @@ class Graph:
         literal = string(reference, "reference")
         if literal.startswith("#"):
             return next((r for r in elements(container, "contained") if r.get("id") == literal[1:]), None)
-        identifier, type_ = element(reference, "identifier"), string(reference, "type") or expected_type
-        system, value = string(identifier, "system"), str(identifier.get("value") or "")
+        identifier = element(reference, "identifier")
+        type_ = string(reference, "type") or expected_type
+        system = string(identifier, "system")
+        value = str(identifier.get("value") or "")
         if (target := self.target(reference)) is not None:
             found = self.lookup(Lookup("id", target.type, target.id))
         elif system and value and type_.isalpha():

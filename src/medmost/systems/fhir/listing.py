@@ -51,11 +51,15 @@ class ListScanner:
         while True:
             border = None
             for traversal in range(MAX_TRAVERSALS):
-                known, pages, first, border = len(seen), 0, None, None
+                known = len(seen)
+                pages = 0
+                first = None
+                border = None
                 async for bundle, has_more in self._pages(type_, parameters(since)):
                     resources = bundle.resources(type_)
                     stamps = self._stamps(resources, since)
-                    started, pages = started or bundle.time, pages + 1
+                    started = started or bundle.time
+                    pages = pages + 1
                     first = first or min(stamps, default=None)
                     fresh = [resource for resource in resources if version_key(resource) not in seen]
                     seen |= zip(map(version_key, resources), stamps, strict=True)
@@ -90,7 +94,8 @@ class ListScanner:
                 parameters = {**parameters, "_count": smaller}
 
     async def _follow(self, type_: str, parameters: Parameters) -> AsyncIterator[tuple[Bundle, bool]]:
-        client, route = self._client, f"/{type_}"
+        client = self._client
+        route = f"/{type_}"
         bundle = await client.page(route, parameters, PER_REQUEST)
         received: set[tuple[str, str]] = set()
         links: set[str] = set()

@@ -66,7 +66,8 @@ class MembershipIndex:
         inclusions = _inclusions(owners)
         for owner in owners:
             logical_members(owner, graph)
-        requested, graph.wanted = graph.wanted, {query for query in graph.wanted if query.by == "identifier"}
+        requested = graph.wanted
+        graph.wanted = {query for query in graph.wanted if query.by == "identifier"}
         await self._client.load(graph, until, has_coverage=False)
         graph.wanted = requested - graph.loaded.keys()
         for owner in owners:

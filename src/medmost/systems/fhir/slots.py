@@ -20,7 +20,9 @@ from medmost.translation import gettext as _
 
 RESERVATION = "urn:medmost:booking"
 """The identifier system that marks a reserved Slot, so that a retry recognizes its own reservation."""
-UNCONFIRMED, BOOKING, RELEASE = "urn:medmost:unconfirmed", "booking", "release"
+UNCONFIRMED = "urn:medmost:unconfirmed"
+BOOKING = "booking"
+RELEASE = "release"
 GRACE = timedelta(minutes=5)
 """A request to write the Appointment may still be in flight this long after its Slot was marked."""
 OCCUPYING = frozenset({"pending", "booked", "arrived", "checked-in", "fulfilled"})
@@ -34,7 +36,8 @@ Update = Callable[[Doc, float], Awaitable[object]]
 
 class Slots:
     def __init__(self, client: FhirClient, update: Update) -> None:
-        self._client, self._update = client, update
+        self._client = client
+        self._update = update
 
     async def _choose(self, appointment: Doc, owner: str, until: float) -> Doc | None:
         """Return the appointment's Slot as it must be stored, or None if there is no Slot at that time.
@@ -103,7 +106,8 @@ class Slots:
         page = await self._client.page("/Slot", parameters, until())
         slots = [slot for slot in page.resources("Slot") if _mark(slot, UNCONFIRMED)]
         expired = [slot for slot in slots if self._is_expired(slot)]
-        leaked, freed_ids = await self.leaked(slots), []
+        leaked = await self.leaked(slots)
+        freed_ids = []
         for slot in slots:
             with suppress(Stale, Refused):  # the mark remains for the next attempt
                 if slot in leaked:

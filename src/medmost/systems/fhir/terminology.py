@@ -11,10 +11,17 @@ from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import codes, copied, descendants, elements, string
 
 NSI = "1.2.643.5.1.13.13."
-POSTS, DIAGNOSES, SERVICES = f"{NSI}11.1002", f"{NSI}11.1005", f"{NSI}11.1070"
-VACCINES, TESTS, UNITS, STUDIES = f"{NSI}11.1078", f"{NSI}11.1080", f"{NSI}11.1358", f"{NSI}11.1471"
+POSTS = f"{NSI}11.1002"
+DIAGNOSES = f"{NSI}11.1005"
+SERVICES = f"{NSI}11.1070"
+VACCINES = f"{NSI}11.1078"
+TESTS = f"{NSI}11.1080"
+UNITS = f"{NSI}11.1358"
+STUDIES = f"{NSI}11.1471"
 VACCINE_GROUPS = f"{NSI}99.2.848"
-LOINC, SNOMED, UCUM = "http://loinc.org", "http://snomed.info/sct", "http://unitsofmeasure.org"
+LOINC = "http://loinc.org"
+SNOMED = "http://snomed.info/sct"
+UCUM = "http://unitsofmeasure.org"
 _ALIASES = {
     "2.16.840.1.113883.6.1": LOINC,
     "2.16.840.1.113883.6.96": SNOMED,
@@ -116,7 +123,8 @@ class Terminology:
         for path, member in descendants(result):
             if not isinstance(member.get("system"), str) or not isinstance(member.get("code"), str | int):
                 continue
-            system, code = system_name(member["system"]), str(member["code"])
+            system = system_name(member["system"])
+            code = str(member["code"])
             if path.rpartition(".")[2].startswith("coding["):
                 if system.startswith(NSI) and not member.get("display") and (name := self.name(system, code)):
                     member["display"] = name

@@ -139,7 +139,8 @@ def _update_entries(
     """Update a list in which the mapping reads the first entry for each key."""
     before, after = ({key_of(e): e for e in reversed(elements(doc, name))} for doc in (base, edited))
     for key in [key for key in {**before, **after} if before.get(key) != after.get(key)]:
-        target, entry = current(key), after.get(key, {})
+        target = current(key)
+        entry = after.get(key, {})
         content = element(entry, "actor") or entry
         is_cleared = not (pruned(content) or {}).keys() - _QUALIFIERS or (
             "value" in before.get(key, {}) and not entry.get("value")

@@ -59,7 +59,8 @@ def _token_lifetime(data: dict[str, Any], token: str) -> float:
     if isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0:
         return float(seconds)
     claims = decode_jwt_part(token, 1) or {}  # not verified, because the claims only schedule the renewal
-    issued_at, expires_at = claims.get("iat", claims.get("nbf")), claims.get("exp")
+    issued_at = claims.get("iat", claims.get("nbf"))
+    expires_at = claims.get("exp")
     if isinstance(issued_at, int) and isinstance(expires_at, int) and expires_at > issued_at:
         return float(expires_at - issued_at)
     return DEFAULT_LIFETIME_SECONDS

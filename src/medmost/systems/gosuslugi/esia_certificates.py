@@ -59,7 +59,10 @@ class EsiaCertificates:
         configured: Sequence[bytes] = (),
         vault: TokenVault | None = None,
     ) -> None:
-        self._fetch, self._clock, self._production, self._vault = fetch, clock, production, vault
+        self._fetch = fetch
+        self._clock = clock
+        self._production = production
+        self._vault = vault
         self._configured = [pem for data in configured for pem in _as_pem(data)]
         self._published: list[tuple[str, bytes]] = []
         self._fetched_at = self._attempted_at = float("-inf")
@@ -83,7 +86,8 @@ class EsiaCertificates:
                 raise
             log.warning("ESIA certificates cannot be downloaded, using the known ones", code=error.code)
             return
-        self._published, self._fetched_at = _extract(archive), self._clock.monotonic()
+        self._published = _extract(archive)
+        self._fetched_at = self._clock.monotonic()
         if self._vault is not None:
             await self._vault.save(STORED_AS, archive)
 

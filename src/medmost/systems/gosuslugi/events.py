@@ -60,8 +60,12 @@ class StatusEvents:
         find_rejection: RejectionLookup,
         now: Callable[[], float],
     ) -> None:
-        self._settings, self._exchange, self._templates = settings, exchange, templates
-        self._codes, self._find_rejected, self._now = codes, find_rejection, now
+        self._settings = settings
+        self._exchange = exchange
+        self._templates = templates
+        self._codes = codes
+        self._find_rejected = find_rejection
+        self._now = now
 
     async def send_status(self, order: str, row: Doc) -> None:
         """Send a new history row of a request. Raise `Transient` or `Refused` if СМЭВ does not accept it."""

@@ -60,7 +60,9 @@ class EsiaLogin:
         certificates: Sequence[bytes] = (),
         vault: TokenVault | None = None,
     ) -> None:
-        self._http, self._settings, self._signer = http, settings, signer
+        self._http = http
+        self._settings = settings
+        self._signer = signer
         trusted = EsiaCertificates(
             self._fetch_certificates,
             http.clock,
@@ -88,7 +90,8 @@ class EsiaLogin:
             Fatal: MM-SYS-SIGNER if signing fails, or MM-SYS-DENIED if ЕСИА denies access to this client.
         """
         tokens = await self._exchange_code(code, verifier, redirect_uri)
-        access_token, id_token = tokens.get("access_token"), tokens.get("id_token")
+        access_token = tokens.get("access_token")
+        id_token = tokens.get("id_token")
         if not isinstance(access_token, str) or not isinstance(id_token, str):
             raise invalid_response_error(Side.GOSUSLUGI, _("the token response is missing a token"))
         subject = await self._validator.subject(id_token, access_token)

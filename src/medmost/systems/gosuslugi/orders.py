@@ -125,14 +125,16 @@ class OrdersClient:
             for row in rows:
                 await self._events.send_status(order_id_of(write.doc) or write.ref, row)
             return Accepted(READ_BACK_DELAY_SECONDS)
-        version, read_back = write.expected, False
+        version = write.expected
+        read_back = False
         for index, row in enumerate(new_rows(write.doc)):
             key = f"{write.key}/{row.get('originRowId') or index}"
             row_write = msgspec.structs.replace(write, doc=row, base=None, expected=version, key=key)
             result = await self._exchange.write(row_write, until)
             if isinstance(result, Accepted):
                 raise invalid_response_error(SIDE, _("unexpected response status 202"))
-            version, read_back = result.version, read_back or result.read_back
+            version = result.version
+            read_back = read_back or result.read_back
         with after_write(SIDE):
             observation = await self.read(write.ref, until)
         if observation is None:

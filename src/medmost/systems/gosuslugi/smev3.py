@@ -24,7 +24,8 @@ from medmost.translation import gettext as _
 
 TRANSIENT_FAULTS: Final = frozenset({"DestinationOverflow", "QuoteLimitExceeded", "SMEVFailure"})
 """The SOAP faults that are temporary."""
-DUPLICATE_FAULT, STALE_ID_FAULT = "MessageIsAlreadySent", "StaleMessageId"
+DUPLICATE_FAULT = "MessageIsAlreadySent"
+STALE_ID_FAULT = "StaleMessageId"
 RETRY_DELAY_SECONDS: Final = 60.0
 """The delay in seconds before retrying after a temporary fault."""
 _DS: Final = "{http://www.w3.org/2000/09/xmldsig#}"
@@ -54,7 +55,10 @@ class Smev3:
     def __init__(
         self, settings: Smev3Settings, client: SoapClient, signer: Signer, templates: Templates
     ) -> None:
-        self._settings, self._client, self._signer, self._templates = settings, client, signer, templates
+        self._settings = settings
+        self._client = client
+        self._signer = signer
+        self._templates = templates
 
     async def send(self, content: Markup, message: str) -> None:
         """Put a request into the recipient's queue. `message` is its ID, which СМЭВ uses for deduplication.

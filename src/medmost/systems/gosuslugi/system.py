@@ -53,7 +53,8 @@ class Gosuslugi(SystemProxy):
         self._settings = settings
         self._exchange = exchange
         self._orders = OrdersClient(http, exchange, settings, events)
-        self._known, self._events = known, events
+        self._known = known
+        self._events = events
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         pages = self._changed_requests(cursor) if kind == REQUEST else self._exchange.changes(kind, cursor)
@@ -172,7 +173,9 @@ class Gosuslugi(SystemProxy):
         Errors do not block the list. The requests are fetched sequentially, and the loop stops after a few
         failures so that they are never treated as an outage. Refs that were not tried come first next time.
         """
-        recovered, missing, failures = list[Observation](), list[str](), 0
+        recovered = list[Observation]()
+        missing = list[str]()
+        failures = 0
         for index, ref in enumerate(refs):
             if failures == MAX_RETRY_FAILURES:
                 return tuple(recovered), refs[index:] + missing

@@ -37,7 +37,10 @@ class TokenValidator:
     """A validator for ЕСИА tokens. `client` and `issuer` are the expected `aud` and `iss` claims."""
 
     def __init__(self, certificates: EsiaCertificates, clock: Clock, client: str, issuer: str) -> None:
-        self._certificates, self._clock, self._client, self._issuer = certificates, clock, client, issuer
+        self._certificates = certificates
+        self._clock = clock
+        self._client = client
+        self._issuer = issuer
 
     async def subject(self, id_token: str, access_token: str) -> Subject:
         """Validate both tokens and return their subject. Raise `Refused` (MM-LINK-TOKEN) on failure."""
@@ -59,13 +62,15 @@ class TokenValidator:
 
     async def _validated_claims(self, token: str) -> dict[str, Any]:
         payload, __, encoded_signature = token.rpartition(".")
-        header, claims = decode_jwt_part(token, 0), decode_jwt_part(token, 1)
+        header = decode_jwt_part(token, 0)
+        claims = decode_jwt_part(token, 1)
         if header is None or claims is None:
             raise _invalid_token("malformed token")
         if not await self._has_valid_signature(str(header.get("alg")), payload.encode(), encoded_signature):
             raise _invalid_token("the token is not signed by ЕСИА")
         now = self._clock.now().timestamp()
-        not_before, expires_at = claims.get("nbf", claims.get("iat")), claims.get("exp")
+        not_before = claims.get("nbf", claims.get("iat"))
+        expires_at = claims.get("exp")
         if claims.get("iss") != self._issuer:
             raise _invalid_token("unexpected issuer")
         if (

@@ -31,7 +31,9 @@ def connection_options(proxy: str, password: str, ca: str) -> ConnectionOptions:
     Raises:
         Fatal: MM-SYS-CA if the CA file is unusable.
     """
-    url, ssl_context, headers = URL(proxy), None, {}
+    url = URL(proxy)
+    ssl_context = None
+    headers = {}
     if url.user:
         headers["Proxy-Authorization"] = (
             "Basic " + base64.b64encode(f"{url.user}:{password}".encode()).decode()
@@ -130,7 +132,8 @@ async def _filtered(
 
     `received` contains the chunks that were already read. It is emptied to release their memory.
     """
-    records, size = StreamingRecordFilter(record_depth), 0
+    records = StreamingRecordFilter(record_depth)
+    size = 0
     received.reverse()
     try:
         while chunk := received.pop() if received else await response.content.readany():

@@ -111,7 +111,9 @@ class HttpClient:
                 `Authorization`.
             placed: If true, the token replaces the `TOKEN_PLACEHOLDER` placeholder in each request instead.
         """
-        self._tokens, self._token_header, self._uses_token_placeholder = tokens, header, placed
+        self._tokens = tokens
+        self._token_header = header
+        self._uses_token_placeholder = placed
 
     def relative_path(self, address: str) -> str | None:
         """Return `address` relative to the base URL, or None if it is not under the base URL."""
@@ -160,7 +162,8 @@ class HttpClient:
         if IN_HEALTH_CHECK.get() or call.operation == "auth":
             if sender is Sender.EITHER and response.status in call.ok:
                 return response
-            self._api_missing, self.reachable = True, False
+            self._api_missing = True
+            self.reachable = False
         elif sender is Sender.EITHER and await check_of(call.kind).responds(call.until):
             response = await self._send_authenticated(call)  # the route may have returned only just now
             if sender_of(response) is not Sender.GATEWAY:
@@ -225,7 +228,9 @@ class HttpClient:
             self.limits.release()
 
     def _build_request(self, call: Call, token: str | None, timeout: float) -> HttpRequest:
-        headers, path, body = {**self._headers, **call.headers}, call.path, call.body
+        headers = {**self._headers, **call.headers}
+        path = call.path
+        body = call.body
         if self._uses_token_placeholder:
             headers = {name: value.replace(TOKEN_PLACEHOLDER, token or "") for name, value in headers.items()}
             path = path.replace(TOKEN_PLACEHOLDER, quote(token or "", safe=""))
@@ -300,12 +305,14 @@ class HttpClient:
 
     def _error_for(self, call: Call, response: SystemResponse) -> MedmostError:
         headers = response.headers
-        now, date = self.clock.now(), headers.get("Date")
+        now = self.clock.now()
+        date = headers.get("Date")
         wait = error_mapping.retry_after(headers.get("Retry-After"), now, date)
         if wait is None and response.status == 429:
             reset = headers.get("X-RateLimit-Reset") or headers.get("RateLimit-Reset")
             wait = error_mapping.seconds_until_reset(reset, now, date)
-        body, status = decode_json(response.body), response.status
+        body = decode_json(response.body)
+        status = response.status
         remote_error = self._parse_error(status, body)
         if status in call.ok:  # the status indicates success, but the body reports an error
             status = 401 if self._is_session_expired(response) else 400

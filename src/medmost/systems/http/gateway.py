@@ -47,7 +47,8 @@ class ErrorForm:
 
     def sender(self, response: SystemResponse, body: Any, error: RemoteError, call: Call) -> Sender:
         """Classify a response with one of `GATEWAY_STATUSES`. `body` is None if it is not JSON."""
-        status, text = response.status, response.body.strip()
+        status = response.status
+        text = response.body.strip()
         if error.code not in (f"HTTP {status}", str(status), _PHRASES.get(status)):
             return Sender.SYSTEM
         if status == HTTPStatus.BAD_REQUEST and body is not None:  # invalid fields need no code

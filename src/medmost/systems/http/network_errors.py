@@ -13,7 +13,8 @@ from medmost.systems.error_mapping import system_title
 from medmost.translation import gettext as _
 from medmost.translation import verbatim
 
-_HOSTNAME_MISMATCH, _OUTSIDE_VALIDITY_PERIOD = (62, 64), (9, 10)
+_HOSTNAME_MISMATCH = (62, 64)
+_OUTSIDE_VALIDITY_PERIOD = (9, 10)
 """OpenSSL certificate verification codes. Almost all other codes mean that the issuer is not trusted."""
 _NO_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "HTTP_REQUEST", "PACKET_LENGTH_TOO_LONG")
 _PROXY_AUTH_REQUIRED = 407

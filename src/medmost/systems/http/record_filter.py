@@ -78,7 +78,8 @@ class StreamingRecordFilter:
     """
 
     def __init__(self, record_depth: int, *, validate: bool = False) -> None:
-        self._record_depth, self._validate = record_depth, validate
+        self._record_depth = record_depth
+        self._validate = validate
         self._output = bytearray()
         self._record: _Record | None = None
         self._depth = 0
@@ -96,7 +97,8 @@ class StreamingRecordFilter:
 
     def feed(self, data: bytes) -> None:
         for start in range(0, len(data), CHUNK_BYTES):
-            chunk, self._pending = self._pending + data[start : start + CHUNK_BYTES], b""
+            chunk = self._pending + data[start : start + CHUNK_BYTES]
+            self._pending = b""
             position = 0
             while position < len(chunk):
                 position = self._scan(chunk, position)

@@ -82,7 +82,8 @@ class TokenManager:
         clock: Clock,
         lease: TokenLease | None = None,
     ) -> None:
-        self._lease, self._rejected = lease, ""
+        self._lease = lease
+        self._rejected = ""
         self._obtain = obtain
         self._load = load
         self._save = save
@@ -124,7 +125,8 @@ class TokenManager:
             cached = self._cached
             if cached is not None and cached.value != rejected:
                 return cached.value
-            self._cached, self._rejected = None, rejected
+            self._cached = None
+            self._rejected = rejected
             return await self._renew()
 
     def seconds_left(self) -> int | None:
@@ -171,7 +173,8 @@ class TokenManager:
 
     async def _adopt_stored_token(self) -> str | None:
         """Return the token that another process stored, if it is new and not due for renewal."""
-        stored, cached = await self._load_stored_token(), self._cached
+        stored = await self._load_stored_token()
+        cached = self._cached
         known_tokens = (self._rejected, cached.value if cached is not None else "")
         if (
             stored is None

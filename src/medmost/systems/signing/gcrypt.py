@@ -20,7 +20,8 @@ class Gcrypt:
 
     def __init__(self, library: ctypes.CDLL) -> None:
         self._library = library
-        pointer, size = ctypes.c_void_p, ctypes.c_size_t
+        pointer = ctypes.c_void_p
+        size = ctypes.c_size_t
         library.gcry_md_hash_buffer.argtypes = [ctypes.c_int, pointer, ctypes.c_char_p, size]
         library.gcry_md_hash_buffer.restype = None
         library.gcry_sexp_new.argtypes = [ctypes.POINTER(pointer), ctypes.c_char_p, size, ctypes.c_int]
@@ -45,7 +46,8 @@ class Gcrypt:
         with ExitStack() as stack:
             handles = []
             for expression in expressions:
-                handle, text = ctypes.c_void_p(), expression.encode()
+                handle = ctypes.c_void_p()
+                text = expression.encode()
                 if self._library.gcry_sexp_new(ctypes.byref(handle), text, len(text), 1):
                     return False
                 stack.callback(self._library.gcry_sexp_release, handle)

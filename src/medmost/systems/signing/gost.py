@@ -77,8 +77,10 @@ def is_signed(certificate: bytes, data: bytes, signature: bytes) -> bool:
     if len(signature) != 2 * size or len(point) != 2 * size:
         return False
     # Certificates and digests use little-endian numbers, and a signature has s before r.
-    public_key, hashed = point[:size][::-1] + point[size:][::-1], digest(data)[::-1]
-    r, s = signature[size:], signature[:size]
+    public_key = point[:size][::-1] + point[size:][::-1]
+    hashed = digest(data)[::-1]
+    r = signature[size:]
+    s = signature[:size]
     if (library := gcrypt.load()) is not None:
         return library.verify(_GCRYPT_CURVES[curve], public_key, hashed, r, s)
     from gostcrypto import gostsignature  # slow to import

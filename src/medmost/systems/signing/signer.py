@@ -180,7 +180,8 @@ class ExternalCommand(_BaseSigner):
         super().__init__(certificate)
         if not command:
             raise signer_error(_("no signing command is configured"))
-        self._command, self._raw_command = tuple(command), tuple(raw)
+        self._command = tuple(command)
+        self._raw_command = tuple(raw)
 
     async def sign_cms(self, data: bytes) -> bytes:
         return await _run(self._command, data, ())

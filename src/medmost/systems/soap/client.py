@@ -34,7 +34,10 @@ class SoapClient:
     """
 
     def __init__(self, side: Side, url: str, transport: Transport, deadline: float) -> None:
-        self._side, self._url, self._transport, self._timeout_seconds = side, url, transport, deadline
+        self._side = side
+        self._url = url
+        self._transport = transport
+        self._timeout_seconds = deadline
 
     async def call(self, envelope: bytes, action: str) -> SoapMessage:
         """Send a SOAP 1.1 envelope and parse the response. Raise Transient if there is no SOAP response."""

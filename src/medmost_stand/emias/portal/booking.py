@@ -141,7 +141,8 @@ class BookingService:
         free = self._free_slots(self._resource(params))
         period = params.get("period")
         if isinstance(period, dict):
-            first, last = _parse_date(period.get("dateFrom")), _parse_date(period.get("dateTo"))
+            first = _parse_date(period.get("dateFrom"))
+            last = _parse_date(period.get("dateTo"))
             today = self._now().date()
             if first is not None and first > today:
                 raise PortalError(errors.FUTURE_PERIOD, "Период должен начинаться сегодня")
@@ -165,7 +166,8 @@ class BookingService:
             PortalError: If the slot is taken, the patient already has an upcoming visit in this specialty, or
                 a required referral is missing.
         """
-        policy, schedule = self.patient(params), self._resource(params)
+        policy = self.patient(params)
+        schedule = self._resource(params)
         self._check_can_book(policy, schedule, params)
         body = {
             "policyNumber": policy["policyNumber"],
@@ -182,7 +184,8 @@ class BookingService:
 
         The request is validated in the same way as a booking.
         """
-        policy, schedule = self.patient(params), self._resource(params)
+        policy = self.patient(params)
+        schedule = self._resource(params)
         self._check_can_book(policy, schedule, params)
         visit = self._visit_fields(schedule, params)
         reservation = secrets.randbelow(9 * 10**8) + 10**8
@@ -215,7 +218,8 @@ class BookingService:
 
     def _check_can_book(self, policy: Body, schedule: Body, params: Params) -> None:
         """Raise `PortalError` if the patient may not book this doctor."""
-        now, speciality = self._now(), speciality_of(schedule)
+        now = self._now()
+        speciality = speciality_of(schedule)
         _, schedules = offered_specialities(self._catalog).get(speciality or 0, ("", []))
         referred = any(
             self._is_requested(referral, params) and referral.speciality == speciality
@@ -229,7 +233,8 @@ class BookingService:
                 raise PortalError(errors.ALREADY_BOOKED, "Вы уже записаны к этому специалисту")
 
     def _reservation(self, params: Params) -> Reservation:
-        policy, number = self.patient(params), str(params.get("reservationId"))
+        policy = self.patient(params)
+        number = str(params.get("reservationId"))
         reservation = self._reserved.get(int(number)) if number.isascii() and number.isdigit() else None
         if (
             reservation is None
@@ -257,7 +262,8 @@ class BookingService:
 
     def referrals(self, params: Params) -> list[Body]:
         """Return the patient's referrals to doctors and studies."""
-        policy, now = self.patient(params), self._now()
+        policy = self.patient(params)
+        now = self._now()
         visits = [visit for record in self._visits(policy) if _is_upcoming(visit := record.fields(), now)]
         booked = Counter(self._speciality_of(visit) for visit in visits)
         oid = str((policy.get("attachment") or {}).get("lpuOid") or "")

@@ -27,7 +27,8 @@ class Cards:
     """Lookup of health records ("cards"). A card is represented by its policy and identified by `ehrId`."""
 
     def __init__(self, system: System, sessions: PortalSessions) -> None:
-        self._system, self._sessions = system, sessions
+        self._system = system
+        self._sessions = sessions
 
     def of(self, call: Call) -> list[tuple[Mapping[str, Any], Body]]:
         """Return the citizen and policy of each card that the caller may open, the caller's own first.

@@ -46,7 +46,8 @@ class PatientRecord:
     """The handlers that return the test results, visits and vaccinations of the logged-in patient."""
 
     def __init__(self, system: System, cards: Cards) -> None:
-        self._system, self._cards = system, cards
+        self._system = system
+        self._cards = cards
         self._opened: set[str] = set()
 
     def routes(self) -> list[Route]:
@@ -397,7 +398,8 @@ def _row(row: Body) -> str:
 
 def _age(birth_date: str, on: str) -> int | None:
     try:
-        first, second = datetime.fromisoformat(birth_date), datetime.fromisoformat(on)
+        first = datetime.fromisoformat(birth_date)
+        second = datetime.fromisoformat(on)
     except ValueError:
         return None
     return second.year - first.year - ((second.month, second.day) < (first.month, first.day))

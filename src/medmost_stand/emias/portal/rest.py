@@ -44,7 +44,8 @@ class Orchestrator:
     """The REST handlers, one for each method and version."""
 
     def __init__(self, booking: BookingService, sessions: PortalSessions) -> None:
-        self._booking, self._sessions = booking, sessions
+        self._booking = booking
+        self._sessions = sessions
         self._methods: dict[str, Callable[[Params], Any]] = {
             "getSpecialitiesInfo": lambda params: grouped(booking.specialities(params)),
             "getDoctorsInfo": self._doctors,
@@ -119,5 +120,6 @@ class Orchestrator:
         return {"doctorsInfo": [], "notAvailableDoctors": []}
 
     def _assignments_and_referrals(self, params: Params) -> dict[str, Any]:
-        assignments, referrals = self._booking.assignments(params), self._booking.referrals(params)
+        assignments = self._booking.assignments(params)
+        referrals = self._booking.referrals(params)
         return {"arInfo": {"assignments": {"items": assignments}, "referrals": {"items": referrals}}}

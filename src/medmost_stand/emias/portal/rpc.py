@@ -24,7 +24,11 @@ PATHS = tuple(
     for slash in ("/", "")
 )
 ANNOUNCEMENTS_PATH = "/api/notify/v1/"
-PARSE_ERROR, INVALID_REQUEST, NO_METHOD, INVALID_PARAMS, REJECTED = -32700, -32600, -32601, -32602, -32000
+PARSE_ERROR = -32700
+INVALID_REQUEST = -32600
+NO_METHOD = -32601
+INVALID_PARAMS = -32602
+REJECTED = -32000
 _REQUEST = {
     "type": "object",
     "required": ["jsonrpc", "id", "method", "params"],

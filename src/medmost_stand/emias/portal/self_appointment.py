@@ -41,7 +41,8 @@ class SelfAppointment:
     """The booking handlers of lk.emias.mos.ru, which use the same `BookingService` as emias.info."""
 
     def __init__(self, booking: BookingService, cards: Cards) -> None:
-        self._booking, self._cards = booking, cards
+        self._booking = booking
+        self._cards = cards
         self._dialogs: dict[str, tuple[str, str]] = {}  # dialog code -> (ehrId, specialty)
         self._complaints: dict[tuple[str, str], int] = {}  # (ehrId, specialty) -> complaintId
 
@@ -214,7 +215,8 @@ class SelfAppointment:
         return {"code": code, "complaintId": _complaint_id(code)}
 
     def _save_complaints(self, params: Params) -> Body:
-        code, complaints = str(params.get("hash")), params.get("complaintsJson")
+        code = str(params.get("hash"))
+        complaints = params.get("complaintsJson")
         survey = complaints.get("tagSurvey") if isinstance(complaints, dict) else None
         if not isinstance(survey, list) or not survey:
             raise PortalError("ValidationError", "complaintsJson.tagSurvey: нужна хотя бы одна жалоба")

@@ -24,7 +24,8 @@ from medmost_stand.server.api import Parameter, Route, json_response
 from medmost_stand.server.call import Call
 from medmost_stand.worlds import Population
 
-INFO, RECORD = "emias.info.web", "lk.emias.mos.ru"
+INFO = "emias.info.web"
+RECORD = "lk.emias.mos.ru"
 # Token lifetimes in seconds. The second value is inferred from how often real clients refresh.
 TOKEN_LIFETIMES = {INFO: 3600, RECORD: 300}
 CODE_SECONDS = 120
@@ -54,8 +55,11 @@ class PortalSessions:
         clock: OffsetClock,
         on_login: Callable[[Mapping[str, Any]], None],
     ) -> None:
-        self._tokens, self._clock, self._on_login = tokens, clock, on_login
-        self._get_population, self._last_population = get_population, get_population()
+        self._tokens = tokens
+        self._clock = clock
+        self._on_login = on_login
+        self._get_population = get_population
+        self._last_population = get_population()
         self._codes: dict[str, tuple[str, str, float]] = {}  # code -> (login, client, expiry time)
         self._refresh_tokens: dict[str, tuple[str, str]] = {}  # refresh token -> (login, client)
 
@@ -63,7 +67,8 @@ class PortalSessions:
         client, redirect_uri = (
             Parameter(name, "query", "OAuth", required=True) for name in ("client_id", "redirect_uri")
         )
-        parameters, body = (client, redirect_uri, Parameter("state", "query", "OAuth")), {"type": "object"}
+        parameters = (client, redirect_uri, Parameter("state", "query", "OAuth"))
+        body = {"type": "object"}
         login_responses = {
             200: "Страница",
             302: "Обратно с кодом",
@@ -199,7 +204,8 @@ class PortalSessions:
         error = _query_error(call)
         if error:
             return web.Response(text=_LOGIN.format(error=error), content_type=_HTML, status=400)
-        client, redirect_uri = call.request.query["client_id"], call.request.query["redirect_uri"]
+        client = call.request.query["client_id"]
+        redirect_uri = call.request.query["redirect_uri"]
         form = await call.request.post()
         citizen = self._population().by_login(str(form.get("login", "")))
         if citizen is None or not secrets.compare_digest(

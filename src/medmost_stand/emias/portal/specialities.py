@@ -12,7 +12,8 @@ from medmost_stand.emias.portal.catalog import Catalog
 # The district doctor is 200 in the list of specialties, but 602 in schedules and appointments.
 LISTED_AS = {602: "200"}
 GROUPS = {"Хирургия": {3, 2, 603, 6}}  # invented, because the real grouping is not published
-_ONLY_WOMEN, _ONLY_MEN = ("Акушер", "Гинеколог"), ("Андролог",)
+_ONLY_WOMEN = ("Акушер", "Гинеколог")
+_ONLY_MEN = ("Андролог",)
 
 
 def code_of(speciality_id: int) -> str:

@@ -79,7 +79,8 @@ def _validate_settings(body: dict[str, Any], setting_names: set[str]) -> None:
     for name in body:
         if name not in setting_names:
             raise _bad_request(f"Такого переключателя нет, есть: {', '.join(sorted(setting_names))}", name)
-    skew, count = body.get("skew", 0), body.get("trouble_count", 0)
+    skew = body.get("skew", 0)
+    count = body.get("trouble_count", 0)
     if isinstance(skew, bool) or not isinstance(skew, int | float) or not 0 <= skew <= _MAX_SKEW_SECONDS:
         raise _bad_request(f"skew: нужно число секунд от 0 до {_MAX_SKEW_SECONDS}", "skew")
     if isinstance(count, bool) or not isinstance(count, int) or count < 0:

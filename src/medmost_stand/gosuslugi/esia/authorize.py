@@ -34,7 +34,8 @@ from medmost_stand.gosuslugi.partners import Partners
 from medmost_stand.server.base import SystemState
 from medmost_stand.server.call import Call
 
-BROWSER_COOKIE, SESSION_COOKIE = "esia_browser", "esia_session"
+BROWSER_COOKIE = "esia_browser"
+SESSION_COOKIE = "esia_session"
 # Person, sole proprietor, organization and public authority. These meanings of obj_type are assumed.
 OBJECT_TYPES = ("P", "B", "L", "A")
 _CHALLENGE = re.compile(r"[A-Za-z0-9._~-]{43,128}")  # RFC 7636 §4.2
@@ -66,7 +67,8 @@ class Parts:
 
     def employees(self, organization: Body) -> list[dict[str, Any]]:
         """Return the organization's employees among the first `MAX_CITIZENS_SCANNED` citizens."""
-        candidates, today = list(legal_entities(self.organizations())), self.state.clock.now().date()
+        candidates = list(legal_entities(self.organizations()))
+        today = self.state.clock.now().date()
         people = self.state.population.citizens[:MAX_CITIZENS_SCANNED]
         return [person for person in people if organization in employers(person, candidates, today)]
 
@@ -102,7 +104,8 @@ class Authorization:
         return await self._authorize(call, 2)
 
     async def _authorize(self, call: Call, version: int) -> web.StreamResponse:
-        parts, request = self._parts, call.request
+        parts = self._parts
+        request = call.request
         browser = request.cookies.get(BROWSER_COOKIE) or secrets.token_urlsafe(24)
         parameters = Parameters(request.query)
         try:
@@ -249,7 +252,8 @@ def _challenge(parameters: Parameters, *, required: bool) -> str | None:
 
 
 def _object_type(parameters: Parameters) -> str | None:
-    roles, kind = parameters.get("roles"), parameters.get("obj_type")
+    roles = parameters.get("roles")
+    kind = parameters.get("obj_type")
     if roles and not all(_ROLE.fullmatch(role) for role in roles.split()):
         raise EsiaError("ESIA-007060", "roles")
     if kind and kind not in OBJECT_TYPES:

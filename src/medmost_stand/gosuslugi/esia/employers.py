@@ -12,7 +12,8 @@ from datetime import date
 from medmost_stand.data.schema import Body
 from medmost_stand.gosuslugi.esia.persons import ADULT_AGE, Citizen, age, document_id, seeded_rng, with_etag
 
-EMPLOYED_SHARE, CHIEF_SHARE = 0.15, 0.3
+EMPLOYED_SHARE = 0.15
+CHIEF_SHARE = 0.3
 _FIRST_OID = 1_000_900_000
 _ORGANIZATION_FIELDS = {
     "fullName": ("Полное наименование", "org_fullname"),

@@ -20,7 +20,8 @@ REFRESH_SECONDS = 180 * 86_400  # Also assumed.
 SESSION_SECONDS = 3 * 3600
 _MAX_ENTRIES = 2000  # The limit for each of pending requests, codes and sessions.
 _T = TypeVar("_T")
-_REFRESH_PREFIX, _CONSENT_PREFIX = "esia-refresh:", "esia-consent:"
+_REFRESH_PREFIX = "esia-refresh:"
+_CONSENT_PREFIX = "esia-consent:"
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,7 +25,8 @@ from medmost_stand.data.storage import Storage
 from medmost_stand.gosuslugi.partners import Partners
 
 _META = "esia-keys"
-RSA_NAME, GOST_NAME = "RSA_STAND.cer", "GOST_STAND.cer"
+RSA_NAME = "RSA_STAND.cer"
+GOST_NAME = "GOST_STAND.cer"
 
 
 class TokenKeys:

@@ -76,7 +76,8 @@ class LoginHandlers:
     async def consent_page(self, call: Call) -> web.Response:
         """Render a description of the access that the client requests."""
         request_id = call.request.query.get("request", "")
-        auth_request, session = self._pending_request(call, request_id), self._session(call)
+        auth_request = self._pending_request(call, request_id)
+        session = self._session(call)
         person = None if session is None else self._parts.person(session.oid)
         if auth_request is None or person is None:
             return self._parts.pages.render_message(*_EXPIRED_MESSAGE, 400)
@@ -93,7 +94,8 @@ class LoginHandlers:
         """Handle the user's decision. The client receives a code or the error ESIA-007004."""
         form = await call.form()
         request_id = str(form.get("request", ""))
-        auth_request, session = self._pending_request(call, request_id), self._session(call)
+        auth_request = self._pending_request(call, request_id)
+        session = self._session(call)
         if auth_request is None or session is None:
             return self._parts.pages.render_message(*_EXPIRED_MESSAGE, 400)
         if form.get("answer") != "allow":

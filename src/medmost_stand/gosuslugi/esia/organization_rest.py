@@ -61,7 +61,8 @@ class OrganizationRest:
     async def element(self, call: Call) -> web.Response:
         """Return one element of a collection by ID."""
         organization, scopes = self._authorize(call)
-        name, element_id = call.request.match_info["collection"], call.request.match_info["element"]
+        name = call.request.match_info["collection"]
+        element_id = call.request.match_info["element"]
         if scopes is not None and COLLECTIONS[name] not in scopes:
             raise not_allowed()
         for element in self._elements(organization, name):
@@ -100,7 +101,8 @@ class OrganizationRest:
 
     def _authorize(self, call: Call) -> tuple[Body, frozenset[str] | None]:
         """Return the requested organization and the token's scopes for it, or None for full access."""
-        claims, esia_id = self._claims(call), call.request.match_info["organisation"]
+        claims = self._claims(call)
+        esia_id = call.request.match_info["organisation"]
         organization = self._parts.organization(esia_id)
         if organization is None:
             raise not_allowed()

@@ -24,7 +24,8 @@ from medmost_stand.gosuslugi.esia.errors import EsiaError
 from medmost_stand.gosuslugi.esia.token import TokenEndpoint
 from medmost_stand.gosuslugi.partners import InformationSystem
 
-MNEMONIC, SCOPE = "PGU", "openid fullname"
+MNEMONIC = "PGU"
+SCOPE = "openid fullname"
 
 
 class PortalLogin:

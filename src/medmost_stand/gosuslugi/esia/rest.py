@@ -87,7 +87,8 @@ class PersonRest:
     async def element(self, call: Call) -> web.Response:
         """Return one element of a collection by ID."""
         claims, citizen = self._authorize(call)
-        name, element_id = call.request.match_info["collection"], call.request.match_info["element"]
+        name = call.request.match_info["collection"]
+        element_id = call.request.match_info["element"]
         for element in self._elements(claims, citizen, name):
             if str(element["id"]) == element_id:
                 return _json(element)

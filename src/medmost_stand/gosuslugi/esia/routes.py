@@ -95,7 +95,8 @@ def esia_routes(esia: Esia) -> list[Route]:
     """Return the routes for system and user tokens, the pages, the REST API and the admin API."""
     signature = Parameter("signature", "query", "base64 CMS-подписи строки ключа API", required=True)
     responses = {200: "Токен accessTkn", 401: "Ключ или подпись не приняты"}
-    path, summary = "/esia-rs/api/public/v1/orgs/ext-app/{api_key}/tkn", "Токен доступа системы организации"
+    path = "/esia-rs/api/public/v1/orgs/ext-app/{api_key}/tkn"
+    summary = "Токен доступа системы организации"
     token = esia.ext_app.token
     return [
         Route(
@@ -116,8 +117,10 @@ def esia_routes(esia: Esia) -> list[Route]:
 
 
 def _oauth(esia: Esia) -> list[Route]:
-    authorize_v1, authorize_v2 = esia.authorization.authorize_v1, esia.authorization.authorize_v2
-    token_v1, token_v3 = esia.token.token_v1, esia.token.token_v3
+    authorize_v1 = esia.authorization.authorize_v1
+    authorize_v2 = esia.authorization.authorize_v2
+    token_v1 = esia.token.token_v1
+    token_v3 = esia.token.token_v3
     return [
         _authorize("/aas/oauth2/ac", authorize_v1, _REQUIRED_PARAMETERS, "Авторизационный код, v1"),
         _authorize(
@@ -220,8 +223,10 @@ def _rest(esia: Esia) -> list[Route]:
         404: "Такого раздела или записи нет",
         403: "Область доступа не разрешена",
     }
-    person_collections, organization_collections = "|".join(COLLECTION_SCOPES), "|".join(COLLECTIONS)
-    organization_path, organizations = "/rs/orgs/{organisation}", esia.organizations
+    person_collections = "|".join(COLLECTION_SCOPES)
+    organization_collections = "|".join(COLLECTIONS)
+    organization_path = "/rs/orgs/{organisation}"
+    organizations = esia.organizations
 
     def rest_route(path: str, handler: Any, summary: str, schema: dict[str, Any]) -> Route:
         return Route(
@@ -289,7 +294,8 @@ def _rest(esia: Esia) -> list[Route]:
 
 
 def _admin(esia: Esia) -> list[Route]:
-    admin, record = esia.admin, {"type": "object"}
+    admin = esia.admin
+    record = {"type": "object"}
     return [
         Route("GET", "/stand/esia", admin.show, "Переключатели ЕСИА", "loopback"),
         Route(

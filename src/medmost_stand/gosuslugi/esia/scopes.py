@@ -7,7 +7,8 @@ from collections.abc import Iterable
 
 from medmost_stand.gosuslugi.esia.errors import EsiaError
 
-API_ORDER, API_GEPS = "http://lk.gosuslugi.ru/api-order", "http://lk.gosuslugi.ru/api-geps"
+API_ORDER = "http://lk.gosuslugi.ru/api-order"
+API_GEPS = "http://lk.gosuslugi.ru/api-geps"
 # Requested with client_credentials to get a token after the user has changed a consent.
 CHANGED_CONSENT = "prm_chg"
 

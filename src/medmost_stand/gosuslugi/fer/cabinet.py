@@ -48,7 +48,9 @@ class HubCabinet(Cabinet):
     # ------------------------------------------------------------ pages
     async def clinics(self, call: Call) -> web.Response:
         """Show the first booking step: choose a clinic."""
-        citizen, problem, choices = self._current_citizen(call), None, list[Choice]()
+        citizen = self._current_citizen(call)
+        problem = None
+        choices = list[Choice]()
         try:
             response = await (await self._start_session(citizen)).call_method(
                 "GetMOInfoExtended", {"Booking_Type": "APPOINTMENT"}
@@ -65,7 +67,8 @@ class HubCabinet(Cabinet):
 
     async def doctors(self, call: Call) -> web.Response:
         """Show the second booking step: choose a doctor."""
-        citizen, oid = self._current_citizen(call), call.request.match_info["oid"]
+        citizen = self._current_citizen(call)
+        oid = call.request.match_info["oid"]
         by_position: defaultdict[str, list[Choice]] = defaultdict(list)
         for post, doctor in await self._free_doctors(await self._start_session(citizen), oid):
             days = len(doctor.findall(".//{*}Available_Date"))
@@ -84,7 +87,8 @@ class HubCabinet(Cabinet):
     async def _render_free_slots(
         self, call: Call, status: int = 200, problem: str | None = None, comment: str = ""
     ) -> web.Response:
-        citizen, oid = self._current_citizen(call), call.request.match_info["oid"]
+        citizen = self._current_citizen(call)
+        oid = call.request.match_info["oid"]
         session = await self._start_session(citizen)
         post, doctor = await self._doctor(session, oid, call.id)
         days: defaultdict[str, list[tuple[str, str]]] = defaultdict(list)
@@ -118,7 +122,9 @@ class HubCabinet(Cabinet):
     # ------------------------------------------------------------ actions
     async def book(self, call: Call) -> web.Response:
         """Book through the hub. If the booking is rejected, show the slots again with the error."""
-        citizen, oid, fields = self._current_citizen(call), call.request.match_info["oid"], dict[str, str]()
+        citizen = self._current_citizen(call)
+        oid = call.request.match_info["oid"]
+        fields = dict[str, str]()
         try:
             fields = await self._screens.form(call)
             slot, _, starts = fields.get("starts", "").partition(" ")

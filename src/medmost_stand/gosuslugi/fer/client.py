@@ -21,7 +21,8 @@ class HubSession:
     """One citizen's booking session with the clinic's system at `address`."""
 
     def __init__(self, address: str) -> None:
-        self._address, self._session = address, str(uuid.uuid4())
+        self._address = address
+        self._session = str(uuid.uuid4())
 
     async def call_method(
         self,

@@ -38,7 +38,8 @@ class Methods:
     """The booking methods. `table` maps each method name to its handler."""
 
     def __init__(self, system: System, user_writer: UserWriter) -> None:
-        self._system, self._user_writer = system, user_writer
+        self._system = system
+        self._user_writer = user_writer
         self._booking = BookingQueries(system)
         self._sessions = BookingSessions(system.clock)
         self.table: Mapping[str, Callable[[SoapRequest], ResponseFields]] = {
@@ -145,7 +146,8 @@ class Methods:
     def resources(self, request: SoapRequest) -> ResponseFields:
         """List the doctors in the requested positions, with their available days or a reason for none."""
         self._require_session(request)
-        oids, posts = set(request.anywhere("MO_OID")), set(request.anywhere("Post_Id"))
+        oids = set(request.anywhere("MO_OID"))
+        posts = set(request.anywhere("Post_Id"))
         entries = []
         for oid in sorted(oids):
             resources = [
@@ -259,8 +261,10 @@ class Methods:
         return record
 
     def _free_slots(self, schedule: Body, request: SoapRequest) -> list[tuple[datetime, Body]]:
-        first, last = _parse_day(request.text("Start_Date_Range")), _parse_day(request.text("End_Date_Range"))
-        early, late = request.text("Start_Time_Range") or "00:00:00", request.text("End_Time_Range") or "24"
+        first = _parse_day(request.text("Start_Date_Range"))
+        last = _parse_day(request.text("End_Date_Range"))
+        early = request.text("Start_Time_Range") or "00:00:00"
+        late = request.text("End_Time_Range") or "24"
         return [
             (starts, slot)
             for starts, slot in self._booking.free(schedule["Расписание"])
@@ -316,7 +320,8 @@ def _matches_identity(policy: Body, identity: Mapping[str, str]) -> bool:
     Names are compared with `lower().strip()`, as in a live client, and «ё» is treated as «е».
     """
     for name, field in _IDENTITY_FIELDS.items():
-        stored, requested = str(policy.get(field) or ""), identity[name]
+        stored = str(policy.get(field) or "")
+        requested = identity[name]
         same = (
             _digits(stored) == _digits(requested)
             if name == "SNILS"

@@ -74,7 +74,8 @@ class OrderAccess:
         for seconds, max_requests in _WINDOW_LIMITS.items():
             window, counts = self._windows.get(seconds, (-1, Counter()))
             if window != int(now // seconds):
-                window, counts = int(now // seconds), Counter()
+                window = int(now // seconds)
+                counts = Counter()
             counts[client] += 1
             self._windows[seconds] = (window, counts)
             if counts[client] > max_requests:

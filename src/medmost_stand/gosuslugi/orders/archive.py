@@ -58,7 +58,8 @@ async def validate_archive(archive: bytes, *, signed: bool, snils: str | None) -
 async def _processing_code(files: dict[str, bytes], *, signed: bool, snils: str | None) -> str:
     if any("/" in name or "\\" in name for name in files):
         return "INVALID_FILES_STRUCTURE"
-    transport, business = _transport(files), _business(files)
+    transport = _transport(files)
+    business = _business(files)
     if transport is None:
         return "REQ_NOT_FOUND"
     if business is None:

@@ -46,7 +46,9 @@ class OrderApi:
 
 def build_orders(state: SystemState, partners: Partners, orders: Orders, limit: int) -> OrderApi:
     """Build the order API, and configure `orders` to record the owner of each citizen's order."""
-    system, clock, settings = state.system, state.clock, OrderSettings(calls_a_minute=order_limit(limit))
+    system = state.system
+    clock = state.clock
+    settings = OrderSettings(calls_a_minute=order_limit(limit))
 
     def owner_of(policy_number: str) -> int | None:
         oids = (

@@ -8,7 +8,9 @@ import mimetypes
 from medmost_stand.data.schema import Body
 from medmost_stand.data.storage import Storage
 
-REQUEST, RESULT = "2", "3"  # The objectType values at the end of a link.
+# The objectType values at the end of a link.
+REQUEST = "2"
+RESULT = "3"
 RESULT_NAME = "result.xml"
 # Use only Python's built-in table, because the system table maps .xml to text/xml.
 _TYPES = mimetypes.MimeTypes()

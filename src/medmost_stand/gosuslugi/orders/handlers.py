@@ -67,7 +67,8 @@ class OrderCalls:
 
     async def create(self, call: Call) -> web.Response:
         """Create a draft from `region`, `serviceCode` and `targetCode`. A later push submits it."""
-        claims, meta = self._access.claims(call), parse_meta(await call.json())
+        claims = self._access.claims(call)
+        meta = parse_meta(await call.json())
         service = self._access.service(meta, claims)
         self._access.count_application(service, claims)
         record = self._factory.draft(meta, service, claims)
@@ -102,7 +103,8 @@ class OrderCalls:
 
     async def updated_after(self, call: Call) -> web.Response:
         """Handle `getUpdatedAfter`: return the orders whose status changed after the specified time."""
-        claims, after = self._access.claims(call), _moscow_time(call.request.query.get("updatedAfter", ""))
+        claims = self._access.claims(call)
+        after = _moscow_time(call.request.query.get("updatedAfter", ""))
         rows = [self._status(claims, record.id) for record in self._system.collections["requests"]]
         return _page(call, [row for row in rows if row["status"] and row["status"]["updated"] > after])
 
@@ -111,8 +113,10 @@ class OrderCalls:
 
         `objectId` is the ID of the order or of one of its status rows, and `mnemonic` is the file name.
         """
-        parts, claims = call.request.match_info, self._access.claims(call)
-        kind, name = parts["object_type"], call.request.query.get("mnemonic", "")
+        parts = call.request.match_info
+        claims = self._access.claims(call)
+        kind = parts["object_type"]
+        name = call.request.query.get("mnemonic", "")
         if kind not in (REQUEST, RESULT):
             raise order_error(
                 "bad_request", "objectType: 2 — файлы заявления, 3 — файлы результата", "objectType"
@@ -198,6 +202,7 @@ def _page(call: Call, rows: list[_StatusRow]) -> web.Response:
         numbers[1]
     ):
         raise RequestRejected(RejectionReason.BAD_REQUEST, "pageNum и pageSize: нужны числа", "pageNum")
-    page, size = int(numbers[0]), int(numbers[1])
+    page = int(numbers[0])
+    size = int(numbers[1])
     content = rows[page * size : (page + 1) * size]
     return json_response(orjson.dumps({"count": len(content), "totalCount": len(rows), "content": content}))

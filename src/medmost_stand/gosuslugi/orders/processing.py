@@ -116,7 +116,8 @@ class OrderProcessor:
             await asyncio.sleep(_POLL_INTERVAL_SECONDS)
 
     def _run_due_steps(self, order_id: str, progress: _Progress) -> None:
-        now, delay = self._clock.seconds(), self._settings.delay
+        now = self._clock.seconds()
+        delay = self._settings.delay
         while progress.steps and progress.due <= now:
             step = progress.steps.pop(0)
             if self._is_replaced(order_id, progress) or not self._run_step(order_id, progress, step):

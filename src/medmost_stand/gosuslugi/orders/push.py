@@ -75,7 +75,8 @@ class PushCalls:
 
     async def push(self, call: Call) -> web.Response:
         """Create and submit an order with its archive in one request."""
-        claims, form = self._access.claims(call), await _parse_form(call.request)
+        claims = self._access.claims(call)
+        form = await _parse_form(call.request)
         if form.meta is None:
             raise order_error("bad_request", "Нужна часть meta", "meta")
         service = self._access.service(form.meta, claims)
@@ -88,7 +89,8 @@ class PushCalls:
 
         By default, all chunks must arrive within five minutes of the first.
         """
-        claims, form = self._access.claims(call), await _parse_form(call.request)
+        claims = self._access.claims(call)
+        form = await _parse_form(call.request)
         record = self._system.get("requests", form.order_id)
         check_applicant(claims, record)
         order = record.fields()["order"]
@@ -166,7 +168,8 @@ async def _parse_form(request: web.Request) -> _Form:
         raise order_error("bad_request", "Тело multipart/form-data не разбирается") from None
     if "file" not in parts:
         raise order_error("bad_request", "Нужна часть file", "file")
-    chunk, chunks = _parse_number(parts, "chunk"), _parse_number(parts, "chunks")
+    chunk = _parse_number(parts, "chunk")
+    chunks = _parse_number(parts, "chunks")
     if (chunk is None) != (chunks is None) or (chunks is not None and not 1 <= chunks <= _MAX_CHUNKS):
         raise order_error("bad_request", "chunk, chunks: нужны номер части и число частей", "chunks")
     order_id = parts.get("orderId", b"").decode("ascii", "replace").strip()

@@ -7,7 +7,8 @@ from typing import Any
 from medmost_stand.gosuslugi.orders.build import OrderApi
 from medmost_stand.server.api import Handler, Parameter, Route
 
-_BASE, _COLLECTION = "/api/gusmev/order", "requests"
+_BASE = "/api/gusmev/order"
+_COLLECTION = "requests"
 _TEXT: dict[str, Any] = {"type": "string"}
 _NUMBER: dict[str, Any] = {"type": "integer"}
 _META = {
@@ -93,7 +94,9 @@ _ERRORS_OR_MISSING = {204: "Нет такого заявления", **_ERRORS}
 
 def order_routes(orders: OrderApi) -> list[Route]:
     """Return the routes for orders, order files, government mail, dictionaries and the admin API."""
-    calls, admin, record = orders.calls, orders.admin, {"type": "object"}
+    calls = orders.calls
+    admin = orders.admin
+    record = {"type": "object"}
     paging = tuple(
         Parameter(name, "query", "Страница с 0", schema=_NUMBER) for name in ("pageNum", "pageSize")
     )
@@ -254,7 +257,8 @@ def _push(
 
 
 def _geps(orders: OrderApi) -> list[Route]:
-    geps, errors = orders.geps, {404: "Такого нет", 429: "Слишком часто"}
+    geps = orders.geps
+    errors = {404: "Такого нет", 429: "Слишком часто"}
     paging = tuple(
         Parameter(name, "query", "Страница списка", schema=_NUMBER) for name in ("offset", "limit")
     )

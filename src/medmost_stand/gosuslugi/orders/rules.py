@@ -191,7 +191,9 @@ class Orders:
 
 
 def _parse_status(body: Body) -> tuple[int, str, str | None]:
-    status_id, title, origin = body.get("statusId"), body.get("title"), body.get("originRowId")
+    status_id = body.get("statusId")
+    title = body.get("title")
+    origin = body.get("originRowId")
     if isinstance(status_id, bool) or not isinstance(status_id, int) or not 0 <= status_id < 1000:
         raise RequestRejected(
             RejectionReason.INVALID_FIELD, "Поле «statusId»: нужен номер статуса", "statusId"

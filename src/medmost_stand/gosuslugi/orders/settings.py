@@ -33,7 +33,8 @@ CODES: dict[str, tuple[int, str]] = {
     "service_not_found": (400, "Услуга не найдена"),
 }
 OUTCOMES = (3, 4, 24)
-DEFAULT_RATE_LIMIT, RATE_LIMIT_DIVISOR = 2_000, 30
+DEFAULT_RATE_LIMIT = 2_000
+RATE_LIMIT_DIVISOR = 30
 """The default requests per minute, and the divisor that gives this API's share of a higher overall limit."""
 MAX_DELAY_SECONDS = 3600.0
 

@@ -83,7 +83,8 @@ class Cabinet:
 
     async def doctors(self, call: Call) -> web.Response:
         """Show the second booking step: choose a doctor."""
-        citizen, oid = self._current_citizen(call), call.request.match_info["oid"]
+        citizen = self._current_citizen(call)
+        oid = call.request.match_info["oid"]
         values: dict[str, Any] = {"oid": oid, "clinic": self._booking.clinic(oid), "step": "speciality"}
         return self._screens.render(
             call, "booking.html", citizen=citizen, choices=self._booking.doctors(oid), **values
@@ -96,7 +97,8 @@ class Cabinet:
     def _render_slots(
         self, call: Call, status: int = 200, problem: str | None = None, comment: str = ""
     ) -> web.Response:
-        citizen, oid = self._current_citizen(call), call.request.match_info["oid"]
+        citizen = self._current_citizen(call)
+        oid = call.request.match_info["oid"]
         schedule = self._booking.schedule(oid, call.id)
         return self._screens.render(
             call,
@@ -117,7 +119,8 @@ class Cabinet:
     # ------------------------------------------------------------ actions
     async def book(self, call: Call) -> web.Response:
         """Book the selected slot. If the booking is rejected, show the slots again with the error."""
-        citizen, fields = self._current_citizen(call), {}
+        citizen = self._current_citizen(call)
+        fields = {}
         try:
             fields = await self._screens.form(call)
             schedule = self._booking.schedule(call.request.match_info["oid"], call.id)
@@ -154,7 +157,8 @@ class Cabinet:
 
     async def submit(self, call: Call, fields: Form) -> web.Response:
         """Create an order for the citizen's policy."""
-        citizen, services = self._current_citizen(call), dict(SERVICES)
+        citizen = self._current_citizen(call)
+        services = dict(SERVICES)
         code = fields.get("service", "")
         if code not in services:
             raise RequestRejected(RejectionReason.INVALID_FIELD, "Выберите услугу из списка")

@@ -16,7 +16,9 @@ from medmost_stand.server.call import Call
 from medmost_stand.server.screens import Form, PageRenderer, see_other
 from medmost_stand.server.sessions import own_path
 
-LOGIN, CALLBACK, LOGGED_OUT = "/cabinet/login", "/cabinet/esia", "/cabinet/bye"
+LOGIN = "/cabinet/login"
+CALLBACK = "/cabinet/esia"
+LOGGED_OUT = "/cabinet/bye"
 _STATE_COOKIE = "portal_asked"
 _LOGIN_TIMEOUT_SECONDS = 15 * 60  # The time allowed on the ESIA pages.
 

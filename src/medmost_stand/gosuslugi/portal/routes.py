@@ -10,8 +10,10 @@ from medmost_stand.server.screens import HTML, PAGE, PageRenderer, style_route
 
 def cabinet_routes(cabinet: Cabinet, auth: PortalAuth, screens: PageRenderer) -> list[Route]:
     """Return the routes. Account pages require a session cookie and redirect to login without one."""
-    health, orders = f"{HOME}/health", f"{HOME}/orders"
-    page, action = screens.page_route, screens.action_route
+    health = f"{HOME}/health"
+    orders = f"{HOME}/orders"
+    page = screens.page_route
+    action = screens.action_route
     return [
         Route("GET", "/", cabinet.home, "Переход в личный кабинет", "open", answers={303: "Переход"}),
         style_route(),

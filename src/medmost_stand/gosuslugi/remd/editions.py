@@ -28,7 +28,8 @@ def check_dates(edition: str, created: str, signature: bytes) -> tuple[str, str]
         return "NO_DOCUMENT_KIND_ON_DATE", "На дату создания документа этот вид документа не действует"
     try:
         certificate = cms.ContentInfo.load(signature)["content"]["certificates"][0].chosen
-        valid_from, valid_until = certificate.not_valid_before, certificate.not_valid_after
+        valid_from = certificate.not_valid_before
+        valid_until = certificate.not_valid_after
     except (ValueError, TypeError, KeyError, IndexError):
         return "NO_END_ENTITY_CERTIFICATE", "В подписи нет сертификата"
     if moment < valid_from.replace(second=0):

@@ -51,7 +51,9 @@ class _Edition:
     """The rules of one edition, loaded on first use."""
 
     def __init__(self, directory: Path, name: str, processor: Any) -> None:
-        self._directory, self._name, self._processor = directory, name, processor
+        self._directory = directory
+        self._name = name
+        self._processor = processor
 
     def check(self, document: bytes) -> Findings:
         self._schema.validate(etree.fromstring(document))
@@ -84,7 +86,8 @@ def _as_xslt(root: etree._Element) -> str:
     """Compile Schematron to XSLT. Each pattern becomes a mode in which the first matching rule applies."""
     namespaces = {element.get("prefix"): element.get("uri", "") for element in root.iter(f"{SCH}ns")}
     xmlns = " ".join(f"xmlns:{prefix}={quoteattr(uri)}" for prefix, uri in namespaces.items())
-    templates, modes = [], []
+    templates = []
+    modes = []
     for number, pattern in enumerate(root.iter(f"{SCH}pattern")):
         modes.append(f'<xsl:apply-templates select="/" mode="p{number}"/>')
         templates.append(f'<xsl:mode name="p{number}" on-no-match="shallow-skip"/>')

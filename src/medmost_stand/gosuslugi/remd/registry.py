@@ -110,7 +110,10 @@ class DocumentRegister:
     def __init__(
         self, storage: Storage, clock: OffsetClock, faults: Faults, rules: OfficialRules | None = None
     ) -> None:
-        self._storage, self._clock, self._faults, self._rules = storage, clock, faults, rules
+        self._storage = storage
+        self._clock = clock
+        self._faults = faults
+        self._rules = rules
         self._tasks: set[asyncio.Task[None]] = set()
 
     def routes(self) -> list[Route]:
@@ -237,7 +240,8 @@ class DocumentRegister:
         )
         code, message = self._validate(card, file)
         if "document-refused" in rules:
-            code, message = rules["document-refused"].arguments["code"], "Отказ, заданный стенду"
+            code = rules["document-refused"].arguments["code"]
+            message = "Отказ, заданный стенду"
         result = _error("c", code, message)
         if not code:
             number = self._register(card, uid, file, persist="document-lost" not in rules)

@@ -20,7 +20,8 @@ from medmost_stand.world.model import MOSCOW, Body
 
 def book(context: ActionContext) -> UserAction | None:
     """Book a free slot for a patient, as the front desk or a doctor."""
-    slot, patient = context.sample("slots", status="FREE"), _patient(context)
+    slot = context.sample("slots", status="FREE")
+    patient = _patient(context)
     if slot is None or patient is None or _parse_time(slot[1]["startTime"]) <= context.now:
         return None
     schedule = context.find_one("schedules", scheduleId=slot[1]["scheduleId"])
@@ -99,7 +100,8 @@ def change_room(context: ActionContext) -> UserAction | None:
 
 def enter_result(context: ActionContext) -> UserAction | None:
     """Issue a laboratory or diagnostic result with its observations."""
-    patient, schedule = _patient(context), _schedule(context)
+    patient = _patient(context)
+    schedule = _schedule(context)
     if patient is None or schedule is None:
         return None
     document_id = opaque_id("emias", "life", context.now.isoformat(), context.count, context.rng.random())
@@ -119,10 +121,12 @@ def enter_result(context: ActionContext) -> UserAction | None:
 
 def vaccinate(context: ActionContext) -> UserAction | None:
     """Record a vaccination for today, unless the patient already has the same one today."""
-    patient, schedule = _patient(context), _schedule(context)
+    patient = _patient(context)
+    schedule = _schedule(context)
     if patient is None or schedule is None:
         return None
-    birth_date, today = date.fromisoformat(patient["birthDate"]), context.now.date()
+    birth_date = date.fromisoformat(patient["birthDate"])
+    today = context.now.date()
     record = care.vaccination(
         context.rng, patient["policyNumber"], birth_date, _doctor_schedule(schedule), today, days=0
     )
@@ -140,7 +144,8 @@ def process_request(context: ActionContext) -> UserAction | None:
     match = context.sample("requests", final=False)
     if match is None:
         return None
-    body, now = match[1], context.now.replace(microsecond=0)
+    body = match[1]
+    now = context.now.replace(microsecond=0)
     if now <= _parse_time(body["statusAt"]):
         return None
     if body["statusId"] in (2, 15):
@@ -183,7 +188,8 @@ def open_slot(context: ActionContext) -> UserAction | None:
     free = context.interface.find("slots", scheduleId=schedule_id, status="FREE")
     busy = context.interface.find("slots", scheduleId=schedule_id, status="BUSY")
     last = max((slot for _, slot in free + busy), key=lambda slot: _parse_time(slot["startTime"]))
-    starts_at, ends_at = _parse_time(last["startTime"]), _parse_time(last["endTime"])
+    starts_at = _parse_time(last["startTime"])
+    ends_at = _parse_time(last["endTime"])
     length = ends_at - starts_at
     starts_at = max(ends_at, datetime.combine(context.now.date() + timedelta(days=1), time(8), MOSCOW))
     if starts_at.hour >= 19:

@@ -79,7 +79,8 @@ class VisitGenerator:
 
     def _differing(self, index: int) -> Entity:
         """Generate a visit with a newer status or comment in one system, or a newer room in EMIAS."""
-        rng, citizen = self.rng, self._patient()
+        rng = self.rng
+        citizen = self._patient()
         if index % 2 == 0 and index % 10 != 8:
             status = ("fulfilled", "cancelled", "noshow", "arrived")[index // 2 % 4]
             record = self.scheduler.past(citizen, status, 2, 200)

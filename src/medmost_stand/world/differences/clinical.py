@@ -81,7 +81,8 @@ def results(
 
     `id_salt` is `(people, seed)`.
     """
-    rng, people = builder.rng, id_salt[0]
+    rng = builder.rng
+    people = id_salt[0]
 
     def document(citizen: Citizen, number: int) -> Record:
         document_id = opaque_id("emias", "document", *id_salt, number)

@@ -61,7 +61,8 @@ class EntityBuilder:
         self.rng.shuffle(indexes)
         new_count = share(len(indexes), ONLY_EMIAS)
         changed_count = share(len(indexes), DIFFERING)
-        new, changed = set(indexes[:new_count]), set(indexes[new_count : new_count + changed_count])
+        new = set(indexes[:new_count])
+        changed = set(indexes[new_count : new_count + changed_count])
         entities = []
         for index, record in enumerate(records):
             if index in new:

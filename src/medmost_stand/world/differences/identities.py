@@ -127,8 +127,11 @@ class _TrapPlanter:
         second = self.take(
             lambda candidate: candidate.sex == first.sex and candidate.first_name != first.first_name
         )
-        second.last_name, second.patronymic, second.sex = first.last_name, first.patronymic, first.sex
-        second.birth_date, second.phone = first.birth_date, first.phone
+        second.last_name = first.last_name
+        second.patronymic = first.patronymic
+        second.sex = first.sex
+        second.birth_date = first.birth_date
+        second.phone = first.phone
         renumber(self.rng, second, self.numbers, self.part)
         for candidate in (first, second):
             self.put(candidate, Trap("twin"))
@@ -138,17 +141,23 @@ class _TrapPlanter:
                 candidate.sex == child.sex and 20 <= _age(candidate, today) - _age(child, today) <= 45
             )
         )
-        child.last_name, child.phone, child.email = parent.last_name, parent.phone, parent.email
+        child.last_name = parent.last_name
+        child.phone = parent.phone
+        child.email = parent.email
         child.parent_oid = parent.oid
         self.put(child, Trap("child-under-parent"))
         newborn.birth_date = date(today.year, 1, 1) - timedelta(days=self.rng.randrange(20, 100))
-        newborn.snils, newborn.email, newborn.parent_oid = None, None, parent.oid
+        newborn.snils = None
+        newborn.email = None
+        newborn.parent_oid = parent.oid
         renumber(self.rng, newborn, self.numbers, self.part)
         self.put(newborn, Trap("newborn-without-snils"))
-        owner, user = self.take(), self.take()
+        owner = self.take()
+        user = self.take()
         user.snils = owner.snils
         self.put(user, Trap("someone-elses-snils"))
-        before, after = self.take(), self.take()
+        before = self.take()
+        after = self.take()
         after.phone = before.phone
         self.put(after, Trap("phone-reused"))
         until = today + timedelta(days=40)
@@ -195,7 +204,8 @@ class _TrapPlanter:
         """Return a change that builds a closed policy, which was merged into the citizen's active one."""
         current = citizen.policy_number
         renumber(self.rng, citizen, self.numbers, self.part)
-        number, citizen.policy_number = citizen.policy_number, current
+        number = citizen.policy_number
+        citizen.policy_number = current
         return lambda record: {
             **record,
             "policy_number": number,

@@ -12,7 +12,9 @@ from random import Random
 from medmost_stand.world.differences.entities import case_count
 from medmost_stand.world.model import Citizen
 
-ONLY_GOSUSLUGI, ONLY_EMIAS, DIFFERING = 0.05, 0.055, 0.085
+ONLY_GOSUSLUGI = 0.05
+ONLY_EMIAS = 0.055
+DIFFERING = 0.085
 
 
 @dataclass(slots=True)

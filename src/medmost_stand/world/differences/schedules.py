@@ -101,7 +101,8 @@ def schedules(
     entities += [
         builder.only("emias", doctor_schedule.schedule, "one_sided") for doctor_schedule in new_schedules
     ]
-    foreign, invalid = case_count(people, 4), case_count(people, 2)
+    foreign = case_count(people, 4)
+    invalid = case_count(people, 2)
     entities += [
         builder.only("gosuslugi", doctor_schedule.schedule, "foreign")
         for doctor_schedule in planted_schedules[:foreign]

@@ -220,7 +220,8 @@ def test_canceled_and_new_bookings_at_the_same_time_are_distinguished():
 
 
 def test_canceled_visits_are_matched_by_stored_pairs_first():
-    first, second = VISIT | {"status": "cancelled", "room": "1"}, VISIT | {"status": "cancelled", "room": "2"}
+    first = VISIT | {"status": "cancelled", "room": "1"}
+    second = VISIT | {"status": "cancelled", "room": "2"}
     sides: tuple[dict[str, Fields], dict[str, Fields]] = (
         {"g1": first, "g2": second},
         {"e1": second, "e2": first},
@@ -269,7 +270,8 @@ def test_spill_directory_is_private_and_removed_afterward():
 
 
 def test_unchanged_records_are_read_from_the_cache(tmp_path: Path):
-    path, digester = tmp_path / "notes.db", Digester(KINDS["policy"], bytes(32))
+    path = tmp_path / "notes.db"
+    digester = Digester(KINDS["policy"], bytes(32))
     numbers = [f"{number:016}" for number in range(50)]
     for attempt in range(2):
         with ScratchDb(128, path) as scratch_db:

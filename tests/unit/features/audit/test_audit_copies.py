@@ -26,11 +26,9 @@ from support.memory.horizon import DAY, dated, prune, started
 from support.memory.patients import ANNA, BORIS, records, register_patients, result, visit
 from support.memory.systems import both_systems
 
-CORRECTED, MOVED, RESTRICTED = (
-    {"conclusion": "Уточнено"},
-    {"policyNumber": BORIS},
-    {"confidentialityCode": "R"},
-)
+CORRECTED = {"conclusion": "Уточнено"}
+MOVED = {"policyNumber": BORIS}
+RESTRICTED = {"confidentialityCode": "R"}
 
 
 @contextmanager
@@ -133,7 +131,8 @@ async def test_repair_retracts_a_pruned_copy_that_was_quarantined(tmp_path: Path
 
 
 async def test_copies_that_were_deleted_or_replaced_around_a_restore_are_listed(tmp_path: Path) -> None:
-    clock, systems = ManualClock(), both_systems()
+    clock = ManualClock()
+    systems = both_systems()
     clock.at = systems[Side.EMIAS].now().timestamp()
     async with memory_env(tmp_path, systems=systems, clock=clock) as env:
         await register_patients(env)

@@ -39,7 +39,8 @@ async def run_repair(env: MemoryEnv, report: AuditReport) -> int:
 async def test_lost_document_is_found_and_registered_again(
     tmp_path: Path, one_patient_at_a_time: bool
 ) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     register.one_patient_at_a_time = one_patient_at_a_time
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         register.connect(env)
@@ -63,7 +64,8 @@ async def test_lost_document_is_found_and_registered_again(
 
 
 async def test_document_not_sent_by_medmost_is_listed_as_foreign(tmp_path: Path) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         register.connect(env)
         env.emias.put("result", record("result"))
@@ -102,7 +104,8 @@ async def test_document_of_an_erased_patient_is_not_attributed_to_another_progra
 
 
 async def test_registry_without_search_reports_no_lost_documents(tmp_path: Path) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         register.connect(env)
         env.emias.put("result", record("result"))

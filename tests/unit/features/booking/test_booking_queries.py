@@ -43,7 +43,8 @@ async def test_date_and_time_ranges_filter_slots(tmp_path: Path) -> None:
         await hub.identify(ANNA)
         query = f"<Specialist_SNILS>{DOCTOR}</Specialist_SNILS><MO_OID>{CLINIC}</MO_OID>"
         times = (await hub.call("GetScheduleInfo", query)).all("VisitTime")
-        day, hour = times[2][:10], times[2][11:19]
+        day = times[2][:10]
+        hour = times[2][11:19]
         same_day = (
             f"<Start_Date_Range>{day}</Start_Date_Range><End_Date_Range>{day}T00:00:00+03:00</End_Date_Range>"
         )

@@ -32,7 +32,8 @@ class ExistingService:
 
     def __init__(self) -> None:
         self.requests: list[bytes] = []
-        self.unreachable, self.arrived = False, False
+        self.unreachable = False
+        self.arrived = False
 
     async def send(self, body: bytes, headers: dict[str, str]) -> HttpResponse:
         if self.unreachable:

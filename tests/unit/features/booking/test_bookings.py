@@ -99,7 +99,9 @@ async def book_within(hub: HubCalls, slot: Any, seconds: float) -> str:
 async def test_slow_emias_does_not_delay_the_response_past_the_deadline(tmp_path: Path) -> None:
     async with booking_env(tmp_path) as (env, hub):
         await hub.identify(ANNA)
-        slot, original_write, responded = (await hub.free_times())[0], env.emias.write, asyncio.Event()
+        slot = (await hub.free_times())[0]
+        original_write = env.emias.write
+        responded = asyncio.Event()
 
         async def slow_write(write: Any) -> Any:
             await responded.wait()
@@ -116,7 +118,8 @@ async def test_slow_emias_does_not_delay_the_response_past_the_deadline(tmp_path
 async def test_hub_disconnect_rolls_back_the_booking(tmp_path: Path) -> None:
     async with booking_env(tmp_path) as (env, hub):
         await hub.identify(ANNA)
-        disconnected, original_write = asyncio.Event(), env.emias.write
+        disconnected = asyncio.Event()
+        original_write = env.emias.write
 
         async def disconnect_and_write(write: Any) -> Any:
             disconnected.set()
@@ -292,7 +295,8 @@ class BusyDatabase:
     """A database wrapper that blocks the operations of the function `caller` until `free` is set."""
 
     def __init__(self, env: MemoryEnv, caller: str) -> None:
-        self.free, self._caller = asyncio.Event(), caller
+        self.free = asyncio.Event()
+        self._caller = caller
         for method in ("read", "write"):
             setattr(env.database, method, partial(self._wait_and_run, getattr(env.database, method)))
 
@@ -310,7 +314,8 @@ async def test_busy_database_does_not_delay_the_response(tmp_path: Path, step: s
     clock = ManualClock()
     async with booking_env(tmp_path, clock) as (env, hub):
         await hub.identify(ANNA)
-        slot, busy = (await hub.free_times())[0], BusyDatabase(env, step)
+        slot = (await hub.free_times())[0]
+        busy = BusyDatabase(env, step)
         assert await book_within(hub, slot, seconds=0.3) == "ERROR_TRY_LATER"
         busy.free.set()
         await hub.close()
@@ -325,7 +330,8 @@ async def test_request_that_waited_too_long_is_not_started(tmp_path: Path) -> No
     """Under load, no booking would succeed if every request were started and then rolled back."""
     async with booking_env(tmp_path) as (env, hub):
         await hub.identify(ANNA)
-        slot, busy = (await hub.free_times())[0], BusyDatabase(env, "BookingHandler.book")
+        slot = (await hub.free_times())[0]
+        busy = BusyDatabase(env, "BookingHandler.book")
         asyncio.get_running_loop().call_later(0.6, busy.free.set)
         assert await book_within(hub, slot, seconds=1) == "ERROR_TRY_LATER"
         booking_count = await env.database.read(

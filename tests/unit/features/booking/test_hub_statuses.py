@@ -22,7 +22,8 @@ class FakeTransport:
     """A transport that records requests to the hub and returns a fixed response."""
 
     def __init__(self, content: str = "<Status_Code>SUCCESS</Status_Code>") -> None:
-        self.requests, self._content = list[etree._Element](), content
+        self.requests = list[etree._Element]()
+        self._content = content
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         self.requests.append(etree.fromstring(request.body or b""))

@@ -131,7 +131,8 @@ async def test_edited_template_is_used_and_its_version_is_recorded(tmp_path: Pat
         original.replace("Отказ от согласия", "Пункт юриста. Отказ от согласия"), encoding="utf-8"
     )
     async with memory_env(tmp_path) as env:
-        anna, pages = await unlinked_anna(env), citizen_pages(env, file=file, legal=LEGAL)
+        anna = await unlinked_anna(env)
+        pages = citizen_pages(env, file=file, legal=LEGAL)
         await agree(pages, anna)
         assert await findings(env, pages.terms) == {}
         file.write_text(original, encoding="utf-8")
@@ -158,7 +159,8 @@ async def test_invalid_template_prevents_linking_but_not_withdrawal(
 ) -> None:
     file = tmp_path / "consent.yaml"
     async with memory_env(tmp_path) as env:
-        anna, pages = await unlinked_anna(env), citizen_pages(env, file=file, legal=LEGAL)
+        anna = await unlinked_anna(env)
+        pages = citizen_pages(env, file=file, legal=LEGAL)
         await agree(pages, anna)
         file.write_text(CONSENT_TEMPLATE.read_text(encoding="utf-8").replace(old, new), encoding="utf-8")
         assert "consent.yaml, line " in (await findings(env, pages.terms))["MM-LINK-TEMPLATE"]
@@ -171,7 +173,8 @@ async def test_invalid_template_prevents_linking_but_not_withdrawal(
 async def test_new_recipient_is_reported_until_the_consents_name_it(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await register_patients(env)
-        anna, before = session_of(env, ANNA, "1001"), citizen_pages(env, legal=LEGAL)
+        anna = session_of(env, ANNA, "1001")
+        before = citizen_pages(env, legal=LEGAL)
         await agree(before, anna)
         assert await findings(env, before.terms) == {}
         after = citizen_pages(env, legal=LEGAL, ferzl=True)
@@ -204,7 +207,8 @@ async def test_upgrade_distinguishes_online_from_paper_consents(tmp_path: Path) 
 
 async def test_receipt_outlasts_new_settings_and_a_new_link(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
-        anna, pages = await unlinked_anna(env), citizen_pages(env, legal=LEGAL)
+        anna = await unlinked_anna(env)
+        pages = citizen_pages(env, legal=LEGAL)
         await agree(pages, anna)
         await pages.withdraw(anna, 0)
         later = citizen_pages(env, legal=LegalSettings(operator="Другой", policy_basis="basis 3"))
@@ -220,7 +224,8 @@ async def test_receipt_outlasts_new_settings_and_a_new_link(tmp_path: Path) -> N
 async def test_withdrawal_by_an_operator_has_an_accurate_receipt(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await register_patients(env)
-        pages, anna = citizen_pages(env), session_of(env, ANNA)
+        pages = citizen_pages(env)
+        anna = session_of(env, ANNA)
         await revoke_link(operator_app(env, tmp_path), RevokeLink(1))
         assert len(await pages.receipts(anna)) == 1
         env.emias.put("result", result(ANNA, "d-1"))

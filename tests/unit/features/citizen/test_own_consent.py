@@ -15,7 +15,8 @@ from support.memory.citizen import citizen_pages, session_of
 from support.memory.clinic import ANNA, FIRST, Clinic
 
 YEAR = 365 * 86400
-FOURTEEN, SIXTEEN = ANNA | {"birth_date": "2012-06-01"}, ANNA | {"birth_date": "2010-06-01"}
+FOURTEEN = ANNA | {"birth_date": "2012-06-01"}
+SIXTEEN = ANNA | {"birth_date": "2010-06-01"}
 
 
 def parent_session(env: MemoryEnv) -> CitizenSession:
@@ -50,9 +51,11 @@ async def test_sending_continues_after_the_representation_ends(tmp_path: Path, o
 async def test_parent_cannot_read_withdraw_or_restore_an_own_consent(tmp_path: Path) -> None:
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
-        clinic, pages = Clinic(env, clock), citizen_pages(env)
+        clinic = Clinic(env, clock)
+        pages = citizen_pages(env)
         await clinic.register(FIRST, SIXTEEN)
-        teenager, parent = session_of(env, FIRST, "1"), parent_session(env)
+        teenager = session_of(env, FIRST, "1")
+        parent = parent_session(env)
         await agree(env, teenager)
         assert await clinic.sends(FIRST, "private")
         assert "private" in str(await pages.export(teenager))

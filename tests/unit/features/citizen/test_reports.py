@@ -72,7 +72,8 @@ class Scenario:
     number: str = ANNA
 
     def __post_init__(self) -> None:
-        self.pages, self.app = citizen_pages(self.env), operator_app(self.env, self.folder)
+        self.pages = citizen_pages(self.env)
+        self.app = operator_app(self.env, self.folder)
         self.anna = session_of(self.env, self.number)
 
     async def records(self) -> list[SentRecord]:
@@ -114,7 +115,8 @@ async def add_result(scenario: Scenario) -> str:
 
 
 async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejected(scenario: Scenario) -> None:
-    env, ref = scenario.env, await add_result(scenario)
+    env = scenario.env
+    ref = await add_result(scenario)
     (record,) = await scenario.records()
     id_ = await scenario.report(text="Не сдавала")
     assert await scenario.pages.report(scenario.anna, 0, record.id, Topic.NOT_MINE, "Не сдавала") == id_
@@ -167,7 +169,8 @@ async def test_queued_record_is_never_sent_even_after_a_new_consent(scenario: Sc
 async def test_clinics_correction_removes_the_copy_of_a_reported_record(
     scenario: Scenario, correction: str
 ) -> None:
-    env, ref = scenario.env, await add_result(scenario)
+    env = scenario.env
+    ref = await add_result(scenario)
     await scenario.decide(await scenario.report(), confirmed=True)
     if correction == "delete":
         env.emias.remove("result", ref)
@@ -181,7 +184,9 @@ async def test_clinics_correction_removes_the_copy_of_a_reported_record(
 
 @pytest.mark.parametrize("record_is", ["in the backup", "sent later", "queued later"])
 async def test_block_survives_a_rollback_until_the_report_is_rejected(tmp_path: Path, record_is: str) -> None:
-    systems, state, backup = both_systems(), tmp_path / "state.db", tmp_path / "backup.db"
+    systems = both_systems()
+    state = tmp_path / "state.db"
+    backup = tmp_path / "backup.db"
 
     @asynccontextmanager
     async def run() -> AsyncIterator[MemoryEnv]:
@@ -274,7 +279,8 @@ async def test_error_report_creates_a_task_and_stops_nothing(scenario: Scenario)
 
 
 def test_security_contact_gets_a_critical_notification() -> None:
-    rules, now = NotificationRules(quiet=timedelta(0), lang="en"), datetime.now(UTC)
+    rules = NotificationRules(quiet=timedelta(0), lang="en")
+    now = datetime.now(UTC)
     event = Event(kind="disputed", at=now, system="", object_kind="result", code=NOT_MINE)
     _, (notification,) = rules.tick(rules.event(NotifierState(), event)[0], now)
     assert (notification.code, notification.critical) == ("MM-NTF-DISPUTED", True)
@@ -284,10 +290,8 @@ def test_security_contact_gets_a_critical_notification() -> None:
 
 async def test_only_a_visible_record_can_be_reported(scenario: Scenario) -> None:
     await add_result(scenario)
-    history, boris = (
-        await scenario.pages.policy_history(scenario.anna, 0, "ru"),
-        session_of(scenario.env, BORIS),
-    )
+    history = await scenario.pages.policy_history(scenario.anna, 0, "ru")
+    boris = session_of(scenario.env, BORIS)
     assert history.policy is not None
     for session, pair, topic in (
         (boris, history.flowed[0].id, Topic.NOT_MINE),
@@ -330,7 +334,8 @@ async def test_reports_expire_unless_they_block_and_are_erased_with_the_patient(
 async def test_history_shows_the_time_sent_and_the_readable_fields(
     scenario: Scenario, clock: ManualClock
 ) -> None:
-    env, sent_at = scenario.env, clock.at
+    env = scenario.env
+    sent_at = clock.at
     await add_result(scenario)
     clock.at += 3600
     fields = {"policy_number": ANNA, "infection": "Корь", "date": "2020-02-03"}

@@ -12,7 +12,8 @@ from support.console.server import ConsoleEnv, console_env, policy
 
 
 def last_names(env: ConsoleEnv) -> list[tuple[str, str]]:
-    gosuslugi, emias = env.backend.gosuslugi, env.backend.emias
+    gosuslugi = env.backend.gosuslugi
+    emias = env.backend.emias
     gosuslugi_names = [str(gosuslugi.doc("policy", ref)["Фамилия"]) for ref in gosuslugi.refs("policy")]
     emias_names = [str(emias.doc("policy", ref)["lastName"]) for ref in emias.refs("policy")]
     return list(zip(gosuslugi_names, emias_names, strict=True))
@@ -28,7 +29,8 @@ async def open_conflicts(env: ConsoleEnv) -> list[int]:
 async def test_undone_decision_has_no_effect(tmp_path: Path, decision: dict[str, object]) -> None:
     async with console_env(tmp_path, undo_seconds=10) as env:
         await env.create_conflicts(1)
-        (id_,), before = await open_conflicts(env), last_names(env)
+        (id_,) = await open_conflicts(env)
+        before = last_names(env)
         await env.operate("conflicts.resolve", id=id_, actor="anna", undo=True, **decision)
         assert await open_conflicts(env) == []
         await env.backend.synchronize()

@@ -131,7 +131,8 @@ async def test_violated_guarantee_is_reported(factory: Callable[..., MemorySyste
 )
 async def test_broken_pagination_is_reported(factory: Callable[..., MemorySystem], failed_step: str) -> None:
     """The trial requests three records per page, because a single large page would hide the defect."""
-    system, in_small_pages = MemorySystem(Side.EMIAS, now), factory(Side.EMIAS, now, PAGE_SIZE)
+    system = MemorySystem(Side.EMIAS, now)
+    in_small_pages = factory(Side.EMIAS, now, PAGE_SIZE)
     in_small_pages._records = system._records
     for number in range(PAGE_SIZE + 1):
         system.put("policy", {"policyNumber": str(number)})

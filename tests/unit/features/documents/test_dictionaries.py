@@ -22,7 +22,8 @@ from support.documents.samples import samples
 from support.documents.schematron import DICTIONARIES
 from support.memory.app import memory_env
 
-POSTS, CONDITIONS = "1.2.643.5.1.13.13.11.1002", "1.2.643.5.1.13.13.99.2.322"
+POSTS = "1.2.643.5.1.13.13.11.1002"
+CONDITIONS = "1.2.643.5.1.13.13.99.2.322"
 TABLE = "CODE,NAME\n1,Стационарно\n2,Амбулаторно\n"
 
 
@@ -41,7 +42,8 @@ def names_by_code(path: Path) -> dict[str, str]:
 def test_registry_export_is_read_from_one_file_two_files_or_pages(tmp_path: Path) -> None:
     export = sample_responses(POSTS)
     expected = read_dictionaries([write_file(tmp_path, "posts.json", export)])
-    two_files, pages = tmp_path / "two", tmp_path / "pages"
+    two_files = tmp_path / "two"
+    pages = tmp_path / "pages"
     two_files.mkdir()
     pages.mkdir()
     write_file(two_files, "passport.json", export["passport"])

@@ -55,7 +55,8 @@ async def warnings(env: MemoryEnv, drafts: DraftBuilder, kind: str) -> list[str]
     ]
 
 
-VISIBLE, HIDDEN = ("Да", "01.01.2022", ""), ("Нет", "01.01.2022", "")
+VISIBLE = ("Да", "01.01.2022", "")
+HIDDEN = ("Нет", "01.01.2022", "")
 
 
 @pytest.mark.parametrize(

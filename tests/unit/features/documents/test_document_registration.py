@@ -146,7 +146,8 @@ async def test_rejected_signature_is_requested_again_after_release(tmp_path: Pat
 
 @pytest.mark.parametrize("fault", ["unreachable", "drops_responses", "silent", "calls_back_early", "busy"])
 async def test_lost_early_and_late_responses_register_each_version_once(tmp_path: Path, fault: str) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         register.connect(env)
         ref = env.emias.put("result", record("result"))
@@ -168,7 +169,8 @@ async def test_lost_early_and_late_responses_register_each_version_once(tmp_path
 
 
 async def test_correction_follows_the_document_whose_response_was_lost(tmp_path: Path) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         register.connect(env)
         ref = env.emias.put("result", record("result"))
@@ -206,7 +208,8 @@ async def test_file_is_withheld_after_consent_is_withdrawn(tmp_path: Path) -> No
 
 
 async def test_registered_document_is_never_sent_after_consent_is_withdrawn(tmp_path: Path) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         register.connect(env)
         env.emias.put("result", record("result"))
@@ -244,7 +247,8 @@ async def test_registered_document_is_never_sent_after_consent_is_withdrawn(tmp_
 
 
 async def test_blocked_organization_is_retried_with_one_document_at_a_time(tmp_path: Path) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         register.connect(env)
 
@@ -328,7 +332,8 @@ async def test_canceled_result_replaces_its_document_with_a_cancellation(tmp_pat
 
 
 async def test_file_request_requires_a_trusted_signature(tmp_path: Path) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         gateway = make_signer("ecdsa", *map(str, ecdsa_files(tmp_path)))
         register.connect(env, [gateway.certificate()])
@@ -364,7 +369,8 @@ async def test_minimal_result_callback_is_accepted(tmp_path: Path, names: str) -
         await deliver(env)
         await sign_all(env, tmp_path)
         (document,) = await in_state(env, DocumentState.SENT)
-        uid, message = document.uid, document.contents.message
+        uid = document.uid
+        message = document.contents.message
         result = {
             "the message alone": f"<relatesToMessage>urn:uuid:{message}</relatesToMessage>"
             "<status>success</status><registryItem><emdrId>186.77.26.12.000000007</emdrId></registryItem>",

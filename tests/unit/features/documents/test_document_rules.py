@@ -20,7 +20,8 @@ from support.documents.schematron import DICTIONARIES, FOLDER, MISSING, validati
 pytestmark = pytest.mark.skipif(not FOLDER.is_dir(), reason=MISSING)
 MIN_FIRED_RULES = {"186": 290, "170": 185, "174": 255, "110": 155}
 """The minimum number of rules that must fire per edition, so that no document passes trivially."""
-PEOPLE, SEED = int(os.environ.get("MEDMOST_PEOPLE", "20")), int(os.environ.get("MEDMOST_SEED", "7"))
+PEOPLE = int(os.environ.get("MEDMOST_PEOPLE", "20"))
+SEED = int(os.environ.get("MEDMOST_SEED", "7"))
 
 
 @pytest.fixture(scope="module")
@@ -93,8 +94,10 @@ def test_canceled_result_becomes_a_valid_cancellation_document(reason: str | Non
 
 @pytest.mark.parametrize("number", EDITIONS)
 def test_document_with_any_optional_fields_is_valid_or_names_the_missing_one(number: str) -> None:
-    rng, edition = random.Random(f"{SEED} {number}"), EDITIONS[number]
-    schema, outcomes = etree.XMLSchema(etree.parse(FOLDER / number / "CDA.xsd")), Counter()
+    rng = random.Random(f"{SEED} {number}")
+    edition = EDITIONS[number]
+    schema = etree.XMLSchema(etree.parse(FOLDER / number / "CDA.xsd"))
+    outcomes = Counter()
 
     def thinned(fields: dict, rules: tuple, removed: set[str]) -> dict:
         optional = [rule.name for rule in rules if not rule.required and rule.name not in dict(edition.when)]
@@ -104,7 +107,8 @@ def test_document_with_any_optional_fields_is_valid_or_names_the_missing_one(num
 
     for _ in range(60):
         removed: set[str] = set()
-        rules, record = MAPPINGS[edition.kind].rule.fields, example(edition.kind, **dict(edition.when))
+        rules = MAPPINGS[edition.kind].rule.fields
+        record = example(edition.kind, **dict(edition.when))
         record["access_label"] = rng.choice([None, "normal", "restricted", "not_for_patient"])
         if edition.kind == "result":
             columns = next(rule.rows for rule in rules if rule.rows)

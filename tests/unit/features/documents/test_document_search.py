@@ -12,13 +12,15 @@ from support.memory.app import ManualClock, MemoryEnv
 
 
 async def registry_ids(env: MemoryEnv) -> list[str]:
-    cipher, state = env.context.cipher, DocumentState.REGISTERED
+    cipher = env.context.cipher
+    state = DocumentState.REGISTERED
     registered = await env.database.read(lambda tx: documents.in_state(tx, cipher, state, 10))
     return [document.contents.emdr_id for document in registered]
 
 
 async def test_document_whose_result_was_lost_is_found_within_minutes(tmp_path: Path) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         register.connect(env)
         env.emias.put("result", record("result"))
@@ -40,7 +42,8 @@ async def test_document_whose_result_was_lost_is_found_within_minutes(tmp_path: 
 
 
 async def test_missing_document_is_searched_with_backoff_and_then_resent(tmp_path: Path) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         register.connect(env)
         env.emias.put("result", record("result"))
@@ -59,7 +62,8 @@ async def test_missing_document_is_searched_with_backoff_and_then_resent(tmp_pat
 
 
 async def test_document_is_searched_if_the_initial_response_was_lost(tmp_path: Path) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         register.connect(env)
         register.returns_numbers = True
@@ -76,7 +80,8 @@ async def test_document_is_searched_if_the_initial_response_was_lost(tmp_path: P
 
 
 async def test_document_is_resent_if_the_registry_has_no_search(tmp_path: Path) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         register.connect(env)
         register.searches = False
@@ -93,7 +98,8 @@ async def test_document_is_resent_if_the_registry_has_no_search(tmp_path: Path) 
 
 
 async def test_rejected_version_number_is_incremented(tmp_path: Path) -> None:
-    register, clock = Register(), ManualClock()
+    register = Register()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         register.connect(env)
         env.emias.put("result", record("result"))

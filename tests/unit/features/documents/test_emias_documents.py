@@ -56,7 +56,9 @@ async def signed_document(
 
 
 async def test_signed_file_is_registered_unchanged(tmp_path: Path) -> None:
-    register, emias, clock = Register(), SignedFileSource(), ManualClock()
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
         register.connect(env)
         ref = env.emias.put("result", record("result"))
@@ -75,7 +77,9 @@ async def test_signed_file_is_registered_unchanged(tmp_path: Path) -> None:
 
 
 async def test_file_of_another_patient_is_quarantined(tmp_path: Path) -> None:
-    register, emias, clock = Register(), SignedFileSource(), ManualClock()
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
         register.connect(env)
         ref = env.emias.put("result", record("result"))
@@ -125,7 +129,8 @@ def _remove(*paths: str) -> Callable[[etree._Element], None]:
     return remove
 
 
-SNILS, BIRTH = ".//{*}patientRole/{*}id[@root='1.2.643.100.3']", ".//{*}birthTime"
+SNILS = ".//{*}patientRole/{*}id[@root='1.2.643.100.3']"
+BIRTH = ".//{*}birthTime"
 POLICY = ".//{*}InsurancePolicy"
 
 
@@ -145,7 +150,9 @@ POLICY = ".//{*}InsurancePolicy"
 async def test_file_is_registered_only_for_the_same_snils_and_birth_date(
     tmp_path: Path, change: Callable[[etree._Element], None], state: str
 ) -> None:
-    register, emias, clock = Register(), SignedFileSource(), ManualClock()
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
         register.connect(env)
         ref = env.emias.put("result", record("result"))

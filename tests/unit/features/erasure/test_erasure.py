@@ -47,7 +47,8 @@ def make_app(env: MemoryEnv, folder: Path) -> Any:
 
 async def change_keys(env: MemoryEnv) -> float:
     """Rotate all data keys and return the time of the rotation."""
-    cipher, author = env.context.cipher, RotationAuthor("officer", "main", env.context.clock.now())
+    cipher = env.context.cipher
+    author = RotationAuthor("officer", "main", env.context.clock.now())
     await env.database.write(
         lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.master_key], author)
     )
@@ -120,7 +121,8 @@ def tables_with(tx: Any, pairs: list[int]) -> set[str]:
 
 
 async def test_erased_patient_is_in_no_database_or_backup(tmp_path: Path) -> None:
-    copy, certificate = tmp_path / "copy.db", tmp_path / "act.txt"
+    copy = tmp_path / "copy.db"
+    certificate = tmp_path / "act.txt"
     async with memory_env(tmp_path, patient_keys=True) as env:
         await populate_patients(env)
         assert len(await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher))) == 2
@@ -229,10 +231,8 @@ async def test_erased_patient_is_not_ingested_again(
     tmp_path: Path, backend: str, request: pytest.FixtureRequest
 ) -> None:
     """Updates, new records and a new policy number are all ignored, and an audit reports no findings."""
-    people, url = (
-        "keys" in backend,
-        request.getfixturevalue("fresh_postgresql")() if "server" in backend else "",
-    )
+    people = "keys" in backend
+    url = request.getfixturevalue("fresh_postgresql")() if "server" in backend else ""
 
     async def database() -> Database | None:
         return await PostgresqlDatabase(url).open() if url else None
@@ -304,10 +304,12 @@ async def test_leak_check_finds_a_body_encrypted_without_the_patient_key(
         assert traces_after_erasure(tmp_path, [anna]) == {}
 
         def plant(tx: Any) -> None:
-            cipher, text = env.context.cipher, f"полис {ANNA}"
+            cipher = env.context.cipher
+            text = f"полис {ANNA}"
             query = "SELECT id, patient_index FROM pair WHERE kind = 'result' AND patient_index != ?"
             pair, patient = tx.execute(query, (links.patient_index(cipher, ANNA),)).fetchone()
-            patient_keys, cipher.patient_key_file = cipher.patient_key_file, None
+            patient_keys = cipher.patient_key_file
+            cipher.patient_key_file = None
             body = cipher.encrypt("pair.g", pair, patient, text.encode())
             cipher.patient_key_file = patient_keys
             tx.execute("UPDATE pair SET g_body = ? WHERE id = ?", (body, pair))

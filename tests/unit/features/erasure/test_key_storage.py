@@ -95,7 +95,8 @@ def test_crash_loses_no_key_and_leaves_no_copy(
 def test_damaged_file_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "people"
     PatientKeyFile.create(path).destroy(PATHS[:1])
-    intact, no_branches = path.read_bytes(), msgspec.msgpack.encode({"name": "a1", "branches": {}})
+    intact = path.read_bytes()
+    no_branches = msgspec.msgpack.encode({"name": "a1", "branches": {}})
     zeroed = intact[:160].ljust(len(intact), b"\0")
     for damaged in (b"", b"else", b"\x82\xa4name\xa2\xff\xfe", no_branches, intact[:-1], zeroed):
         path.write_bytes(damaged)
@@ -107,7 +108,9 @@ def test_damaged_file_is_rejected(tmp_path: Path) -> None:
 def test_start_and_erasure_do_not_read_earlier_erasures(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, erased: int
 ) -> None:
-    path, sizes, read = tmp_path / "people", [], KeyTree._read
+    path = tmp_path / "people"
+    sizes = []
+    read = KeyTree._read
     legacy_file(path, PATHS[: erased - 1]).destroy(PATHS[:erased])
     before = path.read_bytes()
     monkeypatch.setattr(KeyTree, "_read", lambda tree, at, size: sizes.append(size) or read(tree, at, size))

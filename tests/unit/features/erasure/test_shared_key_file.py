@@ -48,7 +48,8 @@ def make_read_only(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_concurrent_erasures_all_reach_the_file(tmp_path: Path) -> None:
     """Each thread has its own object and descriptors, so only the file lock coordinates them."""
-    path, barrier = tmp_path / "people", Barrier(WORKERS, timeout=60)
+    path = tmp_path / "people"
+    barrier = Barrier(WORKERS, timeout=60)
     (tmp_path / "people.new-crashed").write_bytes(b"keys")
 
     def run_worker(number: int) -> str:
@@ -69,7 +70,8 @@ def test_concurrent_erasures_all_reach_the_file(tmp_path: Path) -> None:
 
 
 def test_read_only_worker_continues_and_retries(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    key_file, paths = PatientKeyFile.create(tmp_path / "people"), [key_path_of(PATIENTS[0], 0)]
+    key_file = PatientKeyFile.create(tmp_path / "people")
+    paths = [key_path_of(PATIENTS[0], 0)]
     make_read_only(monkeypatch)
     with capture_logs() as lines:
         key_file.destroy(paths)

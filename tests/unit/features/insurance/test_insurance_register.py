@@ -17,7 +17,8 @@ from support.fakes.ferzl import FOLDER, MISSING, async_schema_errors, body_of, p
 
 SETTINGS = FerzlSettings(url="https://register.example/ws", token="t-1")
 TYPES = "http://ffoms.ru/types"
-NUMBER, CLINIC = "7756410834123459", "1.2.643.5.1.13.13.12.2.77.10425"
+NUMBER = "7756410834123459"
+CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
 official = pytest.mark.skipif(not FOLDER.is_dir(), reason=MISSING)
 
 
@@ -56,7 +57,8 @@ class FakeTransport:
     """A transport that records requests and returns the same response, or raises the same error."""
 
     def __init__(self, result: bytes | Exception, status: int = 200) -> None:
-        self.result, self.status = result, status
+        self.result = result
+        self.status = status
         self.sent: list[HttpRequest] = []
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:

@@ -32,7 +32,9 @@ from support.fakes.ferzl import Register, person
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 from support.stored_links import all_links
 
-ANNA, BORIS, NEW = "7756410834123459", "7752410895000045", "7756410834100001"
+ANNA = "7756410834123459"
+BORIS = "7752410895000045"
+NEW = "7756410834100001"
 CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
 CHECK_INTERVAL = 30 * DAY
 DOWN = Transient("MM-FERZL-DOWN", "ФЕРЗЛ: не отвечает", "ФЕРЗЛ: gives no answer")
@@ -79,7 +81,8 @@ class Clinic:
 @asynccontextmanager
 async def clinic(directory: Path, *linked: str, **options: Any) -> AsyncIterator[Clinic]:
     """Yield a clinic in which Anna and Boris have policies in EMIAS. The policies in `linked` are linked."""
-    clock, register = ManualClock(), Register()
+    clock = ManualClock()
+    register = Register()
     async with memory_env(directory, clock=clock, **options) as env:
         checker = PolicyChecker(
             env.context,
@@ -354,7 +357,8 @@ async def test_response_after_the_link_ends_is_ignored(tmp_path: Path) -> None:
         env.register.responses[ANNA] = DOWN
         await env.run_checks()
         await env.backend.database.write(lambda tx: close_link(tx, env.backend.context, 1, "anna"))
-        request, response = env.register.requests[0][1], person((ANNA, False))
+        request = env.register.requests[0][1]
+        response = person((ANNA, False))
         context = env.backend.context
         outcome = await env.backend.database.write(
             lambda tx: apply_response(tx, context, request, response, CHECK_INTERVAL)
@@ -409,7 +413,8 @@ async def test_registry_does_not_affect_the_synchronized_records(tmp_path: Path,
     for with_register in (True, False):
         directory = tmp_path / str(with_register)
         directory.mkdir()
-        edit_rng, response_rng = random.Random(seed), random.Random(seed + 1000)
+        edit_rng = random.Random(seed)
+        response_rng = random.Random(seed + 1000)
         async with clinic(directory, ANNA) as env:
             for day in range(12):
                 _random_edit(env, edit_rng)
@@ -429,7 +434,8 @@ async def test_registry_does_not_affect_the_synchronized_records(tmp_path: Path,
 
 def _random_edit(env: Clinic, rng: random.Random) -> None:
     """Make a random change in one of the systems."""
-    emias, gosuslugi = env.backend.emias, env.backend.gosuslugi
+    emias = env.backend.emias
+    gosuslugi = env.backend.gosuslugi
     policy = rng.choice(emias.refs("policy"))
     action = rng.randrange(5)
     if action == 0:
@@ -459,10 +465,8 @@ def _random_response(rng: random.Random) -> Any:
 
 def _records(env: MemoryEnv, side: Side, kind: str) -> list[str]:
     """Return the records of a system without generated IDs, versions and timestamps."""
-    system, generated = (
-        env.systems[side],
-        ("id", "version", "updatedAt", "originId", "редакция", "изменено", "внешнийИд"),
-    )
+    system = env.systems[side]
+    generated = ("id", "version", "updatedAt", "originId", "редакция", "изменено", "внешнийИд")
     docs = (system.doc(kind, ref) for ref in system.refs(kind))
     return sorted(str({name: value for name, value in doc.items() if name not in generated}) for doc in docs)
 

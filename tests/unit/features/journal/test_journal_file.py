@@ -83,7 +83,8 @@ def test_each_kind_of_tampering_is_reported(tx: sqlite3.Connection, tmp_path: Pa
     """Change, duplicate or remove the entry at index `position`, with and without recomputing the hashes."""
     path = export_journal(tx, tmp_path)
     checkpoint_lines, lines = split_lines(path)
-    writer, seq = WRITERS[position // 8], position % 8 + 1
+    writer = WRITERS[position // 8]
+    seq = position % 8 + 1
     changed = lines[position].replace(b'"act":"test"', b'"act":"none"')
     for message, forged in (
         (f"{writer}: entry {seq} was changed", [*lines[:position], changed, *lines[position + 1 :]]),
@@ -190,7 +191,8 @@ def test_entries_deleted_too_early_are_detected(tx: sqlite3.Connection, tmp_path
 
 # ---------------------------------------------------------------- external checkpoint file
 def test_external_file_gets_each_checkpoint_once(tx: sqlite3.Connection, tmp_path: Path) -> None:
-    external, stored = tmp_path / "outside.txt", checkpoints.created_after(tx, 0.0)
+    external = tmp_path / "outside.txt"
+    stored = checkpoints.created_after(tx, 0.0)
     with pytest.raises(FileUnavailable, match=r"file .* does not exist"):
         add_checkpoints(external, stored)
     assert not external.exists()

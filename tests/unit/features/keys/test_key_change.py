@@ -36,7 +36,9 @@ from support.memory.app import MASTER_KEY, MemoryEnv, mappings, memory_env
 from support.memory.citizen import citizen_pages, session_of
 from support.stored_links import all_links
 
-ANNA, BORIS, CLARA = "7756410834123459", "7752410895000045", "7748410896000058"
+ANNA = "7756410834123459"
+BORIS = "7752410895000045"
+CLARA = "7748410896000058"
 PATIENTS: dict[str, dict[str, Any]] = {
     ANNA: {
         "last_name": "Воробьёва",
@@ -143,7 +145,8 @@ async def populate(folder: Path) -> dict[Side, Any]:
                 tx, [(links.patient_index(env.context.cipher, "7700000000000000"), 1)]
             )
 
-        pages, boris = citizen_pages(env), session_of(env, BORIS)
+        pages = citizen_pages(env)
+        boris = session_of(env, BORIS)
         (record,) = (await pages.policy_history(boris, 0, "ru")).flowed
         await pages.report(boris, 0, record.id, citizen_reports.Topic.ERROR, "Неверная дата")
         await env.database.write(add_checkpoint_and_previous_number)
@@ -395,13 +398,12 @@ async def test_indexes_are_converted_in_batches_and_stay_usable(
     monkeypatch.setattr(reindex, "BATCH_SIZE", 1)
     systems = await populate(tmp_path)
     async with memory_env(tmp_path, systems=systems) as env:
-        cipher, author = (
-            env.context.cipher,
-            rotation.RotationAuthor("officer", "main", env.context.clock.now()),
-        )
+        cipher = env.context.cipher
+        author = rotation.RotationAuthor("officer", "main", env.context.clock.now())
         doctor = cipher.stable_index(cipher.blind("doctor", "11223344595"))
         for _ in range(2):  # the first rotation adds the outer layer, and the second replaces it
-            before, batches = await env.database.read(lambda tx: snapshot(tx, cipher)), 0
+            before = await env.database.read(lambda tx: snapshot(tx, cipher))
+            batches = 0
             await env.database.write(
                 lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.master_key], author)
             )
@@ -424,7 +426,8 @@ async def test_indexes_are_converted_in_batches_and_stay_usable(
 
 async def test_rotation_yields_to_other_work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The rotation pauses if the engine runs in this process or if other processes share the database."""
-    pauses, reencrypt_all = list[bool](), rotation.reencrypt_all
+    pauses = list[bool]()
+    reencrypt_all = rotation.reencrypt_all
 
     async def recording_reencrypt(*args: Any, rests: Callable[[], bool]) -> int:
         pauses.append(rests())
@@ -502,7 +505,8 @@ async def test_file_copy_of_a_running_database_is_restored_completely(tmp_path: 
 async def test_keys_load_while_the_master_key_is_replaced(tmp_path: Path) -> None:
     """A rotation replaces the master key from another thread, after the row of the old one was selected."""
     async with memory_env(tmp_path) as env:
-        cipher, new = Cipher(MASTER_KEY), LocalKey(b"n" * 32)
+        cipher = Cipher(MASTER_KEY)
+        new = LocalKey(b"n" * 32)
         await env.database.write(lambda tx: key_ring.write(tx, cipher.keys, [cipher.master_key, new], 0.0))
         version = cipher.version
 

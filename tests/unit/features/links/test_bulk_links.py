@@ -20,7 +20,8 @@ from support.stored_links import all_links
 @pytest.mark.parametrize("count", [20, 200])
 async def test_queries_per_link_and_per_result(tmp_path: Path, count: int) -> None:
     """SQLite traces each row of a bulk insert, so only the queries are counted."""
-    clock, statements = ManualClock(), list[str]()
+    clock = ManualClock()
+    statements = list[str]()
     async with memory_env(tmp_path, clock=clock) as env:
         clinic = Clinic(env, clock)
         numbers = await register_many(clinic, count)

@@ -24,7 +24,8 @@ from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
 
 DAY = 86400
-WITHDRAWN, NOT_IN_EFFECT = "MM-LINK-WITHDRAWN", "MM-LINK-CONSENT"
+WITHDRAWN = "MM-LINK-WITHDRAWN"
+NOT_IN_EFFECT = "MM-LINK-CONSENT"
 
 
 @pytest.fixture

@@ -79,7 +79,8 @@ async def test_parent_and_children_share_an_account(clinic: Clinic, order: tuple
         [(4, "MM-LINK-TAKEN")],
     )
     assert [await clinic.sends(number, number) for number in (*order, ADULT)] == [True] * 3 + [False]
-    pages, session = citizen_pages(clinic.env), family_session(clinic, SON, TWIN)
+    pages = citizen_pages(clinic.env)
+    session = family_session(clinic, SON, TWIN)
     assert [choice.link.policy_number for choice in await pages.choices(session)] == [MOTHER, SON, TWIN]
     assert (await run_import(clinic, *map(row, order))).present == 3
     await pages.withdraw(session, 1)

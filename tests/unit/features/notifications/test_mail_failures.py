@@ -19,7 +19,8 @@ pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:Deprecati
 
 
 class BusyServer(MailHandler):
-    busy, attempts = True, 0
+    busy = True
+    attempts = 0
 
     async def handle_DATA(self, server, session, envelope):  # noqa: N802  # aiosmtpd's name
         self.attempts += 1
@@ -50,7 +51,8 @@ async def test_server_response_is_logged_once_per_incident(tmp_path: Path) -> No
 
 @pytest.mark.parametrize("trusted", [False, True])
 async def test_private_ca_is_trusted_only_if_configured(tmp_path: Path, trusted: bool) -> None:
-    files, inbox = certificates.make(tmp_path), MailHandler()
+    files = certificates.make(tmp_path)
+    inbox = MailHandler()
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(files["both"])
     settings = NotificationSettings(ca=str(files["ca"]) if trusted else "")
@@ -64,7 +66,8 @@ async def test_private_ca_is_trusted_only_if_configured(tmp_path: Path, trusted:
 
 
 async def test_url_options_apply(tmp_path: Path) -> None:
-    inbox, context = MailHandler(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    inbox = MailHandler()
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(certificates.make(tmp_path)["both"])
     with mail_server(inbox, tls_context=context) as port:
         url = mailbox(port).replace("insecure", "starttls") + "&verify=no&reply=help@example.org&+X-Team=duty"

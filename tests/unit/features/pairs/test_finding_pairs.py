@@ -256,7 +256,8 @@ def test_only_personal_record_with_a_known_patient_can_belong_to_another(
         for values in (fields, fields | {"policy_number": number})
     )
     bench.receive(stored)
-    row, record = bench.row, bench.context.map_observation(observed)
+    row = bench.row
+    record = bench.context.map_observation(observed)
     assert is_other is bench.database.write_sync(
         lambda tx: is_for_other_patient(UnitOfWork(tx, bench.context, "test"), row, record)
     )
@@ -290,7 +291,8 @@ def create_and_renumber(bench: Bench, side: Side = Side.GOSUSLUGI) -> str:
 
 def test_policy_is_matched_by_its_previous_number(bench: Bench) -> None:
     """EMIAS does not have the new number yet (rule: former-numbers-count)."""
-    g, e = create_and_renumber(bench), bench.enter(Side.EMIAS)
+    g = create_and_renumber(bench)
+    e = bench.enter(Side.EMIAS)
     bench.poll_policies(Side.EMIAS)
     assert refs(bench) == [(g, e)]
 
@@ -380,7 +382,8 @@ def test_second_record_with_the_number_that_was_sent_displaces_nothing(bench: Be
     bench.start_delivery(Side.EMIAS)
     bench.edit(Side.GOSUSLUGI, g, "key", OTHER_NUMBERS[0])
     bench.poll_policies(Side.GOSUSLUGI)
-    first, second = bench.enter(Side.EMIAS), bench.enter(Side.EMIAS)
+    first = bench.enter(Side.EMIAS)
+    second = bench.enter(Side.EMIAS)
     bench.poll_policies(Side.EMIAS)
     assert refs(bench) == [(g, first), (None, second)]
 
@@ -430,7 +433,8 @@ def test_visit_that_this_system_rejected_matches_none_of_its_records(
     pair.gosuslugi.current = {"status": stored}
     pair.gosuslugi.baseline = {"status": stored} if has_baseline else None
     pair.emias.ref = previous_ref
-    observation, reading = visit(bench, Side.EMIAS, "e", status=observed), Reading({"status": observed})
+    observation = visit(bench, Side.EMIAS, "e", status=observed)
+    reading = Reading({"status": observed})
     assert _is_same_occurrence(bench.context.kind("visit"), pair, observation, reading) is same
 
 

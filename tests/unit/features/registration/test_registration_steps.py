@@ -105,8 +105,10 @@ def test_setting_stores_any_text_and_preserves_other_settings(
 ) -> None:
     directory = tmp_path_factory.mktemp("settings") / "medmost"
     write_defaults(directory)
-    installation, file = Installation(directory), directory / "systems.toml"
-    before, comment_count = tomllib.loads(file.read_text()), file.read_text().count("#")
+    installation = Installation(directory)
+    file = directory / "systems.toml"
+    before = tomllib.loads(file.read_text())
+    comment_count = file.read_text().count("#")
     installation.put("systems.toml", "gosuslugi", "client", text)
     installation.put("systems.toml", "gosuslugi", "added", text)
     after = tomllib.loads(file.read_text())
@@ -146,10 +148,8 @@ def test_fill_completes_all_local_steps(new_installation: Installation) -> None:
 
 def test_repeated_fill_preserves_the_key(new_installation: Installation) -> None:
     apply_answers(new_installation, ORGANIZATION | {"gosuslugi.signer": "ecdsa"})
-    key, first = (
-        new_installation.secret("gosuslugi.key.pem"),
-        new_installation.read_document("gosuslugi.request.pem"),
-    )
+    key = new_installation.secret("gosuslugi.key.pem")
+    first = new_installation.read_document("gosuslugi.request.pem")
     apply_answers(new_installation, {})
     assert (
         new_installation.secret("gosuslugi.key.pem"),

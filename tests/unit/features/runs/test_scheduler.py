@@ -21,7 +21,8 @@ class EndlessWork:
     """A replacement for a run or a slice, which continues until it is canceled."""
 
     def __init__(self) -> None:
-        self.started, self.ended = asyncio.Event(), False
+        self.started = asyncio.Event()
+        self.ended = False
 
     async def __call__(self, *_: object) -> Any:
         self.started.set()
@@ -34,7 +35,9 @@ class EndlessWork:
 @pytest.mark.parametrize("reason", ["stopped", "canceled", "failed"])
 async def test_run_ends_with_the_loop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, reason: str) -> None:
     async with memory_env(tmp_path) as env:
-        app, run, stop = app_of(env, tmp_path), EndlessWork(), asyncio.Event()
+        app = app_of(env, tmp_path)
+        run = EndlessWork()
+        stop = asyncio.Event()
         await env.database.write(lambda tx: runs.enqueue(tx, "audit", "officer", {}, time.time()))
         loop = asyncio.create_task(scheduler.run_requested_jobs(app, run, stop))
         await run.started.wait()

@@ -55,7 +55,9 @@ from support.console.server import console_env, policy
 from support.databases import FreshDatabase
 from support.memory.app import memory_env
 
-PATIENTS, SLOTS, NIGHTS = 60, 120, 6
+PATIENTS = 60
+SLOTS = 120
+NIGHTS = 6
 SETTINGS = {
     "MEDMOST_SYSTEMS__GOSUSLUGI__PAGE_SIZE": "5",
     "MEDMOST_SYSTEMS__EMIAS__PAGE_SIZE": "5",
@@ -132,7 +134,8 @@ async def test_nightly_audits_read_a_share_and_find_every_difference_within_a_ro
             ("neither_changed", f"r{SLOTS - 3}"),
             ("neither_changed", "r7"),
         ]
-        source, results = installation.systems[Side.EMIAS], []
+        source = installation.systems[Side.EMIAS]
+        results = []
         for _ in range(NIGHTS + 1):
             before = source.listed
             results.append(await audit(app, "nightly"))
@@ -157,10 +160,8 @@ async def test_nightly_audit_checks_all_recent_changes(
         await app.engine.poll_once(["organization", "schedule", "slot"])
         assert (await audit(app, "full")).healthy
         await asyncio.sleep(1.0)  # Gosuslugi reports whole seconds
-        fields, slots = (
-            installation.population.fields,
-            {s: installation.systems[s].collections["slot"] for s in Side},
-        )
+        fields = installation.population.fields
+        slots = {s: installation.systems[s].collections["slot"] for s in Side}
         slots[Side.EMIAS].put(document("slot", Side.EMIAS, fields("slot", 100) | {"status": "busy"}), 100)
         slots[Side.EMIAS].put(document("slot", Side.EMIAS, fields("slot", SLOTS)))
         slots[Side.GOSUSLUGI].put(document("slot", Side.GOSUSLUGI, fields("slot", 90)))
@@ -185,7 +186,8 @@ async def test_audit_in_slices_counts_unlinked_patients_and_small_kinds(tmp_path
 async def test_interrupted_audit_executes_only_the_unfinished_slices(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    execute, executed = sliced.execute_slice, []
+    execute = sliced.execute_slice
+    executed = []
 
     async def fail_once(app: App, part: Slice, progress: Any) -> None:
         executed.append(part.id)
@@ -240,11 +242,9 @@ async def test_migration_completes_the_last_90_days_before_it_needs_the_rest(
     """The first attempt fails as soon as it asks for older records, and the second one resumes."""
     url = request.getfixturevalue("fresh_postgresql")() if database == "postgresql" else "sqlite:///state.db"
     async with city(tmp_path, url, copied=0.0) as installation, open_installation(installation) as app:
-        population, target, changes = (
-            installation.population,
-            installation.systems[Side.GOSUSLUGI],
-            app.systems[Side.EMIAS].changes,
-        )
+        population = installation.population
+        target = installation.systems[Side.GOSUSLUGI]
+        changes = app.systems[Side.EMIAS].changes
         await app.engine.poll_once(["policy"])
 
         def link(tx: Transaction) -> None:
@@ -304,7 +304,9 @@ async def test_worker_takes_part_in_a_resumed_migration_and_in_an_audit(
         open_installation(installation) as worker,
     ):
         await app.engine.poll_once(["organization", "schedule"])
-        source, changes, page_count = installation.systems[Side.EMIAS], app.systems[Side.EMIAS].changes, 0
+        source = installation.systems[Side.EMIAS]
+        changes = app.systems[Side.EMIAS].changes
+        page_count = 0
 
         async def fail_midway(kind: str, cursor: Any) -> AsyncIterator[Any]:
             nonlocal page_count
@@ -367,7 +369,8 @@ async def test_page_file_and_terminal_report_when_slices_were_verified(
 
 def test_list_read_by_an_audit_does_not_hide_a_clock_jump_from_polling() -> None:
     local = MachineClock()
-    clock, now = RemoteClock(local), local.now()
+    clock = RemoteClock(local)
+    now = local.now()
     clock.finished("slot", now, local.monotonic())
     set_back = now - timedelta(hours=1)
     with request_purpose("audit"):

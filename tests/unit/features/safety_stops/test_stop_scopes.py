@@ -31,7 +31,9 @@ class City:
     """Clinics whose visits are in sync."""
 
     def __init__(self, env: MemoryEnv, folder: Path) -> None:
-        self.env, self.app, self._days = env, app_of(env, folder), count(1)
+        self.env = env
+        self.app = app_of(env, folder)
+        self._days = count(1)
         self.fields: dict[str, dict[str, Any]] = {}
 
     def new_visit(self, side: Side, clinic: int, patient: str = ANNA) -> str:

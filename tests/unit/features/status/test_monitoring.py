@@ -51,7 +51,8 @@ def make_app(env: MemoryEnv) -> Any:
 
 async def test_synchronized_records_are_charted_per_interval(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
-        now, counter = env.context.clock.now(), Throughput()
+        now = env.context.clock.now()
+        counter = Throughput()
         for seconds in (0.05, 0.4, 0.4, 7.0):
             counter.record_write("emias", now, seconds)
         await env.database.write(lambda tx: throughput.add(tx, counter.drain()))

@@ -12,14 +12,17 @@ PURPOSES: list[Purpose] = ["sync", "retry", "audit", "interactive"]
 
 # ---------------------------------------------------------------- the retry budget
 def test_retries_are_limited_to_a_tenth_of_calls_during_failures() -> None:
-    traffic, retries, calls = RequestStats(), 0, 0
+    traffic = RequestStats()
+    retries = 0
+    calls = 0
     for tick in range(6000):  # 100 calls per second, half of which fail and request a retry
         now = tick / 100
         traffic.record(now, tick % 2 == 0, False)
         calls += 1
         if tick % 2 and traffic.may_retry(now):
             traffic.record(now, False, True)
-            retries, calls = retries + 1, calls + 1
+            retries = retries + 1
+            calls = calls + 1
     assert 0.05 * calls < retries <= 0.1 * calls + RequestStats.MIN_RETRIES
     assert traffic.denied_retries > 0
 
@@ -75,7 +78,9 @@ def test_unused_share_is_available_to_other_purposes() -> None:
 
 @given(requests=st.lists(st.tuples(st.sampled_from(PURPOSES), st.floats(0, 2)), max_size=300))
 def test_no_minute_exceeds_a_shared_limit(requests: list[tuple[Purpose, float]]) -> None:
-    window, now, granted = SharedWindow(20), 0.0, []
+    window = SharedWindow(20)
+    now = 0.0
+    granted = []
     for purpose, gap in requests:
         now += gap
         if window.wait(purpose, now) == 0:

@@ -44,7 +44,9 @@ async def listed(clinic: Clinic) -> list[tuple[str, int]]:
 async def test_one_cause_is_one_task_and_only_displayed_records_are_decrypted(
     clinic: Clinic, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    refs, decrypted, decrypt = await add_invalid(clinic, 220), [], pairs._decrypt_row
+    refs = await add_invalid(clinic, 220)
+    decrypted = []
+    decrypt = pairs._decrypt_row
     monkeypatch.setattr(pairs, "_decrypt_row", lambda *args: decrypted.append(1) or decrypt(*args))
     held_field, task = await run(clinic.app, ListTasks())
     assert held_field.cause == "drift"
@@ -103,10 +105,8 @@ async def test_held_correction_comes_first_and_is_counted_until_it_is_withdrawn(
     await add_invalid(clinic, 1)
     await run(clinic.app, SetPause(paused=True, kind="result"))
     await edit_result(clinic, ref, status="ODD", conclusion="Исправлено")
-    first, outdated = (
-        (await run(clinic.app, ListTasks()))[0],
-        (await status(clinic.env.engine)).tasks.outdated_copies,
-    )
+    first = (await run(clinic.app, ListTasks()))[0]
+    outdated = (await status(clinic.env.engine)).tasks.outdated_copies
     assert (first.cause, first.severity, outdated) == ("correction_held", "critical", 1)
     await run(clinic.app, SetPause(paused=False, kind="result"))
     await clinic.sync()
@@ -142,7 +142,8 @@ async def test_suspended_links_are_one_task_dated_by_the_suspension(clinic: Clin
 
 async def test_pairs_from_an_earlier_release_are_classified_without_losing_their_age(clinic: Clinic) -> None:
     await add_invalid(clinic, 3)
-    expected, database = await run(clinic.app, ListTasks()), clinic.env.database
+    expected = await run(clinic.app, ListTasks())
+    database = clinic.env.database
     await database.write(lambda tx: tx.execute("UPDATE pair_cause SET detail = '', variant = 'unclassified'"))
     assert [cause.count for cause in await run(clinic.app, ListCauses())] == [3]
     clinic.clock.at += 3600

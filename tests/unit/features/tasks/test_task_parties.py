@@ -36,8 +36,10 @@ from support.memory.patients import result
 from support.memory.tasks import NEXT_WEEK, clinic, confirm_report, edit_result
 
 __all__ = ["clinic"]
-NORTH, SOUTH = "1.2.643.5.1.13.13.12.2.77.1", "1.2.643.5.1.13.13.12.2.77.2"
-BAD_TIME, BAD_CODE = {"issuedAt": "вчера"}, {"status": "ODD"}
+NORTH = "1.2.643.5.1.13.13.12.2.77.1"
+SOUTH = "1.2.643.5.1.13.13.12.2.77.2"
+BAD_TIME = {"issuedAt": "вчера"}
+BAD_CODE = {"status": "ODD"}
 both_databases = pytest.mark.parametrize("clinic", ["sqlite", "postgresql"], indirect=True)
 
 
@@ -205,7 +207,8 @@ async def test_owner_and_notes_of_an_earlier_release_move_to_the_clinics_task(cl
 
 async def test_wait_of_an_earlier_release_covers_the_records_that_it_had(clinic: Clinic, tmp_path) -> None:
     await hold(clinic, "before", NORTH, BAD_CODE)
-    (task,), started = await run(clinic.app, ListTasks()), clinic.clock.at
+    (task,) = await run(clinic.app, ListTasks())
+    started = clinic.clock.at
     await hold(clinic, "after", NORTH, BAD_CODE)
     with create_engine(f"sqlite:///{tmp_path / 'state.db'}").begin() as connection:
         connection.exec_driver_sql("DROP TABLE task_wait")

@@ -9,7 +9,8 @@ from medmost.mapping.drift.cleared_fields import WINDOW_SECONDS, ClearedCounts
 
 def make_counters(before: tuple[int, int], now: tuple[int, int]) -> ClearedCounts:
     """Return counters for the past (`before`) and recent (`now`) pairs of (lost, changed) records."""
-    counters, (lost, total) = ClearedCounts(changed=before[1], lost=before[0]), now
+    counters = ClearedCounts(changed=before[1], lost=before[0])
+    (lost, total) = now
     for number in range(total):
         counters.add(1, int(number < lost), now=1000.0 + number)
     return counters

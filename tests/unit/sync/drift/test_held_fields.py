@@ -208,7 +208,8 @@ def test_held_field_without_known_value_stays_unknown(bench: Bench) -> None:
     """If the current version is unreadable, the baseline is used."""
     bench.synced_policy()
     bench.context.schema_watch.hold(POLICY, "phone")
-    row, remote = bench.row, read(bench, phone=None)
+    row = bench.row
+    remote = read(bench, phone=None)
     row.pair.emias.current = None
     assert (
         bench.context.schema_watch.with_held_values(POLICY, remote, row).fields["phone"]
@@ -235,7 +236,9 @@ def test_suspect_field_is_retained_for_one_record(bench: Bench) -> None:
     """The value is not retained if it is invalid, a reread omitted it again, or medmost cleared it."""
     _, e = bench.synced_policy()
     bench.context.schema_watch.suspect_refs = {(*POLICY, "phone"): {e}}
-    before, emptied, row = stored_fields(bench), read(bench, phone=None), bench.row
+    before = stored_fields(bench)
+    emptied = read(bench, phone=None)
+    row = bench.row
     assert apply_holds(bench, emptied).fields == before
     changed = read(bench, phone="+79990000009")
     assert apply_holds(bench, changed) is changed
@@ -245,14 +248,16 @@ def test_suspect_field_is_retained_for_one_record(bench: Bench) -> None:
         op="put", fields={"phone": None}, source={}, doc={}, expected=1, ref=e, key="", origin=None
     )
     assert bench.context.schema_watch.with_held_values(POLICY, emptied, row) is emptied
-    row.pair.emias.sent, row.pair.emias.omitted_fields = None, ("phone",)
+    row.pair.emias.sent = None
+    row.pair.emias.omitted_fields = ("phone",)
     assert bench.context.schema_watch.with_held_values(POLICY, emptied, row) is emptied
 
 
 def test_record_is_indexed_by_held_value(bench: Bench) -> None:
     """A policy whose number field was renamed is still found by that number."""
     _, e = bench.synced_policy()
-    row, observation = bench.row, bench.systems[Side.EMIAS].observation("policy", e)
+    row = bench.row
+    observation = bench.systems[Side.EMIAS].observation("policy", e)
     doc = {name: value for name, value in (observation.doc or {}).items() if name != "policyNumber"}
     bench.context.schema_watch.hold(POLICY, "policy_number")
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))

@@ -48,7 +48,8 @@ class Machine:
     """A directory in which medmost is started and stopped, with a backup taken after the first run."""
 
     def __init__(self, root: Path) -> None:
-        self.folder, self.backup = root / "live", root / "backup"
+        self.folder = root / "live"
+        self.backup = root / "backup"
         self.systems: dict[Side, MemorySystem] = both_systems()
         self.files = RecoveryFiles(self.folder / "state.db")
         self.folder.mkdir()

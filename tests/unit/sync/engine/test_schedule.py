@@ -180,7 +180,9 @@ class ContendedLease:
 
     def __init__(self, env: MemoryEnv, clock: ManualClock, silence: float = 0.0) -> None:
         self.own = Leader(env.context.clock, env.context.writer, env.database, "poll.emias")
-        self._env, self._clock, self._silence = env, clock, silence
+        self._env = env
+        self._clock = clock
+        self._silence = silence
         self.denied: list[bool] = []
 
     async def is_leader(self) -> bool:
@@ -271,7 +273,8 @@ async def slow_pages(directory: Path, clock: ManualClock, each: float) -> AsyncI
     async with memory_env(directory, clock=clock) as env:
         for n in range(5):
             env.emias.put("policy", {"policyNumber": f"775641083412345{n}", "lastName": f"Мостова {n}"})
-        pages, env.emias.page = env.emias.changes, 1
+        pages = env.emias.changes
+        env.emias.page = 1
 
         async def slowly(kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
             async for page in pages(kind, cursor):

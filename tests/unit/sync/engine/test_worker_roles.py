@@ -130,7 +130,8 @@ def with_ports(app: Any, *, numbers: int | None = None, console: int = 0) -> Any
 async def test_metrics_server_yields_port_to_console(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A worker without its own metrics port uses the console port until the console starts."""
     monkeypatch.setattr("medmost.server.worker_metrics.RESERVATION_CHECK_SECONDS", 0.05)
-    port, stop = free_port(), asyncio.Event()
+    port = free_port()
+    stop = asyncio.Event()
 
     async def console(scope: Any, receive: Any, send: Any) -> None:
         await send({"type": "http.response.start", "status": 200, "headers": []})
@@ -165,7 +166,9 @@ async def test_metrics_server_yields_port_to_console(tmp_path: Path, monkeypatch
 async def test_metrics_server_waits_for_its_port(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A port that is in use neither stops the worker nor disturbs the process that holds it."""
     monkeypatch.setattr("medmost.server.worker_metrics.BIND_RETRY_SECONDS", 0.02)
-    port, stop, other = free_port(), asyncio.Event(), asyncio.Event()
+    port = free_port()
+    stop = asyncio.Event()
+    other = asyncio.Event()
 
     async def console(scope: Any, receive: Any, send: Any) -> None:
         await send({"type": "http.response.start", "status": 200, "headers": []})

@@ -71,7 +71,8 @@ def test_only_pages_with_changes_are_journaled(bench: Bench) -> None:
 
 def test_cursor_commits_with_its_page(bench: Bench) -> None:
     """rule: cursor-with-page"""
-    page, cursor = [visit(bench, Side.EMIAS, "1")], ("emias", "visit", {"after": "1"})
+    page = [visit(bench, Side.EMIAS, "1")]
+    cursor = ("emias", "visit", {"after": "1"})
     bench.database.write_sync(
         lambda tx: ingest_list_page(tx, bench.context, page, action="poll", cursor=cursor)
     )
@@ -256,7 +257,8 @@ def test_unlinked_patient_is_stored_as_blind_index(bench: Bench) -> None:
 
 def test_previous_record_of_moved_visit_does_not_cancel_it(bench: Bench) -> None:
     """rule: moved-visit-stays-paired"""
-    previous, moved = visit(bench, Side.EMIAS, "1"), visit(bench, Side.EMIAS, "2", **bench.users.time_slot())
+    previous = visit(bench, Side.EMIAS, "1")
+    moved = visit(bench, Side.EMIAS, "2", **bench.users.time_slot())
     bench.receive(previous)
     bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     bench.receive(msgspec.structs.replace(visit(bench, Side.EMIAS, "1", status="cancelled"), version=2))

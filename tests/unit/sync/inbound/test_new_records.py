@@ -21,11 +21,14 @@ from support.stepped.users import CREATED_AT, KINDS, PATIENTS, UNLINKED_PATIENT,
 from support.stepped.world import BlockingDatabase, database_template
 
 MAPPINGS = load_mappings()
-SLOTS, SIZE, PAGES = 12, 40, 4
+SLOTS = 12
+SIZE = 40
+PAGES = 4
 
 
 def test_fast_path_stores_same_rows_as_general_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    fast_path, fast_results = ingest.ingest_new_record, []
+    fast_path = ingest.ingest_new_record
+    fast_results = []
     monkeypatch.setattr(ingest, "ingest_new_record", lambda *args: fast_results.append(fast_path(*args)))
     for seed in range(8):
         pages = [page(Random(f"{seed} {number}"), number) for number in range(PAGES)]
@@ -42,7 +45,8 @@ def page(chance: Random, number: int) -> list[Observation]:
     users.slot_count = 100 * number
     records: list[Observation] = []
     for index in range(SIZE):
-        kind, ref = chance.choice(KINDS), f"{number}-{index}"
+        kind = chance.choice(KINDS)
+        ref = f"{number}-{index}"
         fields = users.new_fields(
             kind, chance.choice((*PATIENTS, f"77564108341{chance.randrange(10**5):05d}"))
         )
@@ -87,7 +91,8 @@ def stored_rows(directory: Path, pages: list[list[Observation]]) -> dict[str, li
     """Ingest the pages, one side at a time as in polling, and return all database rows."""
     directory.mkdir()
     (directory / "state").write_bytes(database_template())
-    cipher, database = Cipher(bytes(32), bytes), BlockingDatabase(directory / "state")
+    cipher = Cipher(bytes(32), bytes)
+    database = BlockingDatabase(directory / "state")
     context = Context(MAPPINGS, cipher, ManualClock(), Random(1))
 
     def prepare(tx: Any) -> None:

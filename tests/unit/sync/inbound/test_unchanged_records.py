@@ -119,7 +119,8 @@ def test_known_unchanged_records_are_counted_but_not_mapped(bench: Bench, listed
 
     before = counted()
     mapped: dict[int, MappedObservation] = {}
-    page, left_out = [*headers[:7], new, *headers[8:100]], {(Side.GOSUSLUGI, "policy"): COUNT - 100}
+    page = [*headers[:7], new, *headers[8:100]]
+    left_out = {(Side.GOSUSLUGI, "policy"): COUNT - 100}
     learned = bench.database.write_sync(
         lambda tx: ingest_list_page(tx, bench.context, page, action="poll", mapped=mapped, unchanged=left_out)
     ).new_count

@@ -44,7 +44,8 @@ def synchronize(bench: Bench, kind: str, side: Side = Side.EMIAS) -> Fields:
 
 def next_version(bench: Bench, fields: Fields, side: Side = Side.EMIAS, **changes: Any) -> MappedObservation:
     """Return the next version of the record, assigned to Boris and with the given changes."""
-    kind, state = bench.row.pair.kind, bench.row.pair.side(side)
+    kind = bench.row.pair.kind
+    state = bench.row.pair.side(side)
     doc = bench.users.document(kind, side, fields | {"policy_number": BORIS} | changes)
     record = bench.systems[side].observation(kind, str(state.ref))
     return bench.context.map_observation(msgspec.structs.replace(record, doc=doc, version=state.version + 1))
@@ -244,7 +245,8 @@ def test_record_reassigned_to_an_erased_patient_gets_no_pair(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     record = next_version(bench, synchronize(bench, "result"))
-    observation, cipher = record.observation, bench.context.cipher
+    observation = record.observation
+    cipher = bench.context.cipher
     assert record.patient_index is not None
     patient = record.patient_index
     bench.database.write_sync(lambda tx: tx.execute("DELETE FROM link WHERE policy_index = ?", (patient,)))

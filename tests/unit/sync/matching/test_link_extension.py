@@ -36,7 +36,8 @@ from support.engine.pairs import ANNA, BORIS, example, here, pair, state, work
 from support.stored_links import all_links
 
 __all__ = ["state", "work"]  # fixtures
-NEW, THIRD = "7748410896000058", "7756410834199999"
+NEW = "7748410896000058"
+THIRD = "7756410834199999"
 PERSON: dict[str, Any] = {
     "last_name": "Воробьёва",
     "first_name": "Алёна",
@@ -155,17 +156,20 @@ def test_operator_is_notified_once(work: UnitOfWork) -> None:
 
 def test_person_without_snils_is_found_by_name_and_birth_date(work: UnitOfWork) -> None:
     """Only linked people are found this way. A different SNILS means a different person."""
-    old, unrelated = policy(work, ANNA), policy(work, BORIS, **OTHER_PERSON)
+    old = policy(work, ANNA)
+    unrelated = policy(work, BORIS, **OTHER_PERSON)
     compare(work, old, unrelated)
     known = work.tx.execute("SELECT pair, COUNT(*) FROM known_snils GROUP BY pair ORDER BY pair").fetchall()
     assert known == [(old, 2), (unrelated, 1)], "both by SNILS, the linked one also by name"
-    new, other = policy(work, NEW, snils=None), policy(work, THIRD, snils="08765430300")
+    new = policy(work, NEW, snils=None)
+    other = policy(work, THIRD, snils="08765430300")
     compare(work, new, other)
     assert (suggested_predecessor(work, new), suggested_predecessor(work, other)) == (old, None)
 
 
 def test_first_of_two_candidates_is_reviewed(work: UnitOfWork) -> None:
-    old, second = policy(work, ANNA), policy(work, BORIS, **SURNAME)
+    old = policy(work, ANNA)
+    second = policy(work, BORIS, **SURNAME)
     link(work, BORIS)
     new = policy(work, NEW, last_name="Зимина")
     compare(work, new)
@@ -183,11 +187,13 @@ def test_unread_policy_is_compared_later(work: UnitOfWork) -> None:
 
 @pytest.mark.parametrize("case", ["closed", "the linked one is unread"])
 def test_link_does_not_extend_to_closed_or_from_unread_policy(work: UnitOfWork, case: str) -> None:
-    old, new = policy(work, ANNA), policy(work, NEW)
+    old = policy(work, ANNA)
+    new = policy(work, NEW)
     own = UnitOfWork(work.tx, work.context, "test")
     own.load([old, new])
     if case == "closed":
-        own.rows[new].pair.closed, own.rows[new].state = True, PairState.CLOSED
+        own.rows[new].pair.closed = True
+        own.rows[new].state = PairState.CLOSED
     else:
         for side in (own.rows[old].pair.gosuslugi, own.rows[old].pair.emias):
             side.current = side.baseline = None
@@ -268,7 +274,8 @@ def test_recorded_relation_is_respected(
     work: UnitOfWork, relation: Any, status: str, status_of_new: str, follows: bool
 ) -> None:
     """A policy that was held alongside another one replaces it once that one has ended."""
-    old, new = policy(work, ANNA, status=status), policy(work, NEW, status=status_of_new)
+    old = policy(work, ANNA, status=status)
+    new = policy(work, NEW, status=status_of_new)
     patients.relate(work.tx, new, old, relation)
     compare(work, new)
     assert linked(work, NEW) is follows
@@ -279,7 +286,9 @@ def test_closed_or_deleted_policy_has_ended(work: UnitOfWork) -> None:
     assert not ended(item)
     item.pair.closed = True
     assert ended(item)
-    item.pair.closed, item.pair.emias.current, item.pair.gosuslugi.current = False, None, None
+    item.pair.closed = False
+    item.pair.emias.current = None
+    item.pair.gosuslugi.current = None
     assert ended(item)
     item.pair.emias.current = example("policy", status="closed")
     assert ended(item)
@@ -358,7 +367,8 @@ def test_link_cannot_extend_without_link_or_policy(work: UnitOfWork) -> None:
     ],
 )
 def test_register_can_confirm_next_policy(work: UnitOfWork, changes: dict[str, Any], follows: bool) -> None:
-    old, new = policy(work, ANNA), policy(work, NEW, **changes)
+    old = policy(work, ANNA)
+    new = policy(work, NEW, **changes)
     result = extend_confirmed_link(work.tx, work.context, old, NEW, "register")
     assert (None if result is None else result.pair.id) == (new if follows else None)
     assert linked(work, NEW) is follows
@@ -397,7 +407,9 @@ def test_policies_without_snils_or_birth_date_are_not_confirmed(work: UnitOfWork
 
 
 def test_choosing_one_policy_marks_others_as_concurrent(work: UnitOfWork) -> None:
-    own, other, over = policy(work, ANNA), policy(work, NEW), policy(work, THIRD, status="closed")
+    own = policy(work, ANNA)
+    other = policy(work, NEW)
+    over = policy(work, THIRD, status="closed")
     compare_linked(work.tx, work.context, links.patient_index(work.context.cipher, ANNA), chosen=True)
     assert patients.relation(work.tx, other, own) == "beside"
     assert suggested_predecessor(work, other) is None
@@ -408,7 +420,9 @@ def test_choosing_one_policy_marks_others_as_concurrent(work: UnitOfWork) -> Non
 
 def test_link_not_chosen_among_several_extends(work: UnitOfWork) -> None:
     """A policy with its own link is not marked as concurrent."""
-    own, other, third = policy(work, ANNA), policy(work, NEW), policy(work, THIRD)
+    own = policy(work, ANNA)
+    other = policy(work, NEW)
+    third = policy(work, THIRD)
     link(work, THIRD)
     patient = links.patient_index(work.context.cipher, ANNA)
     compare_linked(work.tx, work.context, patient, chosen=True)
@@ -446,14 +460,16 @@ def change_link(work: UnitOfWork, **changes: Any) -> int:
 def test_link_of_another_consenter_or_suspended_link_is_not_extended(
     work: UnitOfWork, changes: dict[str, Any], needs_review: bool
 ) -> None:
-    old, new = policy(work, ANNA), policy(work, NEW)
+    old = policy(work, ANNA)
+    new = policy(work, NEW)
     change_link(work, **changes)
     compare(work, new)
     assert (linked(work, NEW), suggested_predecessor(work, new)) == (False, old if needs_review else None)
 
 
 def test_confirmed_holder_is_stored_in_the_link(work: UnitOfWork) -> None:
-    old, new = policy(work, ANNA), policy(work, NEW, **SURNAME)
+    old = policy(work, ANNA)
+    new = policy(work, NEW, **SURNAME)
     own = UnitOfWork(work.tx, work.context, "test")
     own.load([old, new])
     link_extension._extend_confirmed(own, own.rows[new], own.rows[old])
@@ -481,7 +497,8 @@ def test_hold_takes_precedence_over_a_dispute(hold: Hold | None, reason: str) ->
 def test_link_of_a_deleted_policy_ends_when_its_number_is_reused(
     work: UnitOfWork, closed: bool, reused: bool, extensible: bool
 ) -> None:
-    old, other = policy(work, ANNA), policy(work, NEW, **OTHER_PERSON)
+    old = policy(work, ANNA)
+    other = policy(work, NEW, **OTHER_PERSON)
     if reused:
         patients.relate(work.tx, other, old, "reused")
     linked_row = row(work, old)
@@ -490,7 +507,8 @@ def test_link_of_a_deleted_policy_ends_when_its_number_is_reused(
 
 
 def test_policy_that_must_be_read_again_can_be_confirmed(work: UnitOfWork) -> None:
-    old, new = policy(work, ANNA), policy(work, NEW, **SURNAME)
+    old = policy(work, ANNA)
+    new = policy(work, NEW, **SURNAME)
     own = UnitOfWork(work.tx, work.context, "test")
     own.load([old, new])
     for side in (own.rows[new].pair.gosuslugi, own.rows[new].pair.emias):

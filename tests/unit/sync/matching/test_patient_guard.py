@@ -73,7 +73,8 @@ def test_changed_number_alone_does_not_make_policy_another_person(work: UnitOfWo
     assert not refers_to_other_patient(work, row, next_version(work, "policy", policy_number=BORIS))
     row.pair.holds = {Hold.IDENTITY}
     assert not refers_to_other_patient(work, row, other), "the identity is already under review"
-    row.pair.holds, row.pair.emias.current = set(), None
+    row.pair.holds = set()
+    row.pair.emias.current = None
     assert not refers_to_other_patient(work, row, other)
     organization = synced_pair(work, "organization")
     assert not refers_to_other_patient(work, organization, next_version(work, "organization", oid="1.2"))
@@ -81,14 +82,16 @@ def test_changed_number_alone_does_not_make_policy_another_person(work: UnitOfWo
 
 def test_only_policies_get_an_identity_check(work: UnitOfWork) -> None:
     """A custom kind may contain names without describing a patient, such as a list of rooms and staff."""
-    row, other = synced_pair(work, "organization"), next_version(work, "organization", **OTHER_PERSON)
+    row = synced_pair(work, "organization")
+    other = next_version(work, "organization", **OTHER_PERSON)
     row.pair.emias.current = example("policy")
     assert not refers_to_other_patient(work, row, other)
 
 
 @pytest.mark.parametrize("case", ["confirmed", "gone", "unreadable"])
 def test_approved_deleted_or_invalid_policy_is_not_compared(work: UnitOfWork, case: str) -> None:
-    row, other = synced_pair(work), next_version(work, "policy", **OTHER_PERSON)
+    row = synced_pair(work)
+    other = next_version(work, "policy", **OTHER_PERSON)
     other.identity_confirmed = case == "confirmed"
     if case == "gone":
         other.reading = None
@@ -111,7 +114,8 @@ def half_pair(work: UnitOfWork, kind: str = "policy", **more: Any) -> PairRow:
 
 
 def test_records_of_possibly_different_patients_are_held(work: UnitOfWork) -> None:
-    row, other = half_pair(work), next_version(work, "policy", **OTHER_PERSON | {"policy_number": ANNA})
+    row = half_pair(work)
+    other = next_version(work, "policy", **OTHER_PERSON | {"policy_number": ANNA})
     check_same_person(work, row, next_version(work, "policy"))
     assert (row.pair.hold, work._events) == (None, set())
     check_same_person(work, row, other)
@@ -120,10 +124,8 @@ def test_records_of_possibly_different_patients_are_held(work: UnitOfWork) -> No
 
 @pytest.mark.parametrize("case", ["deleted", "unreadable", "no record", "a visit"])
 def test_no_review_if_there_is_nothing_to_compare(work: UnitOfWork, case: str) -> None:
-    row, other = (
-        half_pair(work, "visit" if case == "a visit" else "policy"),
-        next_version(work, "policy", **OTHER_PERSON),
-    )
+    row = half_pair(work, "visit" if case == "a visit" else "policy")
+    other = next_version(work, "policy", **OTHER_PERSON)
     if case == "deleted":
         other.reading = None
     elif case == "unreadable":
@@ -147,7 +149,8 @@ def test_no_review_if_there_is_nothing_to_compare(work: UnitOfWork, case: str) -
 def test_record_that_becomes_valid_is_compared_once(
     work: UnitOfWork, change: dict[str, Any], first: bool, needs_review: bool
 ) -> None:
-    row, other = half_pair(work), next_version(work, "policy", **OTHER_PERSON)
+    row = half_pair(work)
+    other = next_version(work, "policy", **OTHER_PERSON)
     row.pair.holds = {change.get("hold")} - {None}
     other.identity_confirmed = "confirmed" in change
     if "baseline" in change:
@@ -184,7 +187,8 @@ def test_corrected_record_ends_identity_hold(
 
 # ---------------------------------------------------------------- write responses
 def test_response_with_other_patient_is_detected(work: UnitOfWork) -> None:
-    row, other_reading = synced_pair(work), Reading(example("policy", **OTHER_PERSON), ())
+    row = synced_pair(work)
+    other_reading = Reading(example("policy", **OTHER_PERSON), ())
     assert not response_has_other_patient(row, Side.EMIAS, other_reading), "no write is pending"
     row.pair.emias.sent = sent("put", phone="1")
     assert response_has_other_patient(row, Side.EMIAS, other_reading)
@@ -223,7 +227,8 @@ def test_write_must_refer_to_patient_of_pair(work: UnitOfWork) -> None:
     assert not is_for(work, row, document(work, "visit", policy_number=BORIS) | {"Номер полиса": None})
     row.pair.emias.current = example("visit", policy_number=BORIS)
     assert not is_for(work, row, document(work, "visit")), "one record belongs to another patient"
-    row.pair.emias.current, row.patient_index = example("visit"), None
+    row.pair.emias.current = example("visit")
+    row.patient_index = None
     assert not is_for(work, row, document(work, "visit"))
 
 
@@ -236,7 +241,8 @@ def test_policy_write_must_use_one_of_its_numbers(work: UnitOfWork) -> None:
     assert is_for(work, row, document(work, "policy")), "known by its previous number"
     assert not is_for(work, row, document(work, "policy") | {"Номер полиса": None})
     assert not is_for(work, row, document(work, "policy", policy_number=BORIS))
-    row.pair.emias.current, row.patient_index = example("policy"), None
+    row.pair.emias.current = example("policy")
+    row.patient_index = None
     assert is_for(work, row, document(work, "policy")), "matches the other side"
     row.pair.emias.current = None
     assert is_for(work, row, None), "a delete refers to no patient"

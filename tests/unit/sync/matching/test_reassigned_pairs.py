@@ -49,10 +49,8 @@ def writes(stored_pair: Pair, of: Kind) -> dict[Side, str]:
 
 @pytest.mark.parametrize(("day", "same"), [("1", True), ("2", False)])
 def test_only_patient_may_differ(day: str, same: bool) -> None:
-    known, remote = (
-        {"patient": "anna", "day": "1", "text": "a"},
-        {"patient": "boris", "day": day, "text": "b"},
-    )
+    known = {"patient": "anna", "day": "1", "text": "a"}
+    remote = {"patient": "boris", "day": day, "text": "b"}
     assert same_key_except_patient(kind(), known, remote) is same
 
 
@@ -85,7 +83,8 @@ def test_copy_is_deleted_even_without_stored_body() -> None:
     assert writes(stored_pair, kind(Side.EMIAS)) == {Side.GOSUSLUGI: "delete"}
     stored_pair.rejection = Rejection.parse("gosuslugi X")
     assert writes(stored_pair, kind(Side.EMIAS)) == {}
-    stored_pair.rejection, stored_pair.gosuslugi = None, SideState(presence="gone")
+    stored_pair.rejection = None
+    stored_pair.gosuslugi = SideState(presence="gone")
     assert side_to_delete(stored_pair, kind(Side.EMIAS)) is None
     assert merge(stored_pair, kind(Side.EMIAS)).finished
 

@@ -27,7 +27,8 @@ from support.memory.patients import visits
 from support.stored_links import all_links
 
 MAPPINGS = load_mappings()
-ANNA, BORIS = "7756410834123459", "7752410895000045"
+ANNA = "7756410834123459"
+BORIS = "7752410895000045"
 PATIENT_FIELDS: dict[str, Fields] = {
     ANNA: {
         "last_name": "Воробьёва",
@@ -235,7 +236,9 @@ async def quarantined(env: MemoryEnv, kind: str) -> str:
             row[0] for row in tx.execute("SELECT id FROM pair WHERE kind = ? AND state != 'closed'", (kind,))
         ]
         row = pairs.by_ids(tx, env.context.cipher, [id_])[id_]
-        row.pair.holds, row.state, row.key_live = {"quarantined"}, "quarantined", False
+        row.pair.holds = {"quarantined"}
+        row.state = "quarantined"
+        row.key_live = False
         pairs.save(tx, env.context.cipher, [row])
 
     await env.database.write(hold)

@@ -54,7 +54,8 @@ def shown_vaccinations(env: MemoryEnv) -> list[tuple[str, int]]:
 
 async def erase_anna(env: MemoryEnv) -> None:
     await env.synchronize()
-    cipher, now = env.context.cipher, env.context.clock.now()
+    cipher = env.context.cipher
+    now = env.context.clock.now()
     patient = links.patient_index(cipher, ANNA)
     await env.database.write(lambda tx: erasure.erase(tx, cipher, [patient], name="1", at=now, by="officer"))
 
@@ -74,7 +75,8 @@ async def holds(env: MemoryEnv, kind: str) -> list[str | None]:
 # ---------------------------------------------------------------- erasure
 async def test_changes_during_an_erasure_reach_the_copies_after_a_new_link(env: MemoryEnv) -> None:
     deleted, moved, _ = (env.emias.put("visit", visit(Side.EMIAS, ANNA, hour)) for hour in (9, 10, 11))
-    report, dose = env.emias.put("result", result(ANNA, "1")), env.emias.put("vaccination", vaccination())
+    report = env.emias.put("result", result(ANNA, "1"))
+    dose = env.emias.put("vaccination", vaccination())
     await erase_anna(env)
     env.emias.remove("visit", deleted)
     env.emias.put("visit", visit(Side.EMIAS, BORIS, 12), moved)
@@ -144,7 +146,8 @@ async def test_orphaned_booking_is_rejected_and_shown_again_if_its_source_return
 async def test_edited_result_under_a_reused_id_does_not_replace_the_copy(
     env: MemoryEnv, versions: int
 ) -> None:
-    restore, ref = env.emias.back_up(), None
+    restore = env.emias.back_up()
+    ref = None
     for _ in range(versions):
         ref = env.emias.put("result", result(ANNA, "lost"), ref)
     await env.synchronize()

@@ -49,7 +49,8 @@ async def env(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
 async def test_cancellation_never_reaches_visit_that_reuses_id(
     env: MemoryEnv, side: Side, polled_first: bool, edits: int
 ) -> None:
-    restored, other = env.systems[side], env.systems[side.other]
+    restored = env.systems[side]
+    other = env.systems[side.other]
     restore = restored.back_up()
     lost = restored.put("visit", visit(side, ANNA, 9))
     for number in range(edits):
@@ -141,7 +142,8 @@ async def test_edits_that_reuse_a_version_are_propagated(env: MemoryEnv, lost_ed
 async def test_write_to_reverted_record_repeats_lost_updates(env: MemoryEnv) -> None:
     env.emias.put("visit", visit(Side.EMIAS, ANNA, 9, comment="первый"))
     await env.synchronize()
-    restore, (copy,) = env.emias.back_up(), env.gosuslugi.refs("visit")
+    restore = env.emias.back_up()
+    (copy,) = env.gosuslugi.refs("visit")
     env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 9, comment="второй"), copy)
     await env.synchronize()
     restore()

@@ -70,7 +70,8 @@ async def test_late_response_is_processed_after_other_commits(tmp_path: Path) ->
     async with memory_env(tmp_path) as env:
         policies(env, 2)
         await env.engine.poll_once()
-        original, calls = env.gosuslugi.write, 0
+        original = env.gosuslugi.write
+        calls = 0
 
         async def write(wanted: Any) -> Any:
             nonlocal calls
@@ -99,7 +100,8 @@ async def test_new_change_is_sent_while_another_request_is_in_flight(
             for number in ("7756410834123450", "7756410834123451")
         ]
         await env.synchronize()
-        original, respond = env.gosuslugi.write, asyncio.Event()
+        original = env.gosuslugi.write
+        respond = asyncio.Event()
 
         async def write(wanted: Any) -> Any:
             if wanted.doc["Телефон"] == "+7(916)0000001":
@@ -107,7 +109,8 @@ async def test_new_change_is_sent_while_another_request_is_in_flight(
             return await original(wanted)
 
         env.gosuslugi.write = write  # type: ignore[method-assign]  # blocks one call
-        deliverer, stop = env.engine.deliverers[Side.GOSUSLUGI], asyncio.Event()
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
+        stop = asyncio.Event()
         running = asyncio.create_task(deliverer.run(stop))
         env.emias.edit("policy", refs[0], phone="+79160000001")
         await env.engine.pollers[Side.EMIAS].poll_once("policy")
@@ -130,7 +133,9 @@ async def test_clock_jump_sends_nothing_twice(tmp_path: Path) -> None:
         mapping = env.context.mappings["policy"]
         ref = env.emias.put("policy", mapping.write(Side.EMIAS, {**POLICY, "snils": None}, None))
         await env.synchronize()
-        original, respond, calls = env.gosuslugi.write, asyncio.Event(), 0
+        original = env.gosuslugi.write
+        respond = asyncio.Event()
+        calls = 0
 
         async def write(wanted: Any) -> Any:
             nonlocal calls

@@ -297,7 +297,8 @@ async def test_single_run_ends_if_nothing_is_due_soon(wake: float | None, quiet:
 
 
 async def test_single_run_waits_for_delivery_due_soon() -> None:
-    deliverer, turns = make_deliverer(), iter((True, False, False))
+    deliverer = make_deliverer()
+    turns = iter((True, False, False))
     wakes = iter((0.01, None))
 
     async def turn() -> bool:
@@ -306,7 +307,8 @@ async def test_single_run_waits_for_delivery_due_soon() -> None:
     async def read(_: Any) -> float | None:
         return next(wakes)
 
-    deliverer._run_once, deliverer.database.read = turn, read
+    deliverer._run_once = turn
+    deliverer.database.read = read
     async with asyncio.timeout(10):
         assert await deliverer.run_until_idle(60.0)
     assert next(turns, None) is None
@@ -314,7 +316,8 @@ async def test_single_run_waits_for_delivery_due_soon() -> None:
 
 @pytest.mark.parametrize(("timeout", "quiet"), [(None, True), (0.0, False)])
 async def test_single_run_uses_default_timeout_unless_given(timeout: float | None, quiet: bool) -> None:
-    deliverer, wakes = make_deliverer(wait_timeout=60.0), iter((0.01, None))
+    deliverer = make_deliverer(wait_timeout=60.0)
+    wakes = iter((0.01, None))
 
     async def read(_: Any) -> float | None:
         return next(wakes)
@@ -324,7 +327,8 @@ async def test_single_run_uses_default_timeout_unless_given(timeout: float | Non
 
 
 async def test_repeated_postponement_does_not_extend_single_run() -> None:
-    deliverer, wakes = make_deliverer(), iter((50.0, 100.0, None))
+    deliverer = make_deliverer()
+    wakes = iter((50.0, 100.0, None))
 
     async def read(_: Any) -> float | None:
         deliverer.context.clock.now = lambda: 50.0
@@ -367,7 +371,8 @@ async def test_loop_waits_for_broker_to_stop() -> None:
                 await asyncio.sleep(0)
             self.ended = True
 
-    feed, stop = SlowFeed(), asyncio.Event()
+    feed = SlowFeed()
+    stop = asyncio.Event()
     running = asyncio.create_task(make_deliverer(feed).run(stop))
     await asyncio.sleep(0)
     stop.set()
@@ -379,7 +384,8 @@ async def test_loop_waits_for_broker_to_stop() -> None:
 @pytest.mark.parametrize("feed", [None, Feed()])
 async def test_loop_stops_on_request(feed: Feed | None) -> None:
     """The loop waits between iterations unless more work is available immediately."""
-    deliverer, stop = make_deliverer(feed), asyncio.Event()
+    deliverer = make_deliverer(feed)
+    stop = asyncio.Event()
     results = iter((True, True, False))
 
     async def iterate() -> bool:
@@ -404,7 +410,8 @@ async def test_shutdown_releases_unsent_requests() -> None:
 
 async def test_shutdown_waits_until_canceled_requests_have_ended(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("medmost.sync.outbound.deliver.DRAIN_SECONDS", 0.0)
-    deliverer, hanging = make_deliverer(), asyncio.create_task(asyncio.Event().wait())
+    deliverer = make_deliverer()
+    hanging = asyncio.create_task(asyncio.Event().wait())
     deliverer._in_flight.add(hanging)
     async with asyncio.timeout(10):
         await deliverer.drain()
@@ -420,11 +427,13 @@ async def test_shutdown_waits_until_canceled_requests_have_ended(monkeypatch: py
 async def test_deliveries_of_failed_claim_are_claimed_one_by_one(
     selections: list[list[int]], capacities: list[int]
 ) -> None:
-    deliverer, remaining = make_deliverer(), iter([[1, 2, 3], *selections])
+    deliverer = make_deliverer()
+    remaining = iter([[1, 2, 3], *selections])
     write = deliverer.database.write
 
     async def select(work: Any) -> Any:
-        result, pair_ids = await write(work), next(remaining)
+        result = await write(work)
+        pair_ids = next(remaining)
         deliverer._on_taken(pair_ids)
         if len(pair_ids) > 1:
             raise ZeroDivisionError

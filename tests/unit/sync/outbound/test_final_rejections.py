@@ -14,7 +14,8 @@ from medmost.sync.engine.waiting_bookings import check_waiting_bookings
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.visits import ANNA, pass_minutes, register_anna, visit
 
-TEN, ELEVEN = "23.11.2026 10:00", "23.11.2026 11:00"
+TEN = "23.11.2026 10:00"
+ELEVEN = "23.11.2026 11:00"
 PORTAL_MOVE = {"Начало приёма": ELEVEN, "Окончание приёма": "23.11.2026 11:12", "Кабинет": "1"}
 CLINIC_MOVE = {"startTime": "2026-11-23T11:00:00+03:00", "endTime": "2026-11-23T11:12:00+03:00"}
 
@@ -79,7 +80,8 @@ async def test_completed_visit_is_held_instead(env: MemoryEnv) -> None:
 
 
 async def test_booking_does_not_wait_for_a_rejected_policy(env: MemoryEnv) -> None:
-    number, policy = "7756410834100002", env.context.mappings["policy"]
+    number = "7756410834100002"
+    policy = env.context.mappings["policy"]
     person = {field.name: field.example for field in policy.rule.fields}
     person |= {"policy_number": number, "snils": None, "birth_date": "1950-01-01"}
     env.emias.reject_writes("policy")

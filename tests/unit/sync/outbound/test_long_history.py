@@ -17,7 +17,8 @@ from support.memory.patients import result, results
 
 @pytest.mark.parametrize("count", [30, 300])
 async def test_each_result_is_postponed_at_most_once(tmp_path: Path, count: int) -> None:
-    clock, statements = ManualClock(), list[str]()
+    clock = ManualClock()
+    statements = list[str]()
     async with memory_env(tmp_path, clock=clock) as env:
         clinic = Clinic(env, clock)
         await clinic.register(FIRST, ANNA)
@@ -38,10 +39,13 @@ async def test_link_is_confirmed_before_the_history_is_read(
 ) -> None:
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env, asyncio.timeout(60):
-        clinic, pages = Clinic(env, clock), citizen_pages(env)
+        clinic = Clinic(env, clock)
+        pages = citizen_pages(env)
         await clinic.register(FIRST, ANNA)
         assert not await clinic.sends(FIRST, "earlier")
-        session, respond, read = session_of(env, FIRST, "1"), asyncio.Event(), env.emias.read
+        session = session_of(env, FIRST, "1")
+        respond = asyncio.Event()
+        read = env.emias.read
 
         async def read_later(kind: str, ref: str) -> Any:
             await respond.wait()

@@ -46,7 +46,8 @@ async def test_lost_response_and_crash_produce_one_record(tmp_path: Path, idempo
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> ManualClock:
     """Return a clock that advances immediately by the duration of each sleep."""
-    clock, pause = ManualClock(), asyncio.sleep
+    clock = ManualClock()
+    pause = asyncio.sleep
 
     async def move(seconds: float) -> None:
         clock.at += seconds

@@ -38,7 +38,8 @@ async def env(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
 async def claims(env: MemoryEnv, count: int, side: Side = Side.GOSUSLUGI) -> list[tuple[str, str, Priority]]:
     """Poll, and return the kind, operation and priority of the next claims of one delivery each."""
     await env.engine.poll_once()
-    rotation, found = Rotation(), []
+    rotation = Rotation()
+    found = []
     for _ in range(count):
         claimed = await env.database.write(lambda tx: claim(tx, env.context, side, 1, rotation=rotation))
         rotation.record(claimed.lane, claimed.due_lanes)
@@ -134,7 +135,8 @@ async def test_citizen_who_has_just_linked_does_not_wait_for_the_history_of_othe
     async with memory_env(
         tmp_path, clock=clock, database=url and await PostgresqlDatabase(url).open()
     ) as env:
-        clinic, pages = Clinic(env, clock), citizen_pages(env)
+        clinic = Clinic(env, clock)
+        pages = citizen_pages(env)
         await clinic.register(FIRST, people.ANNA)
         await clinic.register(SECOND, people.ZOYA)
         await clinic.link(SECOND, account="2")

@@ -14,7 +14,8 @@ from support.memory.app import MemoryEnv, memory_env
 from support.memory.visits import ANNA, register_anna, visit
 from support.stored_links import all_links
 
-SECOND, THIRD = "7752410895000045", "7756410834123459"
+SECOND = "7752410895000045"
+THIRD = "7756410834123459"
 NUMBER = {Side.GOSUSLUGI: "Номер полиса", Side.EMIAS: "policyNumber"}
 CANCELLED = {Side.GOSUSLUGI: {"Статус записи": "Отменена"}, Side.EMIAS: {"status": "CANCELLED"}}
 

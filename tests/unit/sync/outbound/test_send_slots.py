@@ -29,7 +29,8 @@ def fast_slots(number: int) -> SendSlots:
 
 
 def test_queued_request_takes_next_free_slot() -> None:
-    slots, now = fast_slots(10), 0.2
+    slots = fast_slots(10)
+    now = 0.2
     slots.enqueue(put_request(pair) for pair in range(12))
     released = list(slots.start_ready(now))
     assert [sent_request.pair for sent_request in released] == list(range(8))  # a fifth stays reserved
@@ -77,8 +78,13 @@ async def test_unsent_request_needs_no_read_back_after_restart(tmp_path: Path) -
         ]
         refs = [env.emias.put("policy", mapping.write(Side.EMIAS, fields, None)) for fields in patients]
         await env.synchronize()
-        deliverer, stop, respond = env.engine.deliverers[Side.GOSUSLUGI], asyncio.Event(), asyncio.Event()
-        original, read, calls, read_count = env.gosuslugi.write, env.gosuslugi.read, 0, 0
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
+        stop = asyncio.Event()
+        respond = asyncio.Event()
+        original = env.gosuslugi.write
+        read = env.gosuslugi.read
+        calls = 0
+        read_count = 0
 
         async def write(wanted: Any) -> Any:
             nonlocal calls
@@ -120,7 +126,9 @@ async def test_one_slow_response_leaves_its_kind_a_fifth_of_slots(tmp_path: Path
         ]
         refs = [env.emias.put("policy", mapping.write(Side.EMIAS, fields, None)) for fields in patients]
         await env.synchronize()
-        original, respond, calls = env.gosuslugi.write, asyncio.Event(), 0
+        original = env.gosuslugi.write
+        respond = asyncio.Event()
+        calls = 0
 
         async def write(wanted: Any) -> Any:
             nonlocal calls

@@ -65,7 +65,8 @@ async def test_read_that_outlasts_lease_is_not_followed_by_write() -> None:
         SendResult.LATE,
         ["find by key"],
     )
-    system.now, system.calls = STARTED, []
+    system.now = STARTED
+    system.calls = []
     schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
     outcome = await send_request(system, request("put", base={"a": 1}), schema_check=schema)
     assert (outcome.result, system.calls) == (SendResult.LATE, ["read"])
@@ -314,7 +315,8 @@ async def test_record_that_reuses_the_expected_version_is_not_overwritten(
 
 # ---------------------------------------------------------------- deferred results and errors
 async def test_deferred_response_is_reported() -> None:
-    accepted, unready = Accepted(patience=5.0), Unready(WaitReason.SIGNATURE)
+    accepted = Accepted(patience=5.0)
+    unready = Unready(WaitReason.SIGNATURE)
     outcome = await send_request(ScriptedSystem(write=accepted), request("put"))
     assert (outcome.result, outcome.accepted) == (SendResult.ACCEPTED, accepted)
     outcome = await send_request(ScriptedSystem(write=unready), request("put"))

@@ -24,10 +24,8 @@ from support.memory.patients import document, records, result, visit, visits
 @pytest.fixture
 async def unlinked(request, tmp_path):
     """A clinic with the given value of `legal.unlinked_bookings`, and Zoya, who has no link."""
-    clock, options = (
-        ManualClock(),
-        {"unlinked_bookings": UnlinkedBookings(request.param), "booking_basis": "art. 6"},
-    )
+    clock = ManualClock()
+    options = {"unlinked_bookings": UnlinkedBookings(request.param), "booking_basis": "art. 6"}
     async with memory_env(tmp_path, clock=clock, **options) as env:
         clinic = Clinic(env, clock)
         await clinic.register(SECOND, ZOYA)

@@ -149,7 +149,8 @@ async def test_misfiled_record_is_still_held_after_an_erasure_and_a_new_link(cli
 
 
 async def test_new_holder_without_a_snils_does_not_inherit_an_erased_patients_records(clinic):
-    card, zoya = await clinic.register(FIRST, ANNA), ZOYA | {"snils": None}
+    card = await clinic.register(FIRST, ANNA)
+    zoya = ZOYA | {"snils": None}
     await clinic.sends(FIRST, "Anna's")
     await clinic.erase(FIRST)
     clinic.env.gosuslugi.remove("policy", *clinic.env.gosuslugi.refs("policy"))
@@ -174,7 +175,8 @@ async def test_erased_person_leaves_only_a_period_on_another_patients_card(clini
 
 # ---------------------------------------------------------------- data of earlier releases
 async def test_history_of_an_earlier_release_holds_late_records_and_leaves_the_others(clinic):
-    env, anna = clinic.env, await clinic.register(FIRST, ANNA)
+    env = clinic.env
+    anna = await clinic.register(FIRST, ANNA)
     entered = datetime.now(UTC)
     await clinic.edit(anna, policy_number=SECOND)
     await clinic.register(FIRST, ZOYA)

@@ -60,7 +60,8 @@ async def test_move_that_is_undelivered_when_the_block_begins_is_undone(clinic, 
 async def test_removing_a_booking_frees_its_slot_but_spares_the_history(
     clinic, card, cause, status, expected
 ):
-    env, ref = clinic.env, await book(clinic, Side.GOSUSLUGI, 9)
+    env = clinic.env
+    ref = await book(clinic, Side.GOSUSLUGI, 9)
     env.emias.edit("visit", *env.emias.refs("visit"), status=status.upper())
     await clinic.sync()
     await block(env, cause)
@@ -70,7 +71,8 @@ async def test_removing_a_booking_frees_its_slot_but_spares_the_history(
 
 
 async def test_visit_that_is_moved_onto_a_duplicate_leaves_its_old_time(clinic, card):
-    env, ref = clinic.env, await book(clinic, Side.EMIAS, 9)
+    env = clinic.env
+    ref = await book(clinic, Side.EMIAS, 9)
     await book(clinic, Side.EMIAS, 10)
     env.emias.put("visit", visit(Side.EMIAS, FIRST, 10), ref)
     await clinic.wait_minutes(2)
@@ -105,9 +107,11 @@ async def test_booking_from_before_a_suspended_link_is_rejected(clinic, card):
 
 
 async def test_retraction_never_writes_back_another_patients_record(clinic, card, monkeypatch):
-    env, ref = clinic.env, await book(clinic, Side.EMIAS, 9)
+    env = clinic.env
+    ref = await book(clinic, Side.EMIAS, 9)
     await block(env, "revoked")
-    read, bodies = env.gosuslugi.read, [visit(Side.GOSUSLUGI, SECOND, 9)]
+    read = env.gosuslugi.read
+    bodies = [visit(Side.GOSUSLUGI, SECOND, 9)]
 
     async def read_from_faulty_cache(*arguments):
         record = await read(*arguments)
@@ -121,7 +125,8 @@ async def test_retraction_never_writes_back_another_patients_record(clinic, card
 
 
 async def test_move_without_a_link_is_undone_until_the_agreed_slot_has_passed(clinic, card):
-    env, ref = clinic.env, await book(clinic, Side.GOSUSLUGI, 9)
+    env = clinic.env
+    ref = await book(clinic, Side.GOSUSLUGI, 9)
 
     async def baselines():
         rows = await env.database.read(
@@ -151,7 +156,8 @@ async def test_completed_visit_that_the_clinic_cancels_is_removed(clinic, card, 
 
 
 async def test_copy_is_removed_if_the_portal_rejects_its_previous_time(clinic, card):
-    env, ref = clinic.env, await book(clinic, Side.GOSUSLUGI, 9)
+    env = clinic.env
+    ref = await book(clinic, Side.GOSUSLUGI, 9)
     await block(env, "suspended")
     env.gosuslugi.reject_writes("visit", "slot_taken", times=1)
     env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 10), ref)

@@ -17,7 +17,8 @@ from medmost.sync.remapping.end_dates import apply_end_dates
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.patients import ANNA, document, records, register_patients, result
 
-BRANCH, UNUSED = "1.2.643.5.1.13.13.12.2.77.1", "1.2.643.5.1.13.13.12.2.77.2"
+BRANCH = "1.2.643.5.1.13.13.12.2.77.1"
+UNUSED = "1.2.643.5.1.13.13.12.2.77.2"
 UNLINKED = "7799000000000017"
 
 

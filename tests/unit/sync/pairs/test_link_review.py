@@ -100,8 +100,10 @@ async def test_nothing_leaves_under_a_quarantined_policy(clinic: Clinic, card: s
 async def test_quarantine_continues_when_the_policy_is_deleted_in_the_other_system(
     clinic: Clinic, card: str, overwritten: Side
 ) -> None:
-    system, other = clinic.env.systems[overwritten], clinic.env.systems[overwritten.other]
-    (ref,), (other_ref,) = system.refs("policy"), other.refs("policy")
+    system = clinic.env.systems[overwritten]
+    other = clinic.env.systems[overwritten.other]
+    (ref,) = system.refs("policy")
+    (other_ref,) = other.refs("policy")
     system.put("policy", document("policy", overwritten, policy_number=FIRST, **ZOYA), ref)
     await clinic.sync()
     other.remove("policy", other_ref)

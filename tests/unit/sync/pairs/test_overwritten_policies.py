@@ -30,7 +30,8 @@ async def test_result_from_an_overwritten_card_is_not_sent_to_the_original_patie
         "result", result(FIRST, "before", title="before"), at=datetime.now(MOSCOW) - timedelta(seconds=1)
     )
     env.emias.put("policy", document("policy", Side.EMIAS, policy_number=FIRST, **ZOYA), card)
-    entered, misfiled = datetime.now(MOSCOW), result(FIRST, "Zoya's", title="Zoya's")
+    entered = datetime.now(MOSCOW)
+    misfiled = result(FIRST, "Zoya's", title="Zoya's")
     if read != "after the release":
         env.emias.put("result", misfiled)
     if read == "before the policy":
@@ -52,7 +53,8 @@ async def test_edited_result_is_held_unless_polling_shows_that_it_is_newer_than_
     await clinic.edit(card, **ZOYA)
     await clinic.edit(card, **ANNA)
     await clinic.release("policy", "quarantined")
-    doc, edited = result(FIRST, "new"), datetime.now(MOSCOW) + timedelta(minutes=edited_after_minutes)
+    doc = result(FIRST, "new")
+    edited = datetime.now(MOSCOW) + timedelta(minutes=edited_after_minutes)
     clinic.clock.at = edited.timestamp()
     await clinic.sync()
     clinic.env.emias.put("result", doc, clinic.env.emias.put("result", doc), at=edited)
@@ -77,7 +79,8 @@ async def test_invalid_version_does_not_end_the_doubtful_period(clinic: Clinic, 
 async def test_booking_from_an_overwritten_portal_policy_is_held_but_results_resume(
     clinic: Clinic, card: str, end: str
 ) -> None:
-    env, ref = clinic.env, overwrite_at_gosuslugi(clinic, ZOYA)
+    env = clinic.env
+    ref = overwrite_at_gosuslugi(clinic, ZOYA)
     env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
     assert not await clinic.sends(FIRST, "Anna's")
     if end == "restored":

@@ -113,6 +113,7 @@ def test_mapping_check_warns_only_about_the_mapping_without_review(tmp_path: Pat
 @pytest.mark.parametrize("kind", ["policy", "visit", "request"])
 def test_only_removing_the_review_needs_approval(kind: str) -> None:
     rule = mappings()[kind].rule
-    reviewed, unreviewed = meaning(rule), meaning(msgspec.structs.replace(rule, review={}))
+    reviewed = meaning(rule)
+    unreviewed = meaning(msgspec.structs.replace(rule, review={}))
     assert widens(unreviewed, reviewed)
     assert not widens(reviewed, unreviewed)

@@ -55,7 +55,8 @@ def test_request_in_flight_retains_its_delivery(work: UnitOfWork) -> None:
     assert behind(work, row) == [Side.GOSUSLUGI]
     delivery = work.delivery(row.pair.id, Side.GOSUSLUGI)
     assert delivery is not None
-    delivery.state, row.pair.gosuslugi.sent = DeliveryState.IN_FLIGHT, None
+    delivery.state = DeliveryState.IN_FLIGHT
+    row.pair.gosuslugi.sent = None
     replan(work, row)
     assert behind(work, row) == [Side.GOSUSLUGI]
 
@@ -76,7 +77,8 @@ def test_change_ends_wait_for_signature(
     replan(work, row)
     delivery = work.delivery(row.pair.id, Side.GOSUSLUGI)
     assert delivery is not None
-    delivery.state, delivery.reason = before, reason
+    delivery.state = before
+    delivery.reason = reason
     replan(work, row)
     assert delivery.state == after
 
@@ -87,7 +89,8 @@ def test_obsolete_document_stops_waiting_for_signature(work: UnitOfWork) -> None
     replan(work, row)
     delivery = work.delivery(row.pair.id, Side.GOSUSLUGI)
     assert delivery is not None
-    delivery.state, delivery.reason = DeliveryState.WAITING, WaitReason.SIGNATURE
+    delivery.state = DeliveryState.WAITING
+    delivery.reason = WaitReason.SIGNATURE
     row.pair.emias.current = row.pair.gosuslugi.current
     replan(work, row)
     assert behind(work, row) == []
@@ -219,7 +222,8 @@ def test_record_with_other_patient_is_quarantined(work: UnitOfWork) -> None:
 def test_policy_is_also_known_by_previous_number(work: UnitOfWork, hold: Hold | None, follows: bool) -> None:
     """A held policy is excluded because it may belong to another person."""
     row = synced_pair(work)
-    previous, row.pair.holds = row.patient_index, {hold} - {None}
+    previous = row.patient_index
+    row.pair.holds = {hold} - {None}
     replan(work, row)
     assert work._previous_policy_numbers == []
     row.pair.emias.current = row.pair.gosuslugi.current = example("policy", policy_number=BORIS)
@@ -249,7 +253,8 @@ def test_identifying_fields_prefer_emias(work: UnitOfWork) -> None:
     assert identifying_fields(first) == {"a": 2}
     first.emias.current = None
     assert identifying_fields(first) == {"a": 1}
-    first.gosuslugi.current, first.gosuslugi.sent = None, sent("put", a=3)
+    first.gosuslugi.current = None
+    first.gosuslugi.sent = sent("put", a=3)
     assert identifying_fields(first) is None
     first.gosuslugi.sent = sent("create", a=4)
     assert identifying_fields(first) == {"a": 4}
@@ -267,7 +272,8 @@ def test_slot_expires_at_its_end_time(work: UnitOfWork) -> None:
 
 
 def test_two_halves_become_one_pair(work: UnitOfWork) -> None:
-    first, other = half(work, Side.GOSUSLUGI), half(work, Side.EMIAS)
+    first = half(work, Side.GOSUSLUGI)
+    other = half(work, Side.EMIAS)
     assert [row.pair.closed for row in (first, other)] == [False, True]
     assert (first.pair.gosuslugi.ref, first.pair.emias.ref, first.state) == (
         "gosuslugi-half",
@@ -279,7 +285,8 @@ def test_two_halves_become_one_pair(work: UnitOfWork) -> None:
 
 def test_two_complete_pairs_require_review(work: UnitOfWork) -> None:
     """Unsent deliveries are canceled, and those with an unconfirmed write remain."""
-    first, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
+    first = synced_pair(work)
+    other = synced_pair(work, policy_number=BORIS)
     first.pair.emias.current = example("policy", phone="+79990000001")
     replan(work, first)
     other.pair.emias.sent = sent("put", phone="1")
@@ -295,7 +302,8 @@ def test_two_complete_pairs_require_review(work: UnitOfWork) -> None:
 
 def test_half_with_pending_request_takes_over_the_other(work: UnitOfWork) -> None:
     """A half cannot move to another pair before its response arrives."""
-    first, other = half(work, Side.EMIAS), half(work, Side.GOSUSLUGI, plan=False)
+    first = half(work, Side.EMIAS)
+    other = half(work, Side.GOSUSLUGI, plan=False)
     other.pair.gosuslugi.sent = sent("put")
     replan(work, other)
     assert (first.pair.closed, other.pair.closed, other.pair.emias.ref) == (True, False, "emias-half")
@@ -310,7 +318,8 @@ def test_held_half_is_not_merged(work: UnitOfWork) -> None:
 
 def test_released_key_can_be_reused(work: UnitOfWork) -> None:
     """A held pair claims no key, and a canceled visit has released its slot."""
-    held, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
+    held = synced_pair(work)
+    other = synced_pair(work, policy_number=BORIS)
     held.pair.holds = {Hold.SURPLUS}
     other.pair.emias.current = other.pair.gosuslugi.current = example("policy")
     replan(work, other)
@@ -361,13 +370,12 @@ def test_record_created_twice_is_counted_as_never_event(work: UnitOfWork, marks:
     ],
 )
 def test_only_lone_record_moves_to_pair_that_is_missing_it(work: UnitOfWork, case: str, joins: bool) -> None:
-    first, other = half(work, Side.EMIAS, plan=False), half(work, Side.GOSUSLUGI, plan=False)
-    mine, across, free, target_state = (
-        first.pair.emias,
-        first.pair.gosuslugi,
-        other.pair.emias,
-        other.pair.gosuslugi,
-    )
+    first = half(work, Side.EMIAS, plan=False)
+    other = half(work, Side.GOSUSLUGI, plan=False)
+    mine = first.pair.emias
+    across = first.pair.gosuslugi
+    free = other.pair.emias
+    target_state = other.pair.gosuslugi
     but = None
     if case == "known there":
         free.ref = "x"
@@ -384,7 +392,8 @@ def test_only_lone_record_moves_to_pair_that_is_missing_it(work: UnitOfWork, cas
     elif case == "other side was there":
         across.presence = Presence.GONE
     elif case == "other side does not count":
-        across.presence, but = Presence.GONE, Side.GOSUSLUGI
+        across.presence = Presence.GONE
+        but = Side.GOSUSLUGI
     elif case == "gone":
         mine.presence = Presence.GONE
     elif case == "no id":
@@ -408,12 +417,14 @@ def test_only_policy_holders_are_compared(work: UnitOfWork) -> None:
 # ---------------------------------------------------------------- duplicate key holds
 def held_for_key(work: UnitOfWork, *rows: PairRow) -> None:
     for row in rows:
-        row.pair.holds, row.key_live = {Hold.DUPLICATE}, False
+        row.pair.holds = {Hold.DUPLICATE}
+        row.key_live = False
 
 
 def test_held_halves_are_merged_after_unapplied_create(work: UnitOfWork) -> None:
     """If a third record also claims the key, review is required."""
-    first, other = half(work, Side.GOSUSLUGI, plan=False), half(work, Side.EMIAS, plan=False)
+    first = half(work, Side.GOSUSLUGI, plan=False)
+    other = half(work, Side.EMIAS, plan=False)
     for row in (first, other):
         work.index_key(
             row, work.context.key_index(work.context.kind("policy"), example("policy")), live=False
@@ -434,7 +445,8 @@ def test_held_halves_are_merged_after_unapplied_create(work: UnitOfWork) -> None
 
 
 def test_complete_pairs_with_same_key_stay_held(work: UnitOfWork) -> None:
-    first, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
+    first = synced_pair(work)
+    other = synced_pair(work, policy_number=BORIS)
     other.pair.emias.current = other.pair.gosuslugi.current = example("policy")
     replan(work, other)
     for row in (first, other):
@@ -459,7 +471,8 @@ def test_pair_resumes_once_competitor_releases_key(work: UnitOfWork) -> None:
 
 
 def test_pair_waits_while_held_competitor_has_key(work: UnitOfWork) -> None:
-    first, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
+    first = synced_pair(work)
+    other = synced_pair(work, policy_number=BORIS)
     held_for_key(work, first)
     other.pair.holds = {Hold.SURPLUS}
     other.pair.emias.current = other.pair.gosuslugi.current = example("policy")

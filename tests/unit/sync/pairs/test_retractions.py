@@ -124,7 +124,8 @@ async def test_copy_that_could_not_be_withdrawn_receives_the_next_correction(cli
 
 
 async def test_confirmed_strangers_record_is_removed_and_returns_if_that_was_a_mistake(clinic, card):
-    env, choice = clinic.env, await clinic.choice(ANNA, FIRST)
+    env = clinic.env
+    choice = await clinic.choice(ANNA, FIRST)
     (line,) = await list_pairs(clinic.app, ListPairs(kind="result", state="level"))
     id_ = await env.database.write(
         lambda tx: reports_service.submit(

@@ -43,7 +43,8 @@ async def test_a_link_follows_its_corrected_number_and_leaves_the_old_one(
 
 
 async def test_late_result_is_held_although_the_estimated_clock_skew_has_changed(clinic: Clinic) -> None:
-    env, ref = clinic.env, await clinic.register(FIRST, ANNA)
+    env = clinic.env
+    ref = await clinic.register(FIRST, ANNA)
     entered = datetime.now(MOSCOW)
     env.emias.put("policy", document("policy", Side.EMIAS, policy_number=SECOND, **ANNA), ref)
     new_ref = env.emias.put("policy", document("policy", Side.EMIAS, policy_number=FIRST, **ZOYA))
@@ -76,7 +77,8 @@ async def test_the_previous_holders_result_is_held_even_if_it_is_read_late(
 async def test_unread_record_of_unknown_age_is_held_until_polling_has_caught_up(
     clinic: Clinic, unknown_age: str
 ) -> None:
-    env, ref = clinic.env, await clinic.register(FIRST, ANNA)
+    env = clinic.env
+    ref = await clinic.register(FIRST, ANNA)
     await clinic.edit(ref, policy_number=SECOND)
     await clinic.register(FIRST, ZOYA)
     await clinic.link(FIRST, "2")
@@ -106,7 +108,8 @@ async def ingest_without_time(clinic: Clinic, kind: str, ref: str) -> None:
 
 
 async def test_unsent_result_is_held_if_the_time_of_a_typo_is_unknown(clinic: Clinic, card: str) -> None:
-    env, zoya = clinic.env, await clinic.register(SECOND, ZOYA)
+    env = clinic.env
+    zoya = await clinic.register(SECOND, ZOYA)
     clinic.renumber(Side.EMIAS, ZOYA, FIRST)
     env.emias.put("result", result(FIRST, "Zoya's", title="Zoya's"))
     await env.engine.poll_once(["result"])
@@ -131,7 +134,8 @@ async def test_link_without_a_policy_does_not_receive_the_records_of_a_held_poli
 async def test_number_of_a_policy_that_was_deleted_while_held_is_treated_as_reused(
     clinic: Clinic, card: str
 ) -> None:
-    env, zoya = clinic.env, await clinic.register(SECOND, ZOYA)
+    env = clinic.env
+    zoya = await clinic.register(SECOND, ZOYA)
     clinic.renumber(Side.GOSUSLUGI, ZOYA, FIRST)
     assert not await clinic.sends(SECOND, "Zoya's")
     env.gosuslugi.remove("policy", max(env.gosuslugi.refs("policy")))
@@ -182,7 +186,8 @@ async def test_new_holders_records_wait_while_gosuslugi_has_the_previous_holders
 async def test_booking_under_the_previous_holders_outdated_policy_is_held(
     clinic: Clinic, read_late: bool
 ) -> None:
-    env, ref = clinic.env, await clinic.register(FIRST, ANNA)
+    env = clinic.env
+    ref = await clinic.register(FIRST, ANNA)
     await clinic.set_policy_stage("observe")
     await clinic.edit(ref, policy_number=SECOND)
     await clinic.register(FIRST, ZOYA)
@@ -346,7 +351,8 @@ async def test_result_entered_under_a_mistyped_number_stays_held_after_the_corre
     env = clinic.env
     await clinic.register(SECOND, ZOYA)
     clinic.renumber(Side.EMIAS, ZOYA, FIRST)
-    entered, misfiled = datetime.now(MOSCOW), result(FIRST, "Zoya's", title="Zoya's")
+    entered = datetime.now(MOSCOW)
+    misfiled = result(FIRST, "Zoya's", title="Zoya's")
     if read != "after the correction":
         env.emias.put("result", misfiled)
     if read == "before the typo":
@@ -479,7 +485,8 @@ async def test_erased_patient_who_links_again_receives_the_records(clinic: Clini
 async def test_linked_patients_booking_under_a_reassigned_number_is_rejected(
     clinic, is_linked, status, read_late
 ):
-    env, ref = clinic.env, await clinic.register(FIRST, ANNA)
+    env = clinic.env
+    ref = await clinic.register(FIRST, ANNA)
     if is_linked:
         await clinic.link(FIRST, "1")
     await clinic.set_policy_stage("observe")

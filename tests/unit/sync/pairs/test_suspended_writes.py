@@ -48,7 +48,8 @@ async def test_unconfirmed_writes_leave_the_outbox_until_the_link_resumes(clinic
 
 @pytest.mark.parametrize("unconfirmed", [False, True])
 async def test_booking_without_a_link_is_sent_after_a_quarantine(clinic, unconfirmed):
-    env, card = clinic.env, await clinic.register(FIRST, ANNA)
+    env = clinic.env
+    card = await clinic.register(FIRST, ANNA)
     doc = visit(Side.GOSUSLUGI, FIRST, 9)
     observation = await env.gosuslugi.read("visit", env.gosuslugi.put("visit", doc))
     booking = env.context.map_observation(observation)

@@ -24,7 +24,9 @@ from support.memory.visits import visit
 from support.stored_links import all_links
 
 MAPPINGS = load_mappings()
-ANNA, BORIS, CLARA = "7756410834123459", "7752410895000045", "7748410896000058"
+ANNA = "7756410834123459"
+BORIS = "7752410895000045"
+CLARA = "7748410896000058"
 PATIENT_FIELDS: dict[str, Fields] = {
     ANNA: {
         "last_name": "Воробьёва",
@@ -97,10 +99,8 @@ def bodies(env: MemoryEnv, side: Side, kind: str) -> str:
 async def test_other_patient_in_page_is_quarantined(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await create_patients(env, ANNA, BORIS)
-        annas, boriss = (
-            env.emias.put("result", result(ANNA, "d-1")),
-            env.emias.put("result", result(BORIS, "d-2")),
-        )
+        annas = env.emias.put("result", result(ANNA, "d-1"))
+        boriss = env.emias.put("result", result(BORIS, "d-2"))
         await env.synchronize()
         before = len(env.gosuslugi.written())
         env.emias.edit("result", annas, conclusion="новое")
@@ -121,10 +121,8 @@ async def test_other_patient_in_page_is_quarantined(tmp_path: Path) -> None:
 async def test_persistent_mix_up_is_quarantined_again(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
         await create_patients(env, ANNA, BORIS)
-        annas, boriss = (
-            env.emias.put("result", result(ANNA, "d-1")),
-            env.emias.put("result", result(BORIS, "d-2")),
-        )
+        annas = env.emias.put("result", result(ANNA, "d-1"))
+        boriss = env.emias.put("result", result(BORIS, "d-2"))
         await env.synchronize()
         env.emias.edit("result", annas, conclusion="новое")
         env.emias.return_wrong_record("result", annas, boriss)
@@ -183,7 +181,8 @@ async def test_new_policy_is_not_confused_with_similar_person(tmp_path: Path) ->
             ),
         )
         await env.synchronize()
-        before, send = env.emias.doc("policy", hers), env.emias.write
+        before = env.emias.doc("policy", hers)
+        send = env.emias.write
 
         async def write(request: Write) -> Any:
             await send(request)
@@ -246,10 +245,8 @@ async def test_pair_never_sends_data_of_other_patient(tmp_path: Path) -> None:
 )
 async def test_two_patients_with_same_number_are_held(tmp_path: Path, other: Fields) -> None:
     async with memory_env(tmp_path) as env:
-        fields, overrides = (
-            example("policy", policy_number=ANNA, **PATIENT_FIELDS[ANNA]),
-            PATIENT_FIELDS[ANNA] | other,
-        )
+        fields = example("policy", policy_number=ANNA, **PATIENT_FIELDS[ANNA])
+        overrides = PATIENT_FIELDS[ANNA] | other
         env.emias.put("policy", MAPPINGS["policy"].write(Side.EMIAS, fields, None))
         ref = env.gosuslugi.put(
             "policy",
@@ -414,10 +411,8 @@ async def test_unlinked_records_are_also_quarantined(tmp_path: Path) -> None:
 async def test_other_patient_data_is_not_stored_after_linking(tmp_path: Path) -> None:
     """The body of a known version is read after linking, and may then belong to another patient."""
     async with memory_env(tmp_path) as env:
-        annas, boriss = (
-            env.emias.put("result", result(ANNA, "d-1")),
-            env.emias.put("result", result(BORIS, "d-2")),
-        )
+        annas = env.emias.put("result", result(ANNA, "d-1"))
+        boriss = env.emias.put("result", result(BORIS, "d-2"))
         await env.synchronize()
         env.emias.return_wrong_record("result", annas, boriss)
         await create_patients(env, ANNA, BORIS)

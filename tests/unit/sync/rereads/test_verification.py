@@ -42,7 +42,8 @@ read: {gone: [404]}
 read_only: true
 """
 KINDS = {"organization": "clinics", "policy": "patients", "result": "results"}
-HOUR, DAY = 3600, 86400
+HOUR = 3600
+DAY = 86400
 
 
 def sample(kind):
@@ -61,7 +62,8 @@ class Clinic:
         self.add("patients", "1", sample("policy"))
         for n in range(results):
             self.add("results", str(n), sample("result") | {"documentId": f"doc-{n}"}, days=2 + 40 * (n % 2))
-        self.calls, self.reads_work = [], True
+        self.calls = []
+        self.reads_work = True
 
     def add(self, table, id_, row, days=2.0):
         saved = datetime.now(UTC) - timedelta(days=days)
@@ -74,7 +76,8 @@ class Clinic:
     async def close(self): ...
 
     async def __call__(self, request):
-        url, headers = urlsplit(request.url), {"Date": format_datetime(datetime.now(UTC), usegmt=True)}
+        url = urlsplit(request.url)
+        headers = {"Date": format_datetime(datetime.now(UTC), usegmt=True)}
         self.calls.append(url.path)
         table, _, id_ = url.path.strip("/").partition("/")
         rows = self.tables[table]
@@ -88,7 +91,8 @@ class Clinic:
 
 @asynccontextmanager
 async def synchronized(folder, results=2, file=FILE):
-    clinic, portal = Clinic(results), MemorySystem(Side.GOSUSLUGI)
+    clinic = Clinic(results)
+    portal = MemorySystem(Side.GOSUSLUGI)
     system = connected(folder, file, clinic, per_minute=6_000_000)
     systems = {Side.GOSUSLUGI: portal, Side.EMIAS: system}
     definition = load_system(folder / "system.yaml")
@@ -226,7 +230,8 @@ async def test_an_alert_starts_after_the_stated_time_and_ends_with_a_pass(tmp_pa
 
 def test_only_a_file_that_announces_everything_itself_is_left_to_the_nightly_audit(tmp_path):
     (tmp_path / "real.yaml").write_text("extends: emias\nlist: {pages: {by: link, at: next}}")
-    adapted, kind = load_system(tmp_path / "real.yaml"), mappings()["visit"].kind
+    adapted = load_system(tmp_path / "real.yaml")
+    kind = mappings()["visit"].kind
 
     def limits(system):
         return [promise[1:] for promise in promises_for(kind, system, AuditSettings())]

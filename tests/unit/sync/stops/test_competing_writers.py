@@ -16,7 +16,10 @@ class Field:
     """One field of a pair that is propagated in either direction."""
 
     def __init__(self, kind: Kind, name: str) -> None:
-        self.kind, self.name, self.pair, self.now = kind, name, Pair(id=1, kind=kind.name), 0.0
+        self.kind = kind
+        self.name = name
+        self.pair = Pair(id=1, kind=kind.name)
+        self.now = 0.0
 
     def set_value(self, side: Side, value: str) -> None:
         self.pair.side(side).current = {self.name: value}
@@ -51,7 +54,8 @@ def test_unapplied_write_is_not_a_flip() -> None:
 
 def test_unapplied_first_writes_in_alternating_directions_are_not_flips() -> None:
     """Edits of other fields change which record is the latest, so the winner of a new pair can alternate."""
-    policy, values = Field(POLICY, "email"), {Side.GOSUSLUGI: "g@example.ru", Side.EMIAS: "e@example.ru"}
+    policy = Field(POLICY, "email")
+    values = {Side.GOSUSLUGI: "g@example.ru", Side.EMIAS: "e@example.ru"}
     for side, value in values.items():
         policy.set_value(side, value)
     assert not any(policy.tried(side, values[side.other]) for side in list(Side) * 3)

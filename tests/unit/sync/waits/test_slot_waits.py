@@ -83,7 +83,8 @@ async def test_slot_freed_during_last_attempt_is_acquired(tmp_path: Path) -> Non
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
         boris_ref = await contested(env, ANNA)
-        deliverer, send = env.engine.deliverers[Side.GOSUSLUGI], env.gosuslugi.write
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
+        send = env.gosuslugi.write
         while await deliverer._run_once():
             pass
         await env.database.write(

@@ -42,10 +42,8 @@ def test_organization_does_not_wait_for_itself(work: UnitOfWork) -> None:
 
 
 def test_unsynchronized_kind_is_not_waited_for(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
-    visit, policy = (
-        half(work, Side.EMIAS, "visit", organization_oid=None, schedule_id=None),
-        half(work, Side.EMIAS),
-    )
+    visit = half(work, Side.EMIAS, "visit", organization_oid=None, schedule_id=None)
+    policy = half(work, Side.EMIAS)
     assert pending_parent(work, visit, Side.GOSUSLUGI) == policy.pair.id
     monkeypatch.delitem(work.context.mappings, "policy")  # type: ignore[attr-defined]  # a dict here
     assert pending_parent(work, visit, Side.GOSUSLUGI) is None
@@ -61,10 +59,8 @@ def waiting_for(work: UnitOfWork, parent: PairRow) -> Delivery:
     child = half(work, Side.EMIAS, "result")
     delivery = work.delivery(child.pair.id, Side.GOSUSLUGI)
     assert delivery is not None
-    delivery.state, delivery.reason = (
-        DeliveryState.WAITING,
-        f"{postpone.PARENT_REASON_PREFIX}{parent.pair.id}",
-    )
+    delivery.state = DeliveryState.WAITING
+    delivery.reason = f"{postpone.PARENT_REASON_PREFIX}{parent.pair.id}"
     deliveries.save(work.tx, [delivery])
     return delivery
 
@@ -98,7 +94,8 @@ def test_children_resume_once_parent_exists(
     monkeypatch.setattr(postpone, "PRECHECK_THRESHOLD", 0 if many else 50)
     parent = pair(work, kind, plan=False)
     waiting_for(work, parent)
-    parent.pair.gosuslugi.presence, parent.pair.holds = presence, {hold} - {None}
+    parent.pair.gosuslugi.presence = presence
+    parent.pair.holds = {hold} - {None}
     work.due_sides.clear()
     work.dirty = {parent.pair.id}
     release_children(work)

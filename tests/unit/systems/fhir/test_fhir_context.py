@@ -11,7 +11,8 @@ from support.memory.fhir_clinic import Clinic, coded, observation, patient, ref,
 FLAGS = "http://terminology.hl7.org/CodeSystem/v3-ObservationInterpretation"
 ABSENT = "http://terminology.hl7.org/CodeSystem/data-absent-reason"
 RESISTANT = {"interpretation": [coded("R", FLAGS)]}
-MONDAY, TUESDAY = "2026-11-02T08:00:00+03:00", "2026-11-03T09:30:00+03:00"
+MONDAY = "2026-11-02T08:00:00+03:00"
+TUESDAY = "2026-11-03T09:30:00+03:00"
 
 
 def row(id_: str, name: str, *members: str, **more) -> Resource:

@@ -94,11 +94,14 @@ async def test_report_that_was_held_after_a_denied_read_is_read_again(tmp_path: 
 
 async def test_history_resumes_after_each_failure() -> None:
     clinic = Clinic(patient())
-    cursor, ids = clinic.system.position_at(clinic.server.now), {f"i{number}" for number in range(170)}
+    cursor = clinic.system.position_at(clinic.server.now)
+    ids = {f"i{number}" for number in range(170)}
     for id_ in ids:
         clinic.put(immunization(id=id_))
         clinic.server.remove("Immunization", id_)
-    urls, deleted, failures = clinic.server.requested_urls, set(), 0
+    urls = clinic.server.requested_urls
+    deleted = set()
+    failures = 0
     fail(clinic, lambda _: sum("Immunization/_history" in url for url in urls) > 1)
     for __ in range(4):  # each cycle gets one of the four pages
         urls.clear()
@@ -196,7 +199,8 @@ async def test_cancellation_is_one_write_with_transactions() -> None:
 @pytest.mark.parametrize("is_atomic", [True, False])
 async def test_slot_that_was_just_taken_gets_no_second_appointment(is_atomic: bool) -> None:
     clinic = Clinic(*directory(), patient(), slot())
-    clinic.server.transactions, clinic.server.atomic = True, is_atomic
+    clinic.server.transactions = True
+    clinic.server.atomic = is_atomic
     race(clinic, slot(status="busy"))
     with pytest.raises(Refused) as caught:
         await clinic.create("visit", BOOKING)
@@ -206,7 +210,8 @@ async def test_slot_that_was_just_taken_gets_no_second_appointment(is_atomic: bo
 
 async def test_partial_transaction_is_undone_and_is_the_last_one() -> None:
     clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment())
-    clinic.server.transactions, clinic.server.atomic = True, False
+    clinic.server.transactions = True
+    clinic.server.atomic = False
     race(clinic, appointment(comment="confirmed by phone"))
     with pytest.raises(Stale):
         await clinic.update("visit", "a", status="cancelled")
@@ -218,7 +223,8 @@ async def test_partial_transaction_is_undone_and_is_the_last_one() -> None:
 
 async def test_slot_is_freed_separately_if_only_the_appointment_was_applied() -> None:
     clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment())
-    clinic.server.transactions, clinic.server.atomic = True, False
+    clinic.server.transactions = True
+    clinic.server.atomic = False
     race(clinic, slot(status="busy", comment="another room"))
     await clinic.update("visit", "a", status="cancelled")
     assert (slot_status(clinic), clinic.server.records["Appointment"]["a"]["status"]) == ("free", "cancelled")

@@ -140,7 +140,8 @@ async def test_mutated_immunization_is_correct_withdrawn_or_held() -> None:
     ]
     for _ in range(100):
         status = rng.choice(["completed", "completed", "not-done", "entered-in-error", None])
-        date, extra = rng.choice([*dates]), rng.choice([*modifiers, *[{"isSubpotent": False}] * 4])
+        date = rng.choice([*dates])
+        extra = rng.choice([*modifiers, *[{"isSubpotent": False}] * 4])
         holder = ref(rng.choice(REFERENCE_FORMS).format("Patient/p"))
         clinic = Clinic(
             patient(), immunization(status=status, occurrenceDateTime=date, patient=holder, **extra)

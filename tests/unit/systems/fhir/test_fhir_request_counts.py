@@ -39,7 +39,9 @@ async def test_requests_per_new_and_unchanged_report(count: int, monkeypatch: py
     monkeypatch.setattr(MachineClock, "monotonic", lambda _: 0.0)
     clinic = Clinic(patient(), overlap=1800.0, page_size=200)
     server = clinic.server
-    server.tick, server.page_size, server.lists_updates = timedelta(milliseconds=10), 200, True
+    server.tick = timedelta(milliseconds=10)
+    server.page_size = 200
+    server.lists_updates = True
     cursor = None
     for __ in range(3):
         cursor, __, idle = await poll(clinic, cursor)

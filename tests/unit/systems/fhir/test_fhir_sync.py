@@ -61,7 +61,8 @@ async def test_report_follows_its_observations(tmp_path: Path, is_opaque: bool) 
 @pytest.mark.parametrize("ignores", [set(), {"type history"}])
 async def test_withdrawn_and_deleted_vaccinations_are_removed(tmp_path: Path, ignores: set[str]) -> None:
     clinic = Clinic(patient(), immunization())
-    clinic.server.opaque, clinic.server.ignores = True, ignores
+    clinic.server.opaque = True
+    clinic.server.ignores = ignores
     async with clinic.synchronized(tmp_path) as app:
         for status, count in (("completed", 1), ("entered-in-error", 0), ("completed", 1)):
             clinic.put(immunization(status=status))
@@ -87,7 +88,8 @@ async def test_merged_patient_continues_as_the_survivor(
     tmp_path: Path, number: str, is_observed_earlier: bool
 ) -> None:
     snils = {"system": SNILS, "value": "11223344595"}
-    old, new = [policy(), snils], [policy(number), snils]
+    old = [policy(), snils]
+    new = [policy(number), snils]
     clinic = Clinic(patient(identifier=old))
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(patient("new", identifier=new))
@@ -113,7 +115,8 @@ async def test_no_resource_is_skipped_if_another_changes_during_the_scan(
 ) -> None:
     clinic = Clinic(page_size=4)
     server = clinic.server
-    server.ignores, server.tick = ignores, timedelta(seconds=seconds)
+    server.ignores = ignores
+    server.tick = timedelta(seconds=seconds)
     clinic.put(*(patient(f"p{number}") for number in range(19)), patient("p3"))
     requests = 0
 

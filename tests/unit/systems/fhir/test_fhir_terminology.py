@@ -119,7 +119,8 @@ async def test_permanent_policy_is_not_read_as_temporary(system: str) -> None:
 
 @pytest.mark.parametrize("doctor", ["PractitionerRole/role", "Practitioner/doctor"])
 async def test_standard_elements_become_documents(clinic: Clinic, doctor: str) -> None:
-    actors, time = [ref(doctor), ref("Organization/clinic")], "2026-11-20T08:10:00+03:00"
+    actors = [ref(doctor), ref("Organization/clinic")]
+    time = "2026-11-20T08:10:00+03:00"
     role = {"practitioner": ref("Practitioner/doctor"), "code": [coded("35", f"urn:oid:{POSTS}")]}
     clinic.put(
         {"resourceType": "PractitionerRole", "id": "role", **role},

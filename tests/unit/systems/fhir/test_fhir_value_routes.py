@@ -26,7 +26,9 @@ from support.memory.fhir import BASE, FhirServer, Resource
 from support.memory.fhir_clinic import POLICY, Clinic, coded, observation, patient, ref, report
 from support.memory.samples import document
 
-HIV, SCREENING, SCREENING_LOINC = "A26.06.049", "1047125", "56888-1"
+HIV = "A26.06.049"
+SCREENING = "1047125"
+SCREENING_LOINC = "56888-1"
 COLUMNS = ["ID", "FULLNAME", "LOINC", "NMU"]
 DICTIONARIES = {
     TESTS: [
@@ -264,10 +266,13 @@ async def test_loading_the_dictionary_withdraws_the_tests_of_a_listed_service(tm
 class Laboratory:
     """Random changes to four values, a panel and two reports, and a model of what they restrict."""
 
-    VALUES, PANEL, REPORTS = ("a", "b", "c", "d"), "panel", ("r", "s")
+    VALUES = ("a", "b", "c", "d")
+    PANEL = "panel"
+    REPORTS = ("r", "s")
 
     def __init__(self, clinic: Clinic, seed: int) -> None:
-        self.clinic, self.random = clinic, random.Random(seed)
+        self.clinic = clinic
+        self.random = random.Random(seed)
         self.members: dict[str, list[str]] = {}  # by the ID of each existing resource
         self.restricted: set[str] = set()
         self.used: set[str] = set()

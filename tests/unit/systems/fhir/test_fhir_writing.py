@@ -120,7 +120,8 @@ async def test_update_of_an_appointment_adds_nothing_from_its_slot() -> None:
 
 
 async def test_citizen_sees_instructions_and_their_own_comment_but_no_staff_notes() -> None:
-    forms, notes = [{"text": "Терапия"}, {"coding": [{"display": "Телемедицина"}]}], "Конфликтный пациент"
+    forms = [{"text": "Терапия"}, {"coding": [{"display": "Телемедицина"}]}]
+    notes = "Конфликтный пациент"
     stored = appointment(serviceType=forms, patientInstruction="https://video.example/17", comment=notes)
     clinic = Clinic(*directory(), patient(), slot(status="busy"), stored)
     names = ("visit_form", "patient_instructions", "comment")
@@ -152,7 +153,8 @@ async def test_smart_login_is_configured_by_extending_the_shipped_file(
 ) -> None:
     text = "extends: fhir-r4\nlogin: {by: smart, key_id: k1, form: {scope: system/*.cruds}}\n"
     (tmp_path / "fhir-r4.yaml").write_text(text)
-    token_url, secret = f"{BASE}/auth/token", key.as_pem(private=True).decode()
+    token_url = f"{BASE}/auth/token"
+    secret = key.as_pem(private=True).decode()
     file = find_system("fhir-r4", tmp_path)
     clinic = Clinic(patient(), file=file, client_id="medmost", client_secret=secret, token_url=token_url)
 

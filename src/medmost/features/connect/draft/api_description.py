@@ -20,7 +20,9 @@ from medmost.files.yaml_source import SYSTEM_FILE, ForeignYaml
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
-MAX_SCHEMA_DEPTH, MAX_SCHEMA_NODES, MAX_TOTAL_NODES = 8, 3_000, 300_000
+MAX_SCHEMA_DEPTH = 8
+MAX_SCHEMA_NODES = 3_000
+MAX_TOTAL_NODES = 300_000
 """The limits on expanding references, which can be recursive or multiply each other."""
 _FORMAT_SAMPLES: Final = {"date": "2000-01-31", "date-time": "2000-01-31T10:00:00+03:00", "boolean": True}
 
@@ -114,7 +116,8 @@ def _parse(path: Path) -> Any:
 
 class _Specification:
     def __init__(self, document: dict[str, Any], api: Api) -> None:
-        self._document, self._api = document, api
+        self._document = document
+        self._api = api
         self._nodes = self._node_limit = 0
 
     def read(self) -> None:

@@ -78,7 +78,8 @@ def write_draft(inputs: Sequence[Path], folder: Path, name: str, lang: str) -> D
 def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str, Any]]:
     """Return the matches, the section of the system file and the overlay of each kind found."""
     drafted: dict[str, Drafted] = {}
-    kinds, overlays = {}, {}
+    kinds = {}
+    overlays = {}
     for kind, mapping in load_mappings().items():  # a kind follows those that it refers to
         rule = mapping.rule
         resource = find_resource(api, kind, personal=rule.personal)

@@ -118,7 +118,8 @@ def draft_depends(
         for endpoint in api.other_lists:
             collection = endpoint.path.rstrip("/").rpartition("/")[2]
             members = sampled_members(records_in(endpoint.response, collection)[1]).keys()
-            parent, changed = named(parent_patterns, members), named(names.CHANGED, members)
+            parent = named(parent_patterns, members)
+            changed = named(names.CHANGED, members)
             if parent and changed and row_members and 2 * len(row_members & members) > len(row_members):
                 entry = {"on": collection, "parent": parent}
                 depends.append(entry if changed == resource.changed else entry | {"changed": changed})

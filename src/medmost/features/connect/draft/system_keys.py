@@ -30,7 +30,8 @@ class Resource:
     """A list endpoint, its records and the other endpoints of its collection."""
 
     def __init__(self, listing: Endpoint, api: Api, *, personal: bool) -> None:
-        self.listing, self.name = listing, collection_of(listing.path) or ""
+        self.listing = listing
+        self.name = collection_of(listing.path) or ""
         self._related = [endpoint for endpoint in api.endpoints if collection_of(endpoint.path) == self.name]
         self._items, rows = records_in(listing.response, self.name)
         saved = [
@@ -163,7 +164,8 @@ class Resource:
             )
 
     def _list(self, expansion: dict[str, str]) -> Iterator[tuple[str, Any]]:
-        parameters, envelope = self._parameters, sampled_members([self.listing.response])
+        parameters = self._parameters
+        envelope = sampled_members([self.listing.response])
         since, size, page, offset, token = (
             named(pattern, [name for name in parameters if name not in self.listing.flags])
             for pattern in (names.SINCE, names.SIZE, names.PAGE, names.OFFSET, names.TOKEN)
@@ -228,15 +230,18 @@ class Resource:
 
     def search_by_patient(self, kind: str, patient_id: str) -> dict[str, Any] | None:
         """Return a `find.key` that filters the list by the patient's ID, if the list can do that."""
-        name, text = named(names.PATIENT_ID, self._parameters), f"{{{patient_id}}}"
+        name = named(names.PATIENT_ID, self._parameters)
+        text = f"{{{patient_id}}}"
         if "$filter" in self._parameters:
-            name, text = "$filter", f"{patient_id} eq {text}"
+            name = "$filter"
+            text = f"{patient_id} eq {text}"
         if name is None or self.per_patient or self.listing.method != "GET":
             return None
         return {"key": {"method": "GET", "at": self._address(self.listing), "fields": {kind: {name: text}}}}
 
     def _writes(self, change: Endpoint) -> Iterator[tuple[str, Guess]]:
-        create, delete = self._endpoint(["POST"], by_id=False), self._endpoint(["DELETE"], by_id=True)
+        create = self._endpoint(["POST"], by_id=False)
+        delete = self._endpoint(["DELETE"], by_id=True)
         for key, endpoint in (("create", create), ("change", change), ("delete", delete)):
             if endpoint is None:
                 continue
@@ -317,7 +322,8 @@ def find_resource(api: Api, kind: str, *, personal: bool) -> Resource | None:
 def _session_login(endpoint: Endpoint) -> dict[str, Any] | None:
     """Return the login for an endpoint that exchanges a name and a password for a token."""
     sent = members_of([endpoint.body])
-    user, password = named("user(name)? login email identifier identity", sent), named("password", sent)
+    user = named("user(name)? login email identifier identity", sent)
+    password = named("password", sent)
     token = named("access(token)? (auth|id)?token jwt key", members_of([endpoint.response]), nested=True)
     if not (user and password and token):
         return None

@@ -56,7 +56,9 @@ class Value:
     __slots__ = ("_report", "path", "value")
 
     def __init__(self, path: str, value: Any, report: Callable[[str, Message], None]) -> None:
-        self.path, self.value, self._report = path, value, report
+        self.path = path
+        self.value = value
+        self._report = report
 
     def __str__(self) -> str:
         if self.value is None or self.value == "":
@@ -89,7 +91,9 @@ class TemplateSection:
     """A section of the template data, such as `patient`. An unknown field is a template error."""
 
     def __init__(self, path: str, fields: Mapping[str, Any], report: Callable[[str, Message], None]) -> None:
-        self._path, self._fields, self._report = path, fields, report
+        self._path = path
+        self._fields = fields
+        self._report = report
 
     def __getattr__(self, name: str) -> Value:
         if name.startswith("_") or name not in self._fields:
@@ -196,7 +200,8 @@ class _Coder:
     def __init__(
         self, dictionaries: Mapping[str, Dictionary], report: Callable[[str, Message], None]
     ) -> None:
-        self._dictionaries, self._report = dictionaries, report
+        self._dictionaries = dictionaries
+        self._report = report
 
     def code(self, oid: str, value: Any) -> Markup:
         """Return the attributes for a code from the record or the template."""

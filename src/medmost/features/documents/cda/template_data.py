@@ -83,7 +83,8 @@ def document_data(
     """
     oid = parent_oid(record.get("organization_oid"))
     clinic = dict(organization or {})
-    address, region = str(clinic.get("address") or ""), _REGION.search(f"{oid}.")
+    address = str(clinic.get("address") or "")
+    region = _REGION.search(f"{oid}.")
     postal_code = _POSTAL_CODE.search(address)
     department = record.get("organization_oid")
     return {

@@ -53,7 +53,8 @@ def load(
     loaded: list[dict[str, Any]] = []
     for batch in _batches(dictionaries):
         exit_code, response = perform(config, LoadDictionaries(dictionaries=batch, older=older))
-        code, loaded = max(code, exit_code), loaded + response
+        code = max(code, exit_code)
+        loaded = loaded + response
     finish((code, loaded), json, typed(list[DictionaryLoad], show_loaded))
 
 
@@ -73,7 +74,8 @@ def _batches(dictionaries: list[Dictionary]) -> Iterator[list[DictionaryRows]]:
         size = len(dictionary.rows) * len(dictionary.columns)
         if batch and cells + size > MAX_BATCH_CELLS:
             yield batch
-            batch, cells = [], 0
+            batch = []
+            cells = 0
         cells += size
         batch.append(
             DictionaryRows(

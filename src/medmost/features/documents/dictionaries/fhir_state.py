@@ -17,7 +17,9 @@ class FhirState:
     """A `systems.fhir.reader.LocalState`. `samples` allows the simulator's sample dictionaries."""
 
     def __init__(self, database: Database, cache: DictionaryCache, *, samples: bool) -> None:
-        self._database, self._cache, self._samples = database, cache, samples
+        self._database = database
+        self._cache = cache
+        self._samples = samples
         self.memberships = StoredMemberships(database)
 
     async def dictionaries(self, oids: Collection[str]) -> dict[str, Dictionary]:

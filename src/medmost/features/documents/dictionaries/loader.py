@@ -82,7 +82,8 @@ class DictionaryCache:
 
     def get_many(self, tx: Transaction, oids: Iterable[str]) -> dict[str, Dictionary]:
         """Return the requested dictionaries by OID, omitting those that are not loaded."""
-        stored, requested = dictionaries.loaded(tx), set(oids)
+        stored = dictionaries.loaded(tx)
+        requested = set(oids)
         for oid, metadata in stored.items():
             if oid in requested and (oid not in self._cache or self._cache[oid][0] != metadata):
                 columns, rows = dictionaries.rows_of(tx, oid)
@@ -95,7 +96,8 @@ class InPersonCodes:
     """The codes in `legal.in_person_services`, and those that the loaded dictionaries assign to them."""
 
     def __init__(self, services: Sequence[str], cache: DictionaryCache) -> None:
-        self._services, self._cache = tuple(services), cache
+        self._services = tuple(services)
+        self._cache = cache
         self._computed: tuple[list[LoadedDictionary], tuple[str, ...]] = ([], self._services)
 
     def __call__(self, tx: Transaction) -> tuple[str, ...]:

@@ -109,7 +109,8 @@ class Dictionary(msgspec.Struct, frozen=True, dict=True):
 
     def value(self, code: str, column: str) -> str:
         """Return the value of a column for a code, or an empty string if either is unknown."""
-        index, row = self.column_index(column), self._by_code.get(code)
+        index = self.column_index(column)
+        row = self._by_code.get(code)
         return "" if index is None or row is None else row[index]
 
     def column_index(self, column: str) -> int | None:

@@ -367,7 +367,8 @@ def _version(file: Path, version: Any) -> str:
 
 def _sound(file: Path, dictionary: Dictionary) -> Dictionary:
     """Return the normalized dictionary. Raise Fatal for a missing name or a missing or duplicate code."""
-    code, name = dictionary.code_index, dictionary.name_index
+    code = dictionary.code_index
+    name = dictionary.name_index
     if code is None or name is None:
         available = ", ".join(dictionary.columns)[:200]
         raise _wrong(

@@ -59,7 +59,8 @@ async def list_dictionaries(app: App, request: ListDictionaries) -> list[Diction
         contents = app.drafts.dictionary_cache.get_many(tx, used)
         lines = []
         for oid in sorted({*stored, *used}):
-            metadata, editions = stored.get(oid), used.get(oid, {})
+            metadata = stored.get(oid)
+            editions = used.get(oid, {})
             codes = {code for edition_codes in editions.values() for code in edition_codes}
             lines.append(
                 DictionaryLine(

@@ -22,7 +22,8 @@ from medmost.sync.pairs.context import Context
 FIRST_PROBE_SECONDS: Final = 60.0
 """Seconds before the first probe of a blocked organization. Later intervals are longer."""
 MAX_PROBE_INTERVAL_SECONDS: Final = 900.0
-EVENT, CODE = "registry", "MM-REMD-ORGANIZATION"
+EVENT = "registry"
+CODE = "MM-REMD-ORGANIZATION"
 _SETTING: Final = "remd.stopped"
 
 
@@ -75,7 +76,8 @@ def block_organization(
     `sent_at` is the time when the rejected document was sent. A rejection is ignored if the document was sent
     before the previous block ended.
     """
-    blocks, now = _load_blocks(tx), context.clock.now()
+    blocks = _load_blocks(tx)
+    now = context.clock.now()
     block = blocks.get(organization)
     if block is not None and (not block.ended or sent_at <= block.ended):
         return
@@ -88,7 +90,8 @@ def block_organization(
 
 def unblock_organization(tx: Transaction, context: Context, organization: str, sent_at: float) -> None:
     """Unblock an organization if the document that РЭМД registered was sent after the block started."""
-    blocks, now = _load_blocks(tx), context.clock.now()
+    blocks = _load_blocks(tx)
+    now = context.clock.now()
     block = blocks.get(organization)
     if block is None or block.ended or sent_at < block.since:
         return

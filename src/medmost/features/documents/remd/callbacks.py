@@ -74,8 +74,12 @@ class RemdEndpoint:
         allow: Sequence[str] = (),
         trusted: Sequence[bytes] = (),
     ) -> None:
-        self._context, self._database, self._wake_up = context, database, wake_up
-        self._templates, self._advice, self._allowed_networks = templates, advice, NetworkAllowlist(allow)
+        self._context = context
+        self._database = database
+        self._wake_up = wake_up
+        self._templates = templates
+        self._advice = advice
+        self._allowed_networks = NetworkAllowlist(allow)
         self._trusted = tuple(trusted)
 
     async def __call__(self, call: IncomingCall) -> SoapResponse:
@@ -197,7 +201,8 @@ def complete_write(
     if delivery is None or sent is None or sent.key != document.contents.key:
         delivery = sent = None
     elif delivery.state is not DeliveryState.IN_FLIGHT:
-        delivery.state, delivery.lease_until = DeliveryState.IN_FLIGHT, context.clock.now() + context.lease
+        delivery.state = DeliveryState.IN_FLIGHT
+        delivery.lease_until = context.clock.now() + context.lease
         deliveries.save(tx, [delivery])
     request = OutboundRequest(
         pair=document.pair,

@@ -138,9 +138,12 @@ class RemdClient:
         templates: Templates,
         advice: Mapping[str, ErrorAction],
     ) -> None:
-        self.settings, self._soap, self._signer = settings, soap, signer
+        self.settings = settings
+        self._soap = soap
+        self._signer = signer
         self._rate_limiter = CallWindow(settings.per_minute)
-        self._templates, self._advice = templates, advice
+        self._templates = templates
+        self._advice = advice
 
     async def register(self, card: DocumentCard, message_id: str, now: float) -> RemdResponse:
         """Submit a document's card. Raise Transient if there is no response. Signer errors propagate."""

@@ -11,7 +11,8 @@ from medmost.systems.soap.envelope import Templates
 
 def remd_client(config: Config) -> RemdClient:
     """Return a client for `gosuslugi.remd.url`, with the installation's own templates and error codes."""
-    settings, overrides = config.systems.gosuslugi, config.folder / TEMPLATES_DIR
+    settings = config.systems.gosuslugi
+    overrides = config.folder / TEMPLATES_DIR
     soap = soap_client(config, settings.remd.url)
     return RemdClient(
         settings.remd,

@@ -164,7 +164,8 @@ class RegisteredRecords:
     """A reader that presents registered documents as Gosuslugi records."""
 
     def __init__(self, context: Context, database: Database) -> None:
-        self._context, self._database = context, database
+        self._context = context
+        self._database = database
 
     async def read(self, kind: str, ref: str) -> Observation | None:
         """Return the record with this reference, or None if it has no registered document."""
@@ -186,7 +187,8 @@ class RegisteredRecords:
 
     async def everything(self, kind: str) -> AsyncIterator[Page]:
         """Yield all registered records of a data type, one page at a time."""
-        cipher, after = self._context.cipher, 0
+        cipher = self._context.cipher
+        after = 0
         while page := await self._database.read(
             lambda tx, after=after: documents.registered(tx, cipher, kind, after, PAGE)  # type: ignore[misc]  # lambda defaults are untyped
         ):

@@ -44,7 +44,9 @@ class RegistryComparison:
     """
 
     def __init__(self, context: Context, database: Database, remd: RemdClient) -> None:
-        self._context, self._database, self._remd = context, database, remd
+        self._context = context
+        self._database = database
+        self._remd = remd
         self._settings = remd.settings
 
     async def compare(self, kind: str, editions: Sequence[str]) -> list[RegistryDifference]:
@@ -86,7 +88,9 @@ class RegistryComparison:
     async def _load_registered(self, kind: str, since: float) -> dict[str, _Document]:
         """Return the latest registered document of each record by UID, for patients with active consent."""
         local: dict[str, _Document] = {}
-        cipher, after, now = self._context.cipher, 0, self._context.clock.now()
+        cipher = self._context.cipher
+        after = 0
+        now = self._context.clock.now()
         while True:
             read = partial(
                 documents.registered, cipher=cipher, kind=kind, after=after, limit=PAGE, since=since

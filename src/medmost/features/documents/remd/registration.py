@@ -67,8 +67,11 @@ class Registration:
         handle_result: ResultHandler,
     ) -> None:
         self.remd = remd
-        self._context, self._database, self._dictionary_cache = context, database, dictionary_cache
-        self._apply_result, self._search_window_seconds = handle_result, remd.settings.search_days * DAY
+        self._context = context
+        self._database = database
+        self._dictionary_cache = dictionary_cache
+        self._apply_result = handle_result
+        self._search_window_seconds = remd.settings.search_days * DAY
         self._next_search_at: dict[str, dict[int, float]] = {}  # kind -> document ID -> Unix timestamp
 
     async def submit_document(self, document: StoredDocument, write: Write | None) -> RemdResponse:
@@ -123,7 +126,8 @@ class Registration:
     async def search_unconfirmed(self, kind: str) -> None:
         """Search РЭМД for unconfirmed documents, with exponential backoff for each document."""
         now = self._context.clock.now()
-        since, until = now - self._search_window_seconds, now - FIRST_SEARCH_SECONDS
+        since = now - self._search_window_seconds
+        until = now - FIRST_SEARCH_SECONDS
         sent_at = dict(
             await self._database.read(
                 partial(documents.list_unconfirmed, kind=kind, since=since, until=until)

@@ -64,7 +64,8 @@ async def execute_all(
     """
     while True:
         counts = await database.read(partial(slices.count_by_state, selection=selection))
-        done, total = counts.get("done", 0), sum(counts.values())
+        done = counts.get("done", 0)
+        total = sum(counts.values())
         await on_progress()
         if counts.get("failed") and (
             failed := await database.read(partial(slices.first_failed, selection=selection))

@@ -252,7 +252,8 @@ class _Validator:
         login = self._system.login
         if login.by in ("client credentials", "session", "esia") and login.at is None:
             yield self._error("$.login", _('login "{by}" requires `at`').format(by=login.by))
-        sent, token = login.body or login.form or login.headers, login.token or login.cookie
+        sent = login.body or login.form or login.headers
+        token = login.token or login.cookie
         if login.by == "session" and not (sent and token):
             yield self._error(
                 "$.login",
@@ -264,7 +265,8 @@ class _Validator:
 
     def _pages(self) -> Iterator[_LineError]:
         config = self._system.list
-        names, pages = {*names_in_body(config.ask)}, config.pages
+        names = {*names_in_body(config.ask)}
+        pages = config.pages
         required: tuple[str, ...] = (
             ("since",) if isinstance(pages.size, int) or pages.by == "whole" else ("since", "size")
         )
@@ -289,7 +291,8 @@ class _Validator:
             yield self._error("$.list", _("`next` must use the placeholder {token}"))
 
     def _per_patient(self) -> Iterator[_LineError]:
-        system, config = self._system, self._system.list
+        system = self._system
+        config = self._system.list
         if system.nested_in_patient and not system.lists_per_patient:
             yield self._error("$.list", _("`read` needs the patient, so `list` must use {patient_id} too"))
         if system.lists_per_patient and system.tombstones is not None:
@@ -356,7 +359,8 @@ class _Validator:
                 )
 
     def _find(self) -> Iterator[_LineError]:
-        find, record = self._system.find, self._system.record
+        find = self._system.find
+        record = self._system.record
         if find.origin is not None and record.origin is None:
             yield self._error("$.find.origin", _("`find.origin` requires `record.origin`"))
         if find.key is None:
@@ -394,7 +398,8 @@ class _Validator:
                     yield self._error(f"{where}.shows", _("`shows` must map names without periods to paths"))
             if not {*(config.match or ())} <= config.shown.keys():
                 yield self._error(f"{where}.match", _("`match` may list only the names in `shows`"))
-            visited, through = {name}, config.through
+            visited = {name}
+            through = config.through
             while through in references and through not in visited:
                 visited.add(through)
                 through = references[through].through

@@ -50,8 +50,11 @@ class _DerivedSource(YamlSource):
     """Keys that are derived from a file. An error refers to the line under `kinds` that overrides its key."""
 
     def __init__(self, file: YamlSource, plain: dict[str, Any], kind: str | None = None) -> None:
-        self.path, self.codes, self.plain = file.path, file.codes, plain
-        self._file, self._kind = file, kind
+        self.path = file.path
+        self.codes = file.codes
+        self.plain = plain
+        self._file = file
+        self._kind = kind
 
     def _in_file(self, path: str, child: str = "") -> str:
         overriding = f"$.kinds.{self._kind}{path[1:]}"

@@ -39,7 +39,8 @@ class TimestampPaginator:
         The cycle ends after it passes its own start time or, with `until_end`, at the end of the list.
         """
         lists = self._lists
-        start_time, size = lists.clock.monotonic(), lists.page_size
+        start_time = lists.clock.monotonic()
+        size = lists.page_size
         fetch = self._fetch(kind)
         position, number, deletes = self._position(cursor)
         if position.started is None and position.border is not None:
@@ -70,7 +71,8 @@ class TimestampPaginator:
         An unsorted list is presented as if all rows had the same timestamp. The scan then uses page numbers
         and verifies after each page that the earlier rows have not shifted.
         """
-        lists, config = self._lists, self._lists.definition
+        lists = self._lists
+        config = self._lists.definition
 
         async def fetch(since: datetime | None, page: int, size: int) -> ListResponse:
             fixed_size = isinstance(config.pages.size, int)
@@ -104,7 +106,8 @@ class TimestampPaginator:
 
     async def _whole(self, kind: str, page: ListPage, values: dict[str, Any]) -> ListPage:
         """Return the complete list of a system without pages. `{size}` is doubled while it cuts the list."""
-        lists, size = self._lists, values["size"]
+        lists = self._lists
+        size = values["size"]
         is_limited = "size" in names_in_body(lists.definition.ask)
         while is_limited and size == len(page.rows) + page.skipped != page.total:
             size *= 2
@@ -117,9 +120,11 @@ class TimestampPaginator:
 
     def _listing(self, list_page: ListPage, rows: list[TimedRow], page: int, size: int) -> ListResponse:
         """Return the page with its effective size, because some systems return fewer rows than requested."""
-        lists, pages = self._lists, self._lists.definition.pages
+        lists = self._lists
+        pages = self._lists.definition.pages
         count, page_size = (lists.number(path, list_page.body) for path in (pages.count, pages.size))
-        total, listed = list_page.total, len(rows) + list_page.skipped
+        total = list_page.total
+        listed = len(rows) + list_page.skipped
         more = False if pages.by == "whole" else lists.has_next(list_page)
         if count is not None and pages.by != "whole":
             more = page + 1 < count
@@ -159,7 +164,8 @@ class TimestampPaginator:
                 border = read(idle.after) - self._lists.overlap
                 return ScanPosition(border=border), idle.number + 1, border
             saved = msgspec.convert(cursor, _InProgress)
-            border, started = read(saved.border), read(saved.started)
+            border = read(saved.border)
+            started = read(saved.started)
             deletes = read(saved.deletes) if saved.deletes is not None else None
         except (ValueError, msgspec.ValidationError):
             return ScanPosition(border=None), 1, None

@@ -60,7 +60,8 @@ class TokenPaginator:
     """A paginator that yields the pages of a polling cycle, each with the cursor that follows it."""
 
     def __init__(self, lists: PageReader) -> None:
-        self._lists, self._config = lists, lists.definition
+        self._lists = lists
+        self._config = lists.definition
         self._placeholders = names_in_body(self._config.ask)
         # Whether the request for the next page has a size. Otherwise, the first request determines it.
         self._resizable = self._config.pages.by != "link" and "size" in names_in_body(self._config.next)
@@ -74,7 +75,8 @@ class TokenPaginator:
 
         The cycle ends after it passes its own start time or, with `until_end`, at the end of the list.
         """
-        lists, start_time = self._lists, self._lists.clock.monotonic()
+        lists = self._lists
+        start_time = self._lists.clock.monotonic()
         cycle = self._start(kind, cursor)
         while True:
             page = await self._read(cycle)
@@ -119,14 +121,16 @@ class TokenPaginator:
             clock_step = self._lists.remote_clock.backward_jump(cycle.kind, page.time)
             if not clock_step:
                 return page
-            cycle.since, cycle.started = cycle.since - clock_step, page.time
+            cycle.since = cycle.since - clock_step
+            cycle.started = page.time
             cycle.scan = TokenScan(self._lists, cycle.since, scan.size)
 
     def _recover(self, cycle: _Cycle, error: MedmostError) -> None:
         """Prepare another attempt, or raise the error."""
         scan = cycle.scan
         if smaller := halved(scan.size, error):
-            scan.size, cycle.was_too_large = smaller, True
+            scan.size = smaller
+            cycle.was_too_large = True
             if not self._resizable:
                 scan.restart(careful=scan.progress.careful)
         elif scan.token is None:
@@ -154,7 +158,8 @@ class TokenPaginator:
         return failures >= FAILURES
 
     async def _page(self, kind: str, scan: TokenScan, token: str | None) -> ListPage:
-        lists, config = self._lists, self._config
+        lists = self._lists
+        config = self._config
         since = lists.form.write(scan.since) if scan.since is not None else None
         values = {"since": since, "size": scan.size, "token": token}
         if token is None:
@@ -182,7 +187,8 @@ class TokenPaginator:
     # The end of a list
     async def _continues(self, cycle: _Cycle, page: ListPage) -> bool:
         """Prepare another scan after a page without a token, or return False if the list is complete."""
-        scan, progress = cycle.scan, cycle.scan.progress
+        scan = cycle.scan
+        progress = cycle.scan.progress
         is_cut = "size" in self._placeholders and progress.rows == scan.size
         expected = progress.expected_rows if scan.is_counted else None
         if expected is not None:
@@ -232,7 +238,8 @@ class TokenPaginator:
     # Cursors
     def _cursor(self, cycle: _Cycle, started: datetime) -> Cursor:
         """Return the position within a cycle. Without a token, the current scan starts again."""
-        scan, text = cycle.scan, self._lists.form.text
+        scan = cycle.scan
+        text = self._lists.form.text
         since = text(cycle.since) if cycle.since is not None else None
         cursor: Cursor = {"since": since, "token": scan.token, "started": text(started)}
         if scan.since is not None and scan.since != cycle.since:
@@ -254,7 +261,10 @@ class TokenPaginator:
                 for text in (saved.since, saved.started, saved.border)
             )
         except (ValueError, msgspec.ValidationError):
-            saved, since, started, border = _TokenCursor(), None, None, None
+            saved = _TokenCursor()
+            since = None
+            started = None
+            border = None
         if since is not None and started is None and saved.token is None:
             since -= lists.overlap
         scan = TokenScan(lists, border or since, saved.size or lists.page_size, saved.token, saved.progress)

@@ -33,7 +33,8 @@ class EmptyPages:
     """A counter of consecutive empty pages. A list that only returns those would otherwise never end."""
 
     def __init__(self, side: Side) -> None:
-        self._side, self._count = side, 0
+        self._side = side
+        self._count = 0
 
     def count(self, rows: int) -> None:
         """Count a page with this number of rows. Raise Transient MM-SYS-PAGE if it exceeds the limit."""

@@ -92,7 +92,8 @@ class PageReader:
         self, kind: str, parameters: Body, values: Mapping[str, Any], until: float, *, link: str | None = None
     ) -> ListPage:
         """Fetch one page. `link` is the page's URL, if the system provided it."""
-        requests, config = self._requests, self.definition
+        requests = self._requests
+        config = self.definition
         if config.since is not None and values.get("since") is None:
             values = {**values, "since": self.form.write(BEGINNING)}
         response = await requests.search(
@@ -162,7 +163,8 @@ class PageReader:
         """
 
         async def read(row: Any) -> Observation:
-            ref, form = self._record.ref_of(row), self._record
+            ref = self._record.ref_of(row)
+            form = self._record
             if ref is not None and form.is_deleted(row):
                 return form.tombstone(kind, ref, row)
             observation = None if ref is None else await self._read(kind, ref, until)
@@ -193,7 +195,8 @@ class PageReader:
 
     def next_token(self, page: ListPage) -> str | None:
         """Return the token or URL of the next page, or None if the page has none."""
-        pages, has_next = self.definition.pages, self.has_next(page)
+        pages = self.definition.pages
+        has_next = self.has_next(page)
         token = path_reader(pages.at or "")(page.body)
         if isinstance(token, str) and pages.by == "link":
             token = next_link(token)
@@ -209,7 +212,8 @@ class PageReader:
 
     def check_likely_total(self, page: ListPage) -> None:
         """Raise Transient MM-SYS-PAGE if the only page of an unfiltered list evidently omits records."""
-        at, listed = self.definition.pages.at, len(page.rows) + page.skipped
+        at = self.definition.pages.at
+        listed = len(page.rows) + page.skipped
         states_end = at is not None and has_path(page.body, at)
         if not self._per_patient and not states_end and 0 < listed < (page.likely_total or 0):
             raise incomplete_list_error(self.side, listed, page.likely_total)

@@ -73,7 +73,8 @@ async def walk(
     If the system rejects a page that no longer exists, the current timestamp is read again from its start,
     once. If a page is too large, the size is halved, and it grows again as the scan advances.
     """
-    full_size, pages_read = size, 0
+    full_size = size
+    pages_read = 0
     already_yielded: set[tuple[str, int]] = set()
     restarts = 0
     page_rejected = is_size_known = False
@@ -91,11 +92,13 @@ async def walk(
             is_size_known = is_size_known or not position.page
         except MedmostError as error:
             if smaller := halved(page_size, error):
-                size, pages_read = smaller, 0
+                size = smaller
+                pages_read = 0
                 continue
             if not position.page or page_rejected or not may_be_rejection(error):
                 raise
-            page_rejected, position = True, msgspec.structs.replace(position, page=0, row=None)
+            page_rejected = True
+            position = msgspec.structs.replace(position, page=0, row=None)
             continue
         if not position_valid:
             restarts += 1
@@ -113,7 +116,8 @@ async def walk(
         already_yielded = {
             (ref, version) for stamp, ref, version, __ in listing.rows if stamp == after.border
         }
-        position, pages_read = after, pages_read + 1
+        position = after
+        pages_read = pages_read + 1
         if pages_read % PAGES_BEFORE_GROWTH == 0:
             size = min(2 * size, full_size)
 
@@ -171,7 +175,9 @@ def _after(
     rows = listing.rows
     if listing.ends or (not until_end and rows[-1][0] > started):
         return ScanPosition(border=started, started=started, done=True)
-    first, last, row = rows[0][0], rows[-1][0], rows[-1][1]
+    first = rows[0][0]
+    last = rows[-1][0]
+    row = rows[-1][1]
     if first != last:
         return ScanPosition(border=last, started=started)
     if position.page and position.border != last:  # the previous timestamp ended at a page boundary

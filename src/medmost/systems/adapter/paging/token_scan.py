@@ -64,8 +64,10 @@ class TokenScan:
         token: str | None = None,
         progress: Progress | None = None,
     ) -> None:
-        self._lists, self._stable = lists, lists.definition.pages.stable
-        self.since, self.size = since, size
+        self._lists = lists
+        self._stable = lists.definition.pages.stable
+        self.since = since
+        self.size = size
         self._shifts = 0
         self.token: str | None = None
         self.restart(careful=False)
@@ -138,14 +140,16 @@ class TokenScan:
             again = await fetch(self._trail[-1].token)
 
     def _advance(self, page: ListPage) -> None:
-        progress, following = self.progress, self._lists.next_token(page)
+        progress = self.progress
+        following = self._lists.next_token(page)
         if following is not None and following in self._used_tokens:
             raise invalid_response_error(self._lists.side, _("the response repeats a previous page token"))
         self._count(page)
         if not self._stable:
             keys = frozenset(map(row_key, page.rows))
             self._trail.append(_Step(self.token, keys, _last_row(page)))
-            progress.previous_token, progress.last_row = self.token, _last_row(page)
+            progress.previous_token = self.token
+            progress.last_row = _last_row(page)
             self._check_order(page)
             if self.token is None and following is not None and progress.total is None:
                 # Nothing else would reveal a deletion.

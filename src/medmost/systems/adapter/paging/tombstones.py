@@ -69,7 +69,8 @@ class TombstoneReader:
         deadline: Callable[[], float],
         ref: str | None = None,
     ) -> list[Observation]:
-        config, requests = self._config, self._requests
+        config = self._config
+        requests = self._requests
         newest: dict[str, Observation] = {}
         path: str | None = None
         paths: set[str] = set()
@@ -99,7 +100,9 @@ class TombstoneReader:
             if self._by_number:
                 if not rows or rows == previous_rows:  # some systems repeat the last page
                     return list(newest.values())
-                page, read, previous_rows = page + 1, read + len(rows), rows
+                page = page + 1
+                read = read + len(rows)
+                previous_rows = rows
                 continue
             path = self._next(body)
             if path is None:

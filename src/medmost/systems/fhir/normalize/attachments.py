@@ -46,7 +46,8 @@ def _is_signed(url: str) -> bool:
 
 
 def _take_text(form: Doc) -> str:
-    content_type, data = string(form, "contentType"), string(form, "data")
+    content_type = string(form, "contentType")
+    data = string(form, "data")
     form.pop("data", None)
     if not content_type.lower().startswith("text/plain"):
         return ""

@@ -43,7 +43,8 @@ def organization(record: Normalized, graph: Graph) -> None:
 
 
 def schedule(record: Normalized, graph: Graph) -> None:
-    doc, system = record.doc, graph.systems.get("Schedule", SCHEDULE)
+    doc = record.doc
+    system = graph.systems.get("Schedule", SCHEDULE)
     put_first(doc, system, current_identifier(doc, system, graph.today) or {"value": doc.get("id")})
     if "actor" in doc:
         doc["actor"] += _workplaces(doc["actor"], doc, graph)

@@ -154,9 +154,11 @@ def _stems(text: str) -> frozenset[str]:
 
 
 def _merge_reactions(record: Normalized, graph: Graph) -> None:
-    doc, texts = record.doc, []
+    doc = record.doc
+    texts = []
     for index, reaction in enumerate(elements(doc, "reaction")):
-        detail, path = element(reaction, "detail"), f"reaction[{index}].detail"
+        detail = element(reaction, "detail")
+        path = f"reaction[{index}].detail"
         text = string(detail, "display")
         if "reference" in detail and (observation := graph.resolve(detail, doc)) is not None:
             if observation.get("status") == "entered-in-error":

@@ -130,7 +130,8 @@ def critical_remark(row: ResultRow) -> str:
 
 def _absence_remark(reason: Doc, *, has_result: bool) -> str:
     """Explain why a row has no value, unless its result consists of an interpretation or of members."""
-    standard, text = vocabulary.absence_reason(reason), label(reason)
+    standard = vocabulary.absence_reason(reason)
+    text = label(reason)
     if standard == vocabulary.NO_VALUE_EXPECTED and has_result:
         return ""
     if standard and not vocabulary.is_russian(text):
@@ -145,7 +146,8 @@ def value_text(observation: Doc, path: str) -> tuple[str, str]:
     members = [name for name in observation if name.startswith("value")]
     if not members:
         return "", ""
-    name, value = members[-1], observation[members[-1]]
+    name = members[-1]
+    value = observation[members[-1]]
     path = f"{path}.{name}"
     if len(members) == 1:
         match name, value:
@@ -174,7 +176,8 @@ def value_text(observation: Doc, path: str) -> tuple[str, str]:
 
 
 def _range_value(bounds: Doc, path: str) -> tuple[str, str]:
-    low, high = element(bounds, "low"), element(bounds, "high")
+    low = element(bounds, "low")
+    high = element(bounds, "high")
     if low and high and unit_of(low) == unit_of(high):
         return f"{amount_text(low, f'{path}.low')}–{amount_text(high, f'{path}.high')}", unit_of(low)
     return range_text(bounds, path), ""

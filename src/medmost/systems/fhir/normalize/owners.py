@@ -65,7 +65,8 @@ def logical_members(owner: Doc, graph: Graph) -> list[Doc]:
     """Return the Observations that an owner refers to by an identifier instead of by their ID."""
     found = []
     for reference in _members(owner):
-        identifier, text = reference.get("identifier"), str(reference.get("reference") or "")
+        identifier = reference.get("identifier")
+        text = str(reference.get("reference") or "")
         is_logical = not text.startswith("#") and graph.target({"reference": text}) is None
         if (
             is_logical

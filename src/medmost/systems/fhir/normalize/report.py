@@ -133,7 +133,9 @@ class _Collector:
     """A depth-first traversal of `result`, `hasMember` and `component`."""
 
     def __init__(self, record: Normalized, graph: Graph, omits: Callable[[Doc], bool]) -> None:
-        self._record, self._graph, self._omits = record, graph, omits
+        self._record = record
+        self._graph = graph
+        self._omits = omits
         self._rows: list[ResultRow] = []
         self.observations: list[Doc] = []
 
@@ -162,7 +164,8 @@ class _Collector:
 
     def _load(self, reference: Doc, container: Doc, path: str) -> Doc:
         graph = self._graph
-        observation, target = graph.resolve(reference, container, "Observation"), graph.target(reference)
+        observation = graph.resolve(reference, container, "Observation")
+        target = graph.target(reference)
         if observation is None:
             self._record.incomplete = True
             raise UnreadableError(path)
@@ -189,10 +192,12 @@ class _Collector:
         self._check_subject(observation, container, path)
         terms = self._graph.terms
         observation = terms.named(observation)
-        components, members = elements(observation, "component"), elements(observation, "hasMember")
+        components = elements(observation, "component")
+        members = elements(observation, "hasMember")
         is_group = bool(components or members)
         row = row_of(observation, path, status, terms, is_group=is_group)
-        row.parent, row.id = parent, string(observation, "id")
+        row.parent = parent
+        row.id = string(observation, "id")
         row.derived_from = tuple(map(self._id_of, elements(observation, "derivedFrom")))
         if specimen := element(observation, "specimen"):
             row.specimen = read_specimen(specimen, container, self._record, self._graph)
@@ -202,14 +207,16 @@ class _Collector:
             self._record.unread += [f"{path}.{name}" for name in ("focus",) if name in observation]
         for index, component in enumerate(components):
             part = row_of(component, f"{path}.component[{index}]", status, terms)
-            part.parent, part.is_component = row, True
+            part.parent = row
+            part.is_component = True
             self._rows.append(part)
         for index, member in enumerate(members):
             self._visit(member, container, f"{path}.hasMember[{index}]", row, depth + 1)
 
     def _check_subject(self, observation: Doc, container: Doc, path: str) -> None:
         """Reject an Observation about someone or something other than the report's patient."""
-        subject, expected = copied(element(observation, "subject")), element(self._record.doc, "subject")
+        subject = copied(element(observation, "subject"))
+        expected = element(self._record.doc, "subject")
         if not subject.keys() & {"reference", "identifier"}:
             return
         if "reference" in subject and subject["reference"] == expected.get("reference"):
@@ -250,7 +257,8 @@ def _set_service(doc: Doc, terms: Terminology) -> None:
 
 def _set_performers(doc: Doc, graph: Graph) -> list[str]:
     """Put the doctor and the clinic first. Return a line with the name of a clinic that has no OID."""
-    performers, interpreters = elements(doc, "performer"), elements(doc, "resultsInterpreter")
+    performers = elements(doc, "performer")
+    interpreters = elements(doc, "resultsInterpreter")
     clinic = copied(clinic_of(performers or interpreters, doc, graph))
     doctors = [*interpreters, *(copied(entry) for entry in performers if entry.get("type") != "Organization")]
     doctors.sort(key=lambda entry: entry.get("type") == "Organization")

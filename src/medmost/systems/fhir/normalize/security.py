@@ -43,7 +43,8 @@ def service_codes(resources: Iterable[Doc]) -> list[str]:
             if part.get("status") == "entered-in-error" or part.get("resourceType") not in _CODED_TYPES:
                 continue
             for _, coding in descendants([part.get("code"), part.get("category")]):
-                code, system = coding.get("code"), system_name(str(coding.get("system") or ""))
+                code = coding.get("code")
+                system = system_name(str(coding.get("system") or ""))
                 is_official = system in ("", SNOMED) or TESTS in system or STUDIES in system
                 if isinstance(code, str | int) and (is_official or not str(code).strip().isdigit()):
                     found.add(str(code).strip())
@@ -63,7 +64,8 @@ def _level(label: Doc) -> str:
 
     A restriction is honored under any system, because clients omit or misspell it.
     """
-    system, code = string(label, "system"), str(label.get("code") or "").strip().upper()
+    system = string(label, "system")
+    code = str(label.get("code") or "").strip().upper()
     if code in _NOT_FOR_PATIENT:
         return "NOPAT"
     if system.endswith(_NSI_SYSTEMS):

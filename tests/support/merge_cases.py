@@ -12,18 +12,18 @@ from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import MergeResult, merge
 from medmost.domain.record import BOTH, Pair, PendingDecision, Sent, Side
 from support import merge_oracle as oracle
-from support.merge_oracle import UNSET, E, FieldCase, FieldResult, FieldState, G, Spec
+from support.merge_oracle import EMIAS, GOSUSLUGI, UNSET, FieldCase, FieldResult, FieldState, Spec
 
 NOON = datetime(2026, 11, 23, 12, tzinfo=UTC)
 STAMPS = {
-    G: (NOON + timedelta(seconds=3), NOON),
-    E: (NOON, NOON + timedelta(seconds=3)),
+    GOSUSLUGI: (NOON + timedelta(seconds=3), NOON),
+    EMIAS: (NOON, NOON + timedelta(seconds=3)),
     None: (NOON + timedelta(seconds=2), NOON),
 }
 ORDER = {
     state: tuple(to for at, to in sorted(oracle.FORWARD) if at == state) for state in ("booked", "arrived")
 }
-SOURCES = (None, G, E)
+SOURCES = (None, GOSUSLUGI, EMIAS)
 OWNERS = ("gosuslugi", "emias", "person", "latest")
 NO_MARKS = FieldState(None, None)[4:]
 DECISION_PARTS = attrgetter("field", "winner", "losing_value")
@@ -85,10 +85,12 @@ HISTORIES: list[Any] = [
 
 def marked(state: FieldState) -> Iterator[FieldState]:
     """Yield variants of a state with pending writes, decisions, late writes and an uncertain baseline."""
-    for sides in ((G,), (E,), (G, E)):
+    for sides in ((GOSUSLUGI,), (EMIAS,), (GOSUSLUGI, EMIAS)):
         yield state._replace(sent=sides)
         yield state._replace(wanted="z", todo=sides)
-        yield state._replace(late_g=(state.g,) if G in sides else (), late_e=(state.e,) if E in sides else ())
+        yield state._replace(
+            late_g=(state.g,) if GOSUSLUGI in sides else (), late_e=(state.e,) if EMIAS in sides else ()
+        )
     yield state._replace(unsure=True)
     yield state._replace(late_g=("q",), late_e=("q",))
 
@@ -141,8 +143,8 @@ def named(cases: FieldCases, name: str) -> FieldCases:
 
 PLAIN = plain_values()
 REPLACED = {owner: field_cases(PLAIN, owner=owner) for owner in OWNERS}
-RULED = [field_cases(PLAIN, owner="person", source=side) for side in (G, E)]
-ABSENT = field_cases([FieldState("a", None), FieldState("a", "b", "b", "b")], only=G)
+RULED = [field_cases(PLAIN, owner="person", source=side) for side in (GOSUSLUGI, EMIAS)]
+ABSENT = field_cases([FieldState("a", None), FieldState("a", "b", "b", "b")], only=GOSUSLUGI)
 STATE = field_cases(enumerated_values([*oracle.STATES, None]), style="forward")
 HISTORY = field_cases(
     [
@@ -265,7 +267,7 @@ class Bench:
         pair.pending_decisions = {}
         g.late_values = {}
         e.late_values = {}
-        sent: dict[str, dict[str, Any]] = {G: {}, E: {}}
+        sent: dict[str, dict[str, Any]] = {GOSUSLUGI: {}, EMIAS: {}}
         for name, _, state, _ in record:
             if state.unsure:
                 pair.review_fields.append(name)
@@ -277,8 +279,8 @@ class Bench:
                 g.late_values[name] = list(state.late_g)
             if state.late_e:
                 e.late_values[name] = list(state.late_e)
-        g.sent = put(sent[G]) if sent[G] else None
-        e.sent = put(sent[E]) if sent[E] else None
+        g.sent = put(sent[GOSUSLUGI]) if sent[GOSUSLUGI] else None
+        e.sent = put(sent[EMIAS]) if sent[EMIAS] else None
 
 
 def matches(merged: MergeResult, expected: oracle.Outcome) -> bool:

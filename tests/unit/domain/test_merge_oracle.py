@@ -16,7 +16,7 @@ from medmost.domain.record import Pair, PendingDecision, Problem, Sent, Side, Si
 from medmost.domain.states import Hold
 from support import merge_cases as cases
 from support import merge_oracle as oracle
-from support.merge_oracle import UNSET, E, G, Spec
+from support.merge_oracle import EMIAS, GOSUSLUGI, UNSET, Spec
 
 SAMPLES = int(
     os.environ.get("MEDMOST_MERGE_SAMPLES") or (1_000_000 if os.environ.get("MEDMOST_FULL") else 150_000)
@@ -48,7 +48,7 @@ def test_two_fields_match_oracle_for_every_owner(bench: cases.Bench) -> None:
         bench.check_all(variant, second)
         if "person" in (variant.spec.owner, other.spec.owner):
             bench.check_all(variant, second, clinical=True)
-            for source in (G, E):
+            for source in (GOSUSLUGI, EMIAS):
                 bench.check_all(variant, second, source=source)
 
 
@@ -58,7 +58,7 @@ def test_statuses_and_histories_match_oracle(share: cases.Bench) -> None:
             share.check_all(variant, cases.named(other, "g"))
         for other in (cases.REPLACED["person"], cases.REPLACED["emias"]):
             share.check_all(variant, cases.named(other, "g"), clinical=True)
-        for source in (G, E):
+        for source in (GOSUSLUGI, EMIAS):
             share.check_all(variant, cases.named(cases.REPLACED["person"], "g"), source=source)
     share.check_all(cases.STATE, cases.named(cases.STATE, "g"))
 
@@ -69,7 +69,7 @@ def test_dependent_fields_match_oracle(share: cases.Bench) -> None:
         share.check_all(leader, follower)
     for leader in leaders:
         share.check_all(cases.FOLLOWERS[0], leader, clinical=True)
-        share.check_all(cases.FOLLOWERS[0], leader, source=E)
+        share.check_all(cases.FOLLOWERS[0], leader, source=EMIAS)
 
 
 def test_unconfirmed_writes_decisions_and_echoes_match_oracle(share: cases.Bench) -> None:
@@ -95,8 +95,8 @@ def test_sampled_three_fields_match_oracle(bench: cases.Bench) -> None:
         first, second = (rng.choice(variants) for _ in range(2))
         third = rng.choice(followers) if rng.random() < 0.3 else cases.named(rng.choice(variants), "h")
         selected = (first, cases.named(second, "g"), third)
-        later = rng.choice((G, E, None))
-        source = rng.choice((None, None, G, E))
+        later = rng.choice((GOSUSLUGI, EMIAS, None))
+        source = rng.choice((None, None, GOSUSLUGI, EMIAS))
         clinical = rng.random() < 0.5
         each = [
             variant.select(rng.choices(range(len(variant.states)), k=200), later, source)
@@ -120,15 +120,15 @@ def lone_cases() -> Any:
     has_baseline = (True, False)
     return itertools.product(
         cases.SOURCES,
-        ((G, E), (G,), (E,)),
-        (G, E),
+        ((GOSUSLUGI, EMIAS), (GOSUSLUGI,), (EMIAS,)),
+        (GOSUSLUGI, EMIAS),
         NEVER_OR_GONE,
         WRITES,
         has_baseline,
         values,
         (("a", "a"), ("a", "b")),
-        ({}, {"f": ("z", (G,))}, {"f": ("z", (E,))}),
-        (None, G),
+        ({}, {"f": ("z", (GOSUSLUGI,))}, {"f": ("z", (EMIAS,))}),
+        (None, GOSUSLUGI),
     )
 
 

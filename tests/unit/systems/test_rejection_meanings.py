@@ -90,7 +90,7 @@ def find_system_strings(source: str) -> list[str]:
         "sync",
         "domain",
         "mapping",
-        *(f"features/{name}" for name in "access acceptance checks stages double_entry".split()),
+        *(f"features/{name}" for name in "registration acceptance checks stages double_entry".split()),
     ],
 )
 def test_engine_contains_no_system_specific_strings(package: str) -> None:

@@ -22,7 +22,7 @@ from medmost.features.double_entry.service import list_corrections
 from medmost.features.exports.review_columns import REVIEW_COLUMNS, add_review_columns
 from medmost.features.exports.schemas import Export, ExportResult, NotePrint
 from medmost.features.failed_deliveries.schemas import ListFailedDeliveries
-from medmost.features.failed_deliveries.service import list_failed
+from medmost.features.failed_deliveries.service import list_failed_deliveries
 from medmost.features.journal.schemas import ListJournal
 from medmost.features.journal.service import list_journal
 from medmost.features.links.schemas import ListLinks
@@ -45,7 +45,7 @@ LISTS: Final[dict[str, tuple[type[Request[Any]], Callable[[App, Any], Awaitable[
         ("id", "kind", "field", "key", "state", "since", "decided_by"),
     ),
     "waiting": (ListPairs, list_pairs, tuple(REVIEW_COLUMNS["en"])),
-    "dead": (ListFailedDeliveries, list_failed, ("id", "kind", "attempts", "since", "reason")),
+    "dead": (ListFailedDeliveries, list_failed_deliveries, ("id", "kind", "attempts", "since", "reason")),
     "journal": (ListJournal, list_journal, ("at", "writer", "seq", "act", "actor", "more")),
     "corrections": (
         ListCorrections,

@@ -27,7 +27,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
 
 
-async def list_failed(app: App, request: ListFailedDeliveries) -> list[FailedDelivery]:
+async def list_failed_deliveries(app: App, request: ListFailedDeliveries) -> list[FailedDelivery]:
     """Return failed deliveries, each with the reason that its last attempt failed.
 
     `request.after` is a pair ID. The result can exceed `request.limit` by one, because the failed deliveries
@@ -62,7 +62,7 @@ async def list_failed(app: App, request: ListFailedDeliveries) -> list[FailedDel
     return await app.database.read(read)
 
 
-async def count_failed(app: App, request: CountFailedDeliveries) -> int:
+async def count_failed_deliveries(app: App, request: CountFailedDeliveries) -> int:
     """Return the number of failed deliveries that match the filters."""
     kinds = resolve_kinds(app, request.kind or None)
 
@@ -73,14 +73,14 @@ async def count_failed(app: App, request: CountFailedDeliveries) -> int:
     return await app.database.read(read)
 
 
-async def retry_failed(app: App, request: RetryFailedDeliveries) -> dict[str, list[str]]:
+async def retry_failed_deliveries(app: App, request: RetryFailedDeliveries) -> dict[str, list[str]]:
     """Make the specified failed deliveries due again and start delivery."""
     await app.database.write(lambda tx: retry_or_drop(tx, app, request.ids, request.actor, drop=False))
     await deliver(app)
     return {"retried": request.ids}
 
 
-async def drop_failed(app: App, request: DropFailedDeliveries) -> dict[str, list[str]]:
+async def drop_failed_deliveries(app: App, request: DropFailedDeliveries) -> dict[str, list[str]]:
     """Drop the specified failed deliveries without updating the target system."""
     await app.database.write(lambda tx: retry_or_drop(tx, app, request.ids, request.actor, drop=True))
     return {"dropped": request.ids}

@@ -11,9 +11,9 @@ from litestar.params import JSONBody, PathParameter
 from msgspec import Struct, structs
 
 from medmost.auth.roles import Right
+from medmost.features.audit.schemas import Lang
 from medmost.features.runs.schemas import (
     FieldValues,
-    Lang,
     ListRuns,
     MakeReport,
     ReportedRun,

@@ -50,9 +50,9 @@ def test_report_draws_shares_and_trend(tmp_path: Path) -> None:
     report = AuditReport(started="", kinds={"policy": KindCounts(level=75)})
     report.kinds["policy"].enter_known("differing", "conflict")
     (bar,) = bars(report)
-    assert (bar.level, bar.known, bar.found) == (98.68, 1.32, 0.0)
+    assert (bar.in_sync, bar.known, bar.found) == (98.68, 1.32, 0.0)
     trend: Any = line(runs)
-    assert (trend.findings, trend.level, trend.most, trend.min_share) == (
+    assert (trend.findings, trend.in_sync, trend.most, trend.min_share) == (
         "0.0,0.0 600.0,120.0",
         "0.0,120.0 600.0,0.0",
         10,

@@ -31,7 +31,7 @@ from support.e2e.processes import (
 )
 
 sys.path.insert(0, str(brokers.ROOT / "tools"))
-from vault_server import call
+from servers.vault import call
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 SOFTHSM = Path("/usr/lib/softhsm/libsofthsm2.so")

@@ -202,6 +202,16 @@ def test_every_relative_link_resolves() -> None:
     assert broken == []
 
 
+@pytest.mark.parametrize("lang", LANGUAGES)
+def test_error_reference_cites_troubleshooting_sections_by_their_titles(lang: str) -> None:
+    pattern = r"(?:See |См\. )\[«?([A-ZА-Я][^]»]*)»?\]\(troubleshooting\.md#([^)]+)\)"
+    links = re.findall(pattern, read_text(DOCS / lang / "errors.md"))
+    assert links
+    assert [title for title, anchor in links if slugify_unicode(title, "-") != anchor] == [], (
+        f"Use the section's heading as the link text in {ERROR_CATALOG}."
+    )
+
+
 def test_every_screenshot_is_taken_by_a_browser_test() -> None:
     """Check that `make pictures` regenerates every screenshot and that each language uses its own."""
     tests = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "tests/browser").glob("test_*.py"))

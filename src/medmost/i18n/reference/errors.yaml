@@ -114,10 +114,10 @@ configuration:
     MM-FERZL-DIFFERS:
       en:
         - FERZL and EMIAS have different data for a linked policy.
-        - Verify the policy with its holder. See [Policies](ferzl.md#results).
+        - Verify the policy with its holder. See [the results of a FERZL check](ferzl.md#results).
       ru:
         - Данные подключённого полиса в ФЕРЗЛ и ЕМИАС различаются.
-        - Уточните данные у владельца полиса. См. [«Полисы»](ferzl.md#результаты-проверки).
+        - Уточните данные у владельца полиса. См. [«Результаты проверки»](ferzl.md#результаты-проверки).
     MM-FERZL-STATUS:
       en:
         - FERZL reports a policy status that is not in the status table.
@@ -142,10 +142,10 @@ configuration:
     MM-SMEV-REFUSED:
       en:
         - SMEV or the portal rejected a request status.
-        - Fix the cause given in the record details, then run `medmost records release`. See [Request statuses](smev.md).
+        - Fix the cause given in the record details, then run `medmost records release`. See [Sending request statuses through SMEV 3](smev.md).
       ru:
         - СМЭВ или портал отклонили статус заявления.
-        - Устраните причину, указанную в карточке заявления, и выполните `medmost records release`. См. [«Статусы заявлений»](smev.md).
+        - Устраните причину, указанную в карточке заявления, и выполните `medmost records release`. См. [«Передача статусов заявлений через СМЭВ 3»](smev.md).
     MM-SMEV-STATUS:
       en:
         - A status has no event code.
@@ -1541,7 +1541,7 @@ systems:
     MM-SYS-UNREACHABLE:
       en:
         - The connection failed, or a gateway responded instead of the API. The request did not reach the system.
-        - medmost retries automatically. See [System outages](troubleshooting.md#a-system-is-down).
+        - medmost retries automatically. See [A system is down](troubleshooting.md#a-system-is-down).
       ru:
         - Не удалось установить соединение, или вместо API ответил шлюз. Запрос не дошёл до системы.
         - Запрос будет повторён автоматически. См. [«Система недоступна»](troubleshooting.md#система-недоступна).
@@ -1576,7 +1576,7 @@ systems:
     MM-SYS-DOWN:
       en:
         - The system is not responding or returns 5xx errors.
-        - medmost retries automatically. See [System outages](troubleshooting.md#a-system-is-down).
+        - medmost retries automatically. See [A system is down](troubleshooting.md#a-system-is-down).
       ru:
         - Система не отвечает или возвращает ошибки 5xx.
         - Запрос будет повторён автоматически. См. [«Система недоступна»](troubleshooting.md#система-недоступна).
@@ -1632,31 +1632,31 @@ systems:
     MM-SYS-PAGE:
       en:
         - 'The response is invalid: HTML, truncated data or the wrong page. The polling cycle stopped without advancing the cursor.'
-        - See [System outages](troubleshooting.md#a-system-is-down).
+        - See [A system is down](troubleshooting.md#a-system-is-down).
       ru:
         - 'Некорректный ответ: HTML, обрезанные данные или не та страница. Цикл опроса прерван, курсор не сдвинут.'
         - См. [«Система недоступна»](troubleshooting.md#система-недоступна).
     MM-SYS-TOKEN:
       en:
         - The system rejected a newly issued token.
-        - See [Rejected tokens and certificates](troubleshooting.md#the-certificate-expired-or-a-token-is-rejected).
+        - See [The certificate expired or a token is rejected](troubleshooting.md#the-certificate-expired-or-a-token-is-rejected).
       ru:
         - Система отклонила только что выданный токен.
-        - См. [«Токен или сертификат отклонён»](troubleshooting.md#истёк-сертификат-или-не-принят-токен).
+        - См. [«Истёк сертификат или не принят токен»](troubleshooting.md#истёк-сертификат-или-не-принят-токен).
     MM-SYS-CREDENTIALS:
       en:
         - The system rejected medmost's credentials.
-        - See [Rejected tokens and certificates](troubleshooting.md#the-certificate-expired-or-a-token-is-rejected).
+        - See [The certificate expired or a token is rejected](troubleshooting.md#the-certificate-expired-or-a-token-is-rejected).
       ru:
         - Система отклонила учётные данные medmost.
-        - См. [«Токен или сертификат отклонён»](troubleshooting.md#истёк-сертификат-или-не-принят-токен).
+        - См. [«Истёк сертификат или не принят токен»](troubleshooting.md#истёк-сертификат-или-не-принят-токен).
     MM-SYS-DENIED:
       en:
         - The system denied access.
-        - Usually you must contact the system's operator. See [Rejected tokens and certificates](troubleshooting.md#the-certificate-expired-or-a-token-is-rejected).
+        - Usually you must contact the system's operator. See [The certificate expired or a token is rejected](troubleshooting.md#the-certificate-expired-or-a-token-is-rejected).
       ru:
         - Система отказала в доступе.
-        - Обычно требуется обращение к оператору системы. См. [«Токен или сертификат отклонён»](troubleshooting.md#истёк-сертификат-или-не-принят-токен).
+        - Обычно требуется обращение к оператору системы. См. [«Истёк сертификат или не принят токен»](troubleshooting.md#истёк-сертификат-или-не-принят-токен).
     MM-SYS-ENVIRONMENT:
       en:
         - The system reports a different environment than the configured one, such as a simulator instead of production.
@@ -1681,10 +1681,10 @@ systems:
     MM-SYS-REFUSED:
       en:
         - The system permanently rejected the request.
-        - See [Rejected records](troubleshooting.md#a-record-is-held).
+        - See [A record is held](troubleshooting.md#a-record-is-held).
       ru:
         - Система окончательно отклонила запрос.
-        - См. [«Система отклонила запись»](troubleshooting.md#запись-задержана).
+        - См. [«Запись задержана»](troubleshooting.md#запись-задержана).
 
 records:
   title:
@@ -1694,10 +1694,10 @@ records:
     MM-CONFLICT:
       en:
         - Both systems changed the same field.
-        - See [Conflicts](troubleshooting.md#a-record-is-held).
+        - See [Resolve a conflict](operator-guide.md#resolve-a-conflict).
       ru:
         - Одно и то же поле изменено в обеих системах.
-        - См. [«Запись задержана»](troubleshooting.md#запись-задержана).
+        - См. [«Разрешение конфликта»](operator-guide.md#разрешение-конфликта).
     MM-RECORD-SIZE:
       en:
         - A record is larger than the [limit](limits.md). It is listed as invalid, with its size.
@@ -1729,59 +1729,59 @@ records:
     MM-INVALID:
       en:
         - A record is invalid according to its field mapping.
-        - See [Invalid records](troubleshooting.md#a-record-is-held).
+        - See [A record is held](troubleshooting.md#a-record-is-held).
       ru:
         - Запись не соответствует сопоставлению полей.
-        - См. [«Ошибка в данных»](troubleshooting.md#запись-задержана).
+        - См. [«Запись задержана»](troubleshooting.md#запись-задержана).
     MM-REFUSED:
       en:
         - A system rejected a record.
-        - See [Rejected records](troubleshooting.md#a-record-is-held).
+        - See [A record is held](troubleshooting.md#a-record-is-held).
       ru:
         - Система отклонила запись.
-        - См. [«Система отклонила запись»](troubleshooting.md#запись-задержана).
+        - См. [«Запись задержана»](troubleshooting.md#запись-задержана).
     MM-TWIN:
       en:
         - A record cannot be created because a record of another pair has the same key.
-        - This usually clears within a few minutes. See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
+        - This usually clears within a few minutes. See [Duplicate records](troubleshooting.md#duplicate-records).
       ru:
         - 'Запись нельзя создать: её ключ занят записью другой пары.'
-        - Обычно это проходит за несколько минут. См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
+        - Обычно это проходит за несколько минут. См. [«Дубли записей»](troubleshooting.md#дубли-записей).
     MM-DUPLICATE:
       en:
         - A system has duplicate records with the same key.
-        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
+        - See [Duplicate records](troubleshooting.md#duplicate-records).
       ru:
         - В системе есть дубли — записи с одинаковым ключом.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
+        - См. [«Дубли записей»](troubleshooting.md#дубли-записей).
     MM-IDENTITY:
       en:
         - A policy's two records may describe different patients. The pair needs review.
-        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
+        - See [A record is held](troubleshooting.md#a-record-is-held).
       ru:
         - Записи полиса в двух системах могут относиться к разным людям. Пара требует проверки.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
+        - См. [«Запись задержана»](troubleshooting.md#запись-задержана).
     MM-PATIENT-CORRECTED:
       en:
         - A system reassigned a record to another patient. medmost removes it from the previous patient and creates it for the correct one.
-        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
+        - See [A clinic reassigned a record to another patient](troubleshooting.md#a-clinic-reassigned-a-record-to-another-patient).
       ru:
         - Система отнесла запись к другому пациенту. medmost удаляет её у прежнего пациента и создаёт у нового.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
+        - См. [«Клиника перенесла запись другому пациенту»](troubleshooting.md#клиника-перенесла-запись-другому-пациенту).
     MM-NEW-POLICY:
       en:
         - A policy may be a linked citizen's new policy. An operator must confirm its holder.
-        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
+        - See [A record is held](troubleshooting.md#a-record-is-held).
       ru:
         - Возможно, это новый полис подключённого гражданина. Владельца должен подтвердить оператор.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
+        - См. [«Запись задержана»](troubleshooting.md#запись-задержана).
     MM-OTHER-PERSON:
       en:
         - A system returned another patient's data. The pair is quarantined.
-        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
+        - See [A record is held](troubleshooting.md#a-record-is-held).
       ru:
         - Система вернула данные другого пациента. Пара помещена в карантин.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
+        - См. [«Запись задержана»](troubleshooting.md#запись-задержана).
     MM-DELIVERY-DEAD:
       en:
         - A change was not delivered within 72 hours.
@@ -1806,38 +1806,38 @@ records:
     MM-BRAKE-DELETES:
       en:
         - Too many records were deleted in one polling cycle.
-        - See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
+        - See [A safety stop is on](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - За один цикл опроса удалено слишком много записей.
-        - См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
+        - См. [«Сработала защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-CHANGES:
       en:
         - Too many existing records changed in one polling cycle.
-        - See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
+        - See [A safety stop is on](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - За один цикл опроса изменилось слишком много существующих записей.
-        - См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
+        - См. [«Сработала защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-EMPTY:
       en:
         - A system returned an empty list, or fewer than half of the known records.
-        - See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
+        - See [A safety stop is on](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - Система вернула пустой список или меньше половины известных записей.
-        - См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
+        - См. [«Сработала защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-CANARY:
       en:
         - A system's canary record is missing or has changed.
-        - See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
+        - See [A safety stop is on](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - Контрольная запись системы исчезла или изменилась.
-        - См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
+        - См. [«Сработала защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-VERSIONS:
       en:
         - Record versions decreased, which indicates that the system was restored from a backup.
-        - See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
+        - See [A safety stop is on](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - 'Номера версий записей уменьшились: система восстановлена из резервной копии.'
-        - См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
+        - См. [«Сработала защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-ROLLBACK:
       en:
         - medmost's database may have lost its latest commits.
@@ -1848,38 +1848,38 @@ records:
     MM-DRIFT-RENAMED:
       en:
         - A system renamed a field.
-        - See [Format changes](troubleshooting.md#the-record-format-has-changed).
+        - See [The record format has changed](troubleshooting.md#the-record-format-has-changed).
       ru:
         - В системе переименовано поле.
-        - См. [«Изменение формата записей»](troubleshooting.md#изменился-формат-записей).
+        - См. [«Изменился формат записей»](troubleshooting.md#изменился-формат-записей).
     MM-DRIFT-LOST:
       en:
         - A system no longer returns a field.
-        - See [Format changes](troubleshooting.md#the-record-format-has-changed).
+        - See [The record format has changed](troubleshooting.md#the-record-format-has-changed).
       ru:
         - Система перестала возвращать поле.
-        - См. [«Изменение формата записей»](troubleshooting.md#изменился-формат-записей).
+        - См. [«Изменился формат записей»](troubleshooting.md#изменился-формат-записей).
     MM-DRIFT-RETYPED:
       en:
         - The type of a field's values has changed.
-        - See [Format changes](troubleshooting.md#the-record-format-has-changed).
+        - See [The record format has changed](troubleshooting.md#the-record-format-has-changed).
       ru:
         - Изменился тип значений поля.
-        - См. [«Изменение формата записей»](troubleshooting.md#изменился-формат-записей).
+        - См. [«Изменился формат записей»](troubleshooting.md#изменился-формат-записей).
     MM-DRIFT-FORMAT:
       en:
         - The format of a field's values has changed.
-        - See [Format changes](troubleshooting.md#the-record-format-has-changed).
+        - See [The record format has changed](troubleshooting.md#the-record-format-has-changed).
       ru:
         - Изменился формат значений поля.
-        - См. [«Изменение формата записей»](troubleshooting.md#изменился-формат-записей).
+        - См. [«Изменился формат записей»](troubleshooting.md#изменился-формат-записей).
     MM-DRIFT-CODE:
       en:
         - A field contains new codes.
-        - See [Format changes](troubleshooting.md#the-record-format-has-changed).
+        - See [The record format has changed](troubleshooting.md#the-record-format-has-changed).
       ru:
         - В поле появились новые коды.
-        - См. [«Изменение формата записей»](troubleshooting.md#изменился-формат-записей).
+        - См. [«Изменился формат записей»](troubleshooting.md#изменился-формат-записей).
     MM-GATE-BACK:
       en:
         - The data type returned to double entry or shadow because medmost made errors.
@@ -1890,17 +1890,17 @@ records:
     MM-BRAKE-MAPPING:
       en:
         - A data type's field mapping has changed.
-        - Run `medmost mapping diff`, then `medmost mapping apply`. See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
+        - Run `medmost mapping diff`, then `medmost mapping apply`. See [A safety stop is on](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - Изменилось сопоставление полей типа данных.
-        - Выполните `medmost mapping diff`, затем `medmost mapping apply`. См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
+        - Выполните `medmost mapping diff`, затем `medmost mapping apply`. См. [«Сработала защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-CHURN:
       en:
         - A field alternated between two values three times within a day.
-        - Choose the correct value. See [Conflicts](troubleshooting.md#a-record-is-held).
+        - Choose the correct value. See [Resolve a conflict](operator-guide.md#resolve-a-conflict).
       ru:
         - За сутки поле трижды переключилось между двумя значениями.
-        - Выберите верное значение. См. [«Запись задержана»](troubleshooting.md#запись-задержана).
+        - Выберите верное значение. См. [«Разрешение конфликта»](operator-guide.md#разрешение-конфликта).
     MM-BRAKE-ENVIRONMENT:
       en:
         - A system or the database belongs to another environment, such as the simulator instead of production.
@@ -1911,10 +1911,10 @@ records:
     MM-BRAKE-RULES:
       en:
         - A system's configured address, account or system file has changed.
-        - Verify that it is the same system. See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
+        - Verify that it is the same system. See [A safety stop is on](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - В настройках изменились адрес, учётная запись или файл системы.
-        - Убедитесь, что это та же система. См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
+        - Убедитесь, что это та же система. См. [«Сработала защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
 
 notifications:
   title:
@@ -1924,7 +1924,7 @@ notifications:
     MM-NTF-OUTAGE:
       en:
         - A system has been unreachable for longer than `notices.quiet`.
-        - See [System outages](troubleshooting.md#a-system-is-down).
+        - See [A system is down](troubleshooting.md#a-system-is-down).
       ru:
         - Система недоступна дольше, чем задано в `notices.quiet`.
         - См. [«Система недоступна»](troubleshooting.md#система-недоступна).
@@ -1938,31 +1938,31 @@ notifications:
     MM-NTF-TOKEN:
       en:
         - A system is denying access.
-        - See [Rejected tokens and certificates](troubleshooting.md#the-certificate-expired-or-a-token-is-rejected).
+        - See [The certificate expired or a token is rejected](troubleshooting.md#the-certificate-expired-or-a-token-is-rejected).
       ru:
         - Система отказывает в доступе.
-        - См. [«Токен или сертификат отклонён»](troubleshooting.md#истёк-сертификат-или-не-принят-токен).
+        - См. [«Истёк сертификат или не принят токен»](troubleshooting.md#истёк-сертификат-или-не-принят-токен).
     MM-NTF-REFUSED:
       en:
         - A system permanently rejected records. Sent at most once an hour for each data type and code.
-        - See [Rejected records](troubleshooting.md#a-record-is-held).
+        - See [A record is held](troubleshooting.md#a-record-is-held).
       ru:
         - Система окончательно отклонила записи. Отправляется не чаще раза в час для каждого типа данных и кода.
-        - См. [«Система отклонила запись»](troubleshooting.md#запись-задержана).
+        - См. [«Запись задержана»](troubleshooting.md#запись-задержана).
     MM-NTF-DRIFT:
       en:
         - A record format has changed, and the affected field is held.
-        - See [Format changes](troubleshooting.md#the-record-format-has-changed).
+        - See [The record format has changed](troubleshooting.md#the-record-format-has-changed).
       ru:
         - Изменился формат записей, передача поля приостановлена.
-        - См. [«Изменение формата записей»](troubleshooting.md#изменился-формат-записей).
+        - См. [«Изменился формат записей»](troubleshooting.md#изменился-формат-записей).
     MM-NTF-BRAKE:
       en:
         - A safety stop was triggered.
-        - See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
+        - See [A safety stop is on](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - Сработала защитная остановка.
-        - См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
+        - См. [«Сработала защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-NTF-REGISTRY:
       en:
         - REMD does not accept an organization's documents.
@@ -1994,7 +1994,7 @@ notifications:
     MM-NTF-PAGE:
       en:
         - A system returns invalid responses.
-        - See [System outages](troubleshooting.md#a-system-is-down).
+        - See [A system is down](troubleshooting.md#a-system-is-down).
       ru:
         - Система возвращает некорректные ответы.
         - См. [«Система недоступна»](troubleshooting.md#система-недоступна).
@@ -2008,17 +2008,17 @@ notifications:
     MM-NTF-STRANGER:
       en:
         - An existing record now contains another patient's data.
-        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
+        - See [A record is held](troubleshooting.md#a-record-is-held).
       ru:
         - В существующей записи оказались данные другого пациента.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
+        - См. [«Запись задержана»](troubleshooting.md#запись-задержана).
     MM-NTF-CORRECTED:
       en:
         - A system reassigned a record to another patient.
-        - See [Duplicates and patient mismatches](troubleshooting.md#a-record-is-held).
+        - See [A clinic reassigned a record to another patient](troubleshooting.md#a-clinic-reassigned-a-record-to-another-patient).
       ru:
         - Система отнесла запись к другому пациенту.
-        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#запись-задержана).
+        - См. [«Клиника перенесла запись другому пациенту»](troubleshooting.md#клиника-перенесла-запись-другому-пациенту).
     MM-NTF-DISPUTED:
       en:
         - "A citizen reported that a record is not theirs. It is hidden and is not sent."
@@ -2064,10 +2064,10 @@ notifications:
     MM-NTF-INSURANCE:
       en:
         - FERZL and EMIAS have different data for some policies.
-        - Verify the policies with their holders. See [Policies](ferzl.md#results).
+        - Verify the policies with their holders. See [the results of a FERZL check](ferzl.md#results).
       ru:
         - Данные полисов в ФЕРЗЛ и ЕМИАС различаются.
-        - Уточните данные у владельцев полисов. См. [«Полисы»](ferzl.md#результаты-проверки).
+        - Уточните данные у владельцев полисов. См. [«Результаты проверки»](ferzl.md#результаты-проверки).
     MM-NTF-READING:
       en:
         - A user is opening an unusual number of records in the console.
@@ -2444,7 +2444,7 @@ check:
         - See [missing webhooks](troubleshooting.md#changes-arrive-late).
       ru:
         - Состояние подписки на вебхуки.
-        - См. [«Вебхуки не приходят»](troubleshooting.md#изменения-приходят-с-задержкой).
+        - См. [«Изменения приходят с задержкой»](troubleshooting.md#изменения-приходят-с-задержкой).
 
 console:
   title:

@@ -562,7 +562,7 @@ V11.2.3:
   ru: Длина ключей шифрования базы данных — 256 бит.
   en: Database encryption keys have 256 bits.
   tests:
-    - unit/crypto/test_cipher.py::test_key_must_be_32_bytes_in_base64
+    - unit/config/test_config.py::test_key_must_be_32_bytes_in_base64
 V11.3.2 V11.3.3:
   ru: Данные шифруются AES-256-GCM. Изменённый или перемещённый шифртекст не расшифровывается.
   en: Data is encrypted with AES-256-GCM. Modified or relocated ciphertext fails to decrypt.

@@ -650,3 +650,9 @@ def test_valid_public_url_is_accepted(directory: Path, address: str) -> None:
 def test_overlap_is_derived_from_the_polling_interval_unless_it_is_set(directory: Path) -> None:
     systems = load_config(directory, {**ENVIRON, "MEDMOST_SYSTEMS__EMIAS__OVERLAP": "120"}).systems
     assert (systems.emias.overlap, systems.gosuslugi.overlap) == (120.0, 1800.0)
+
+
+@pytest.mark.parametrize("key", ["short", "!" * 44, *(base64.b64encode(bytes(n)).decode() for n in (31, 33))])
+def test_key_must_be_32_bytes_in_base64(directory: Path, key: str) -> None:
+    (directory / "medmost.key").write_text(key)
+    assert "32 random bytes in base64" in load_error(directory).en

@@ -123,20 +123,14 @@ async def test_previous_release_works_after_rollback(tmp_path: Path) -> None:
         assert result.code == 0, str(result)
         assert "+7(999)0000001" in str(await systems.export("gosuslugi", "policies"))
 
-        visits_before = await systems.export("emias", "visits")
         last_effects = {system: await systems.last_effect(system) for system in SYSTEMS}
         if schema_revision(systems) != previous_revision:  # otherwise, there is nothing to restore
             (copy,) = systems.folder.glob("state.db.before-update-*")
             assert "MM-STATE-NEWER" in await previous.run("status", code=1)
             await previous.run("restore", str(copy))
         await previous.run("sync")
-        assert await systems.effects("gosuslugi", last_effects["gosuslugi"], "medmost") == []
-        # The previous release takes the note about a declined request for the citizen's comment.
-        for effect in await systems.effects("emias", last_effects["emias"], "medmost"):
-            assert (effect["collection"], effect["method"]) == ("visits", "PUT")
-            visit = (await systems.export("emias", "visits"))[effect["id"]]
-            assert "[Отмена отклонена: " in visit["comment"]
-            assert visit["status"] == visits_before[effect["id"]]["status"]
+        for system in SYSTEMS:
+            assert await systems.effects(system, last_effects[system], "medmost") == []
         await previous.run("audit")
         await previous.run("journal", "verify")
         states = {

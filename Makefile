@@ -31,12 +31,18 @@ help: ## list the targets
 
 setup: $(VENV)/.runtime ## create the virtual environment with the runtime dependencies
 	@$(BIN)/python hatch_build.py
+# The first step of every installation.
+require-python = @$(PYTHON) -c 'import sys; sys.version_info < (3, 11) and sys.exit("medmost needs Python 3.11 or newer, \
+	but this is %d.%d. Install a newer one, and name it: make PYTHON=python3.12" % sys.version_info[:2])'
+
 production: ## install medmost without the simulator and point .venv at it, for a server; ARGS=--rollback
+	$(require-python)
 	$(PYTHON) tools/install.py $(ARGS)
 setup-dev: $(VENV)/.dev ## like setup, plus the dependencies for tests and checks
 	@$(BIN)/python hatch_build.py
 
 $(VENV)/bin/python:
+	$(require-python)
 	$(PYTHON) -m venv $(VENV)
 
 $(VENV)/bin/uv: requirements/installer.txt | $(VENV)/bin/python

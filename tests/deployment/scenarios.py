@@ -90,6 +90,8 @@ def under_systemd(machine: Machine, portal: Portal, current: str, previous: str)
     service("cp /srv/backup/state.db /srv/backup/previous.db")
     upgrade = block("backup", "Upgrade", "make production")
     machine.shell(f"umask 027\nRELEASE={current}\n{upgrade}", online=True)
+    service(block("backup", "Upgrade", "medmost mapping check"))
+    machine.shell(block("backup", "Upgrade", "systemctl restart"))
     service(block("backup", "Upgrade", "medmost check"))
     yield done("back up, and upgrade under umask 027")
 
@@ -211,6 +213,7 @@ def under_compose(machine: Machine, current: str) -> Iterator[str]:
 
     compose(back_up)
     compose.select_image("")
+    compose(block("backup", "With Compose", "mapping check").replace("docker compose build medmost", ""))
     compose("docker compose up -d --wait && docker compose exec medmost medmost check")
     compose.expect_image(CURRENT)
     yield done("upgrade")

@@ -246,6 +246,12 @@ def test_lock_timeouts_leave_no_stale_prepared_statement(fresh_postgresql: Fresh
     server.close()
 
 
+async def test_an_old_server_is_rejected(postgresql_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(psycopg.ConnectionInfo, "server_version", 130_022)
+    with pytest.raises(Unusable, match=r"MM-STATE-VERSION.*PostgreSQL 13, but 14"):
+        await PostgresqlDatabase(postgresql_url).open()
+
+
 @pytest.mark.parametrize("encoding", ["SQL_ASCII", "WIN1251"])
 async def test_a_database_in_another_encoding_is_rejected(postgresql_url: str, encoding: str) -> None:
     name = f"test_{encoding.lower()}"

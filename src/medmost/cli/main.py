@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import sys
 from pathlib import Path
-from typing import Annotated, Final, Literal
+from typing import TYPE_CHECKING, Annotated, Final, Literal
 
 import typer
 
@@ -42,6 +42,9 @@ from medmost.terminal.options import AlwaysJson, Config, Json, Kind
 from medmost.terminal.output import as_json, out, print_error, print_localized
 from medmost.terminal.progress import show_progress
 from medmost.translation import gettext as _
+
+if TYPE_CHECKING:
+    from medmost.config import Config as Settings
 
 app = typer.Typer(
     cls=Commands,
@@ -307,14 +310,35 @@ def resume(
 
 @config_app.command("show")
 def config_show(config: Config = None, _json: AlwaysJson = False) -> None:
-    """Print the effective settings, with secrets hidden."""
+    """Print the effective settings, with secrets hidden.
+
+    Exit with 2 if medmost cannot start with them. The database is not opened.
+    """
     from medmost.config import describe
 
     try:
-        as_json(describe(load_command_config(config)))
+        settings = load_command_config(config)
+        as_json(describe(settings))
+        _check_can_start(settings)
     except MedmostError as error:
         print_error(error)
         raise typer.Exit(2) from error
+
+
+def _check_can_start(settings: Settings) -> None:
+    """Run the startup checks that `mapping check` omits and that need no database."""
+    from medmost.config.horizons import horizons_of
+    from medmost.config.system_files import kind_folders, systems_of
+    from medmost.features.documents.cda.editions import load_editions
+    from medmost.mapping.load import try_mappings
+    from medmost.store.backends.sqlite_errors import check_version
+
+    if not settings.state.on_server:
+        check_version()
+    load_editions(settings.folder / "documents")
+    mappings, errors = try_mappings(kind_folders(settings.folder, systems_of(settings)))
+    if not errors:
+        horizons_of(settings.horizon, mappings)
 
 
 app.command("erase")(erase)

@@ -19,8 +19,8 @@ from medmost.mapping.compiler import KindMapping
 from medmost.mapping.crosswalk import CrosswalkTable, load_crosswalks, with_codes
 from medmost.mapping.example_times import with_canonical_times
 from medmost.mapping.language import KindRule, load_rules
+from medmost.mapping.later_fields import LATER_FIELDS
 from medmost.mapping.restrictions import withholding_services
-from medmost.mapping.version import VISIT_EXTRAS
 from medmost.translation import gettext as _
 
 BUILTIN_DIR = Path(__file__).parent / "kinds"
@@ -137,14 +137,12 @@ def _load(
 
 
 def _with_adapted_extras(rule: KindRule) -> KindRule:
-    """Adapt the newer fields of a visit to an overlay that is one-way, or removes or reuses their paths."""
-    others = [field.emias.at for field in rule.fields if field.emias and field.name not in VISIT_EXTRAS]
+    """Remove the `source` of a later field that is in only one system, or whose kind is one-way."""
     fields = list(rule.fields)
     for index, field in enumerate(fields):
-        if rule.kind == "visit" and field.name in VISIT_EXTRAS:
-            place = None if field.emias is None or field.emias.at in others else field.emias
-            source = field.source if place and field.gosuslugi and rule.source is None else None
-            fields[index] = msgspec.structs.replace(field, emias=place, source=source)
+        can_have_source = field.emias and field.gosuslugi and rule.source is None
+        if field.name in LATER_FIELDS.get(rule.kind, ()) and not can_have_source:
+            fields[index] = msgspec.structs.replace(field, source=None)
     return msgspec.structs.replace(rule, fields=tuple(fields))
 
 

@@ -13,6 +13,7 @@ from typing import Any
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
 from medmost.files.yaml_source import YamlSource
+from medmost.mapping.later_fields import replaced_fields, without_clashes
 from medmost.translation import gettext as _
 
 ONLY_REMARKS = "medmost.remarks"
@@ -30,7 +31,12 @@ class LayeredSource(YamlSource):
         self._over = over
         self._base = base
         own = {name: value for name, value in over.plain.items() if name != "extends"}
-        self.plain = _merge(_inherited(base.plain, own), own)
+        inherited = _inherited(base.plain, own)
+        replaced = replaced_fields(inherited, own)
+        if replaced:
+            inherited = inherited | {"fields": [f for f in inherited["fields"] if _name(f) not in replaced]}
+        self._replaced: set[str] = replaced | (base._replaced if isinstance(base, LayeredSource) else set())
+        self.plain = without_clashes(_merge(inherited, own), self._replaced)
 
     def line(self, path: str) -> int:
         over = self._in(self._over, path)

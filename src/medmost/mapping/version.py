@@ -12,12 +12,13 @@ from typing import Any
 import msgspec
 
 from medmost.mapping.language import KindRule
+from medmost.mapping.later_fields import LATER_FIELDS
 from medmost.operations.results import RuleChange
 
 WORDING = frozenset({"title", "example", "examples", "sample", "fhir", "data", "nsi", "reason"})
 """Keywords that do not affect the values that are read or written."""
 _CONNECTOR_REMARKS = "extension[url=urn:medmost:remarks].valueString"
-VISIT_EXTRAS = frozenset({"visit_form", "patient_instructions"})
+VISIT_EXTRAS = LATER_FIELDS["visit"]
 """Optional fields of the built-in visit that an earlier release did not have, and that most visits lack."""
 
 

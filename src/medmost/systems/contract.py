@@ -18,6 +18,7 @@ import msgspec
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.wait_reasons import WaitReason as WaitReason  # noqa: PLC0414  # public re-export
+from medmost.translation import Message
 
 Cursor = dict[str, Any]
 """A position in a system's change feed. It is stored as JSON, and only the adapter interprets it."""
@@ -43,6 +44,7 @@ class Page(msgspec.Struct, frozen=True):
     total: int | None = None  # the size of the full list, if the system reports it
     unchanged: int = 0  # the number of records omitted because the same version is already stored
     scanned: int = 0  # the number of other entries, such as those of a history, that the cursor has passed
+    warning: Message | None = None  # a doubt about the list, which does not prevent reading it
 
 
 class Write(msgspec.Struct, frozen=True, kw_only=True):

@@ -162,6 +162,7 @@ def exit_for_error(error: MedmostError) -> typer.Exit:
         "MM-STATE-BUSY",
         "MM-STATE-ENCODING",
         "MM-STATE-POOLER",
+        "MM-STATE-VERSION",
         "MM-AUDIT-REPORT",
         "MM-ACC-ANSWER",
         "MM-USER",

@@ -35,6 +35,7 @@ class PagedApi:
         self.top = top
         self.now = max(times, default=0) + 1000
         self.calls = 0
+        self.count = lambda matching: matching  # returns the total for the number of matching rows
         self.before_call = lambda number: None
 
     def save(self, id_):
@@ -50,7 +51,7 @@ class PagedApi:
         query = dict(parse_qsl(urlsplit(request.url).query))
         since = (datetime.fromisoformat(query["since"]) - START).total_seconds() if "since" in query else 0
         keys = sorted((time * self.by_time, id_) for id_, (time, _) in self.rows.items() if time >= since)
-        total = len(keys)
+        total = self.count(len(keys))
         requested = int(query.get("size", self.cap))
         size = self.cap if self.top else min(requested, self.cap)
         keys = keys[:requested] if self.top else keys

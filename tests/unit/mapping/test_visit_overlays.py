@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.mappings.cli import _mixed_slot
 from medmost.mapping import load_mappings
+from medmost.mapping.later_fields import DOCUMENT_FIELDS, LATER_FIELDS
 from medmost.mapping.version import VISIT_EXTRAS, meaning, widens
+
+FIELDS_OF_FIRST_RELEASE = 89
 
 
 def with_overlay(folder, text):
@@ -54,3 +58,79 @@ def test_one_way_overlay_loads_and_can_explain_a_declined_move(tmp_path):
 def test_overlay_can_remove_a_new_field(tmp_path):
     mapping = with_overlay(tmp_path, "fields: [{name: visit_form, emias: null}]")
     assert mapping.kind.field("visit_form").only is Side.GOSUSLUGI
+
+
+def own_field(name, portal_path, clinic_path="clinicNote"):
+    return f"""
+fields:
+  - name: {name}
+    title: {{ru: Подготовка, en: Preparation}}
+    owner: emias
+    gosuslugi: {{at: {portal_path}, as: text}}
+    emias: {{at: {clinic_path}, as: text}}
+"""
+
+
+def at_portal(mapping, **members):
+    """Return the copy of the sample visit with additional members."""
+    fields = mapping.read(Side.EMIAS, mapping.rule.sample.emias | members).fields
+    return mapping.write(Side.GOSUSLUGI, fields, None)
+
+
+@pytest.mark.parametrize("name", ["patient_instructions", "visit_form", "preparation"])
+@pytest.mark.parametrize("portal_path", ["Подготовка", "Вид приёма", "Указания пациенту", "Вид приёма.Текст"])
+@pytest.mark.parametrize("clinic_path", ["clinicNote", "visitForm"])
+def test_own_field_takes_precedence_over_a_later_one(tmp_path, name, portal_path, clinic_path):
+    mapping = with_overlay(tmp_path, own_field(name, portal_path, clinic_path))
+    members = {"visitForm": "На дому", "patientInstruction": "С паспортом", clinic_path: "Натощак"}
+    copy = at_portal(mapping, **members)
+    section, _, member = portal_path.partition(".")
+    assert copy[section] == ({member: "Натощак"} if member else "Натощак")
+    own = next(field for field in mapping.rule.fields if field.name == name)
+    assert (own.source, own.on_invalid) == (None, None)
+
+
+def test_later_field_that_clashes_with_nothing_is_still_sent(tmp_path):
+    mapping = with_overlay(tmp_path, own_field("visit_type", "Вид приёма"))
+    assert at_portal(mapping, patientInstruction="С паспортом")["Указания пациенту"] == "С паспортом"
+
+
+@pytest.mark.parametrize(
+    "change",
+    ["emias: {at: note}", "title: {ru: Подготовка, en: Preparation}, emias: {at: note, as: text}"],
+)
+def test_overlay_can_change_a_later_field(tmp_path, change):
+    mapping = with_overlay(tmp_path, f"fields: [{{name: patient_instructions, {change}}}]")
+    assert at_portal(mapping, note="Натощак")["Указания пациенту"] == "Натощак"
+
+
+def test_own_field_in_one_system_can_have_another_format(tmp_path):
+    field = "{name: visit_form, title: {ru: Форма, en: Form}, emias: {at: form, as: whole}}"
+    assert with_overlay(tmp_path, f"fields: [{field}]").kind.field("visit_form").only is Side.EMIAS
+
+
+def test_constant_takes_precedence_over_a_later_field(tmp_path):
+    text = "constants: [{side: gosuslugi, at: Вид приёма, value: Очный, reason: {ru: всегда, en: always}}]"
+    mapping = with_overlay(tmp_path, text + "\nsample: {gosuslugi: {Вид приёма: Очный}}")
+    assert at_portal(mapping, visitForm="На дому")["Вид приёма"] == "Очный"
+
+
+def test_own_field_of_a_result_can_use_the_path_of_a_document_field(tmp_path):
+    text = own_field("analyzer", "Анализатор", "device").replace("owner: emias", "example: XN-1000")
+    (tmp_path / "result.yaml").write_text(f"extends: result{text}", encoding="utf-8")
+    assert at_portal(load_mappings(tmp_path)["result"])["Анализатор"] == "XN-1000"
+
+
+def test_clash_with_an_original_field_is_still_an_error(tmp_path):
+    with pytest.raises(Fatal, match="overlaps"):
+        with_overlay(tmp_path, own_field("note", "Подготовка", "comment"))
+
+
+def test_every_field_since_the_first_release_gives_way_unless_it_withholds_records():
+    original = [
+        field.name
+        for kind, mapping in load_mappings().items()
+        for field in mapping.rule.fields
+        if field.name not in {*LATER_FIELDS.get(kind, ()), *DOCUMENT_FIELDS.get(kind, ()), "access_label"}
+    ]
+    assert len(original) == FIELDS_OF_FIRST_RELEASE, "add the new field to LATER_FIELDS"

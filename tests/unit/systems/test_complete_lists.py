@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from multidict import CIMultiDict
 
 from medmost.domain.errors import MedmostError, Transient
+from medmost.domain.record import Side
+from medmost.features.checks import clinic_api
+from medmost.features.checks.findings import FindingsBuilder
 from medmost.systems.adapter.paging.links import next_link
 from medmost.systems.http.transport import HttpResponse
-from support.fakes.paged_api import PagedApi
+from support.fakes.paged_api import START, PagedApi
 
 METHODS = [
     *((by, style) for by in ("link", "token") for style in ("page", "offset", "encoded", "keyset")),
@@ -26,10 +31,12 @@ class Reader:
         self.system = system
         self.cursor = None
         self.versions = {}
+        self.warnings = []
 
     async def cycle(self, max_pages=None):
         async for page in self.system.changes("policy", self.cursor):
             self.cursor = page.cursor
+            self.warnings += [page.warning] if page.warning else []
             for record in page.observations:
                 self.versions[int(record.ref)] = max(record.version, self.versions.get(int(record.ref), 0))
             if max_pages is not None and (max_pages := max_pages - 1) == 0:
@@ -94,15 +101,86 @@ async def test_a_short_page_is_confirmed_by_one_call(by_time, declared, calls):
 
 
 @pytest.mark.parametrize("by", ["link", "token", "whole"])
-@pytest.mark.parametrize("declared", [{}, {"total": "count"}])
-async def test_a_list_that_ends_before_its_total_fails_in_every_cycle(by, declared):
+async def test_a_list_that_ends_before_its_total_fails_in_every_cycle(by):
     api = PagedApi(range(25), cap=10, total_at="count")
-    reader = Reader(api.connect(by, **declared, **({} if by == "whole" else {"at": "next_page"})))
+    reader = Reader(api.connect(by, total="count", **({} if by == "whole" else {"at": "next_page"})))
     for _ in range(2):
-        with pytest.raises(Transient, match="MM-SYS-PAGE"):
+        with pytest.raises(Transient, match=r"MM-SYS-PAGE.*10 of 25"):
             await reader.cycle()
+        assert len(reader.versions) == 10, "the rows that were read are delivered"
     reader.system = api.connect("link")
     assert await reader.cycle() == api.rows.keys()
+
+
+async def test_a_list_without_pages_that_announces_more_delivers_its_rows_and_fails():
+    reader = Reader(PagedApi(range(25), cap=10).connect("whole", more="token"))
+    with pytest.raises(Transient, match="MM-SYS-PAGE"):
+        await reader.cycle()
+    assert (len(reader.versions), reader.cursor) == (10, {})
+
+
+@pytest.mark.parametrize("by", ["link", "token", "whole"])
+@pytest.mark.parametrize("hidden", [0, 1])
+async def test_an_undeclared_total_only_causes_a_warning(by, hidden):
+    api = PagedApi(range(25), total_at="total")
+    api.count = lambda matching: matching + hidden
+    reader = Reader(api.connect(by, **({} if by == "whole" else {"at": "next_page"})))
+    assert await reader.cycle() == api.rows.keys()
+    assert ["count 26" in warning.en for warning in reader.warnings] == [True] * hidden
+
+
+@pytest.mark.parametrize(("by", "style"), [*METHODS, ("whole", "offset")])
+@pytest.mark.parametrize("by_time", [False, True])
+async def test_a_total_that_ignores_the_filter_is_not_applied_to_changes(by, style, by_time):
+    api = PagedApi(range(25), style=style, by_time=by_time, total_at="n")
+    api.count = lambda _: len(api.rows)
+    reader = Reader(api.connect(by, 10, total="n"))
+    assert await reader.cycle() == api.rows.keys()
+    for id_ in (100, 102):
+        api.save(id_)
+        await reader.cycle()
+        assert reader.versions[id_] == api.rows[id_][1]
+    assert "regardless of the filter" in reader.warnings[-1].en
+
+
+async def test_the_full_list_must_still_reach_a_total_that_ignores_the_filter():
+    api = PagedApi(range(25), cap=10, total_at="n")
+    api.count = lambda _: len(api.rows)
+    with pytest.raises(Transient, match="10 of 25"):
+        await Reader(api.connect("link", at="wrong", total="n")).cycle()
+
+
+async def test_a_list_of_changes_that_ends_before_a_correct_total_fails():
+    api = PagedApi(range(25), cap=10, total_at="n")
+    system = api.connect("link", at="wrong", total="n")
+    reader = Reader(system)
+    reader.cursor = system.position_at(START)
+    with pytest.raises(Transient, match="10 of 25"):
+        await reader.cycle()
+    assert not reader.warnings
+
+
+@pytest.mark.parametrize(
+    ("declared", "count", "expected"),
+    [
+        ({}, lambda matching: matching, []),
+        ({}, lambda matching: matching + 1, ["appears to count 26"]),
+        ({"total": "total"}, lambda matching: matching, []),
+        ({"total": "total"}, lambda _: 25, ["regardless of the filter"]),
+    ],
+)
+async def test_check_reports_a_doubtful_total(monkeypatch, declared, count, expected):
+    api = PagedApi(range(25), total_at="total")
+    api.count = count
+    system = api.connect("whole", **declared)
+    monkeypatch.setattr(clinic_api, "systems_of", lambda _: {Side.EMIAS: system.definition})
+    clock = SimpleNamespace(now=lambda: START.timestamp() + api.now)
+    context = SimpleNamespace(mappings=["policy"], clock=clock)
+    app = SimpleNamespace(config=None, systems={Side.EMIAS: system}, context=context)
+    findings = FindingsBuilder(Side.EMIAS)
+    await clinic_api._check_totals(findings, app)
+    for finding, text in zip(findings.findings, expected, strict=True):
+        assert (finding.code, finding.severity, text in finding.en) == ("MM-CHECK-TOTAL", "warning", True)
 
 
 async def test_a_flag_for_more_pages_needs_a_token():

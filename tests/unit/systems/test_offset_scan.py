@@ -139,5 +139,8 @@ async def test_inconsistent_page_stops_walk(fault: str) -> None:
         return ListResponse(rows, size, 9 if fault == "total" else 2, START)
 
     start = ScanPosition(border=START + timedelta(seconds=5 if fault == "before" else 0))
+    pages = walk(fetch, start, 10, until_end=False)
+    if fault == "total":  # the rows are delivered, but the position stays
+        assert await anext(pages) == ([{}, {}], None, None)
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
-        await anext(walk(fetch, start, 10, until_end=False))
+        await anext(pages)

@@ -165,3 +165,15 @@ def split_constants(
         else:
             record_constants.append((keys, value))
     return record_constants, row_constants
+
+
+def overlaps(first: Keys, second: Keys) -> bool:
+    """Return whether one path equals or contains the other. A list overlaps each of its rows."""
+    for a, b in zip(first, second, strict=False):
+        if a != b:
+            return _key_name(a) == _key_name(b) and (isinstance(a, str) or isinstance(b, str))
+    return True
+
+
+def _key_name(key: Key) -> str:
+    return key if isinstance(key, str) else key[0]

@@ -213,6 +213,8 @@ class AuditReport(msgspec.Struct, kw_only=True):
             if finding.identity in known:
                 self.kinds[finding.kind].increment(finding.what, -1)
                 self.kinds[finding.kind].findings -= 1
+                if self.scope == "sliced":  # one slice has subtracted the pair from those in sync
+                    self.kinds[finding.kind].level += 1
             elif len(self.findings) < MAX_LISTED:
                 self.findings.append(finding)
         self.foreign += other.foreign[: MAX_LISTED - len(self.foreign)]

@@ -122,6 +122,8 @@ async def audit_in_slices(app: App, kinds: Sequence[str], scope: Scope, run: Run
         finished += batch
     if not finished or len(finished) != slice_count:
         raise Transient("MM-RUN-REPLACED", _("a later audit has replaced this one: see medmost runs list"))
+    for kind_counts in report.kinds.values():  # pairs that changed during the audit can be subtracted twice
+        kind_counts.level = max(0, kind_counts.level)
     if scope == "nightly":
         report.partial = [kind for kind in kinds if any(part.kind == kind and part.side for part in finished)]
         await _recheck_earlier_findings(app, report)
@@ -228,17 +230,30 @@ async def execute_slice(app: App, part: Slice, progress: Progress = no_progress)
     """Audit one slice and set its result to the report."""
     if part.task == "compare":
         report = await audit_in_full(app, part.kind.split(), progress)
-    else:
+    elif part.task == "documents":
         classifier = Classifier(app.context, app.database, app.systems)
-        if part.task == "documents":
-            classifier.report.kinds[part.kind] = KindCounts()
-            await classifier.check_side_effects(part.kind)
-        else:
-            side = Side(part.side)
-            verifier = RangeVerifier(app.context, app.database, app.systems[side], classifier, part)
-            await verifier.verify(lists.sorted_lists(app)[side])
+        classifier.report.kinds[part.kind] = KindCounts()
+        await classifier.check_side_effects(part.kind)
         report = await classifier.recheck()
+    else:
+        report = await _verify(app, part)
     part.result = msgspec.to_builtins(report)
+
+
+async def _verify(app: App, part: Slice) -> AuditReport:
+    """Audit one range of a list."""
+    side = Side(part.side)
+    run = await app.database.read(partial(runs.by_id, id_=part.run))
+    covers_all = run is not None and run.wish.get("scope") != "nightly"
+    classifier = Classifier(app.context, app.database, app.systems)
+    verifier = RangeVerifier(
+        app.context, app.database, app.systems[side], classifier, part, covers_all=covers_all
+    )
+    await verifier.verify(lists.sorted_lists(app)[side])
+    report = await classifier.recheck()
+    # The other system's slice compared these pairs with an outdated stored record, and found them in sync.
+    report.kinds[part.kind].level -= len(verifier.recounted)
+    return report
 
 
 async def _recheck_earlier_findings(app: App, report: AuditReport) -> None:

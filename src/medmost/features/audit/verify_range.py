@@ -3,6 +3,9 @@
 The counterparts of these records are scattered over the other system's list, and reading each would cost one
 request per record. Each listed record is therefore compared with the stored copy of its counterpart, and only
 the differences are read from both systems. The counterpart itself is verified by the range that contains it.
+
+If the ranges cover both lists completely, each pair is listed twice. It is then counted with its EMIAS
+record, and its Gosuslugi record is compared only if that differs from the stored version.
 """
 
 from __future__ import annotations
@@ -10,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from medmost.domain.record import BOTH, Observation, Reading, Side
+from medmost.domain.record import BOTH, Observation, Reading, Side, SideState
 from medmost.domain.states import PairState, Presence
 from medmost.features.audit.compare import Classifier
 from medmost.features.audit.digest import Digester, is_valid_alone
@@ -35,8 +38,16 @@ class RangeVerifier:
     """A checker for one slice. It adds its counts and suspects to `classifier`."""
 
     def __init__(
-        self, context: Context, database: Database, system: System, classifier: Classifier, part: Slice
+        self,
+        context: Context,
+        database: Database,
+        system: System,
+        classifier: Classifier,
+        part: Slice,
+        *,
+        covers_all: bool,
     ) -> None:
+        """Initialize the checker. `covers_all` specifies that the audit reads both lists completely."""
         self._context = context
         self._database = database
         self._system = system
@@ -47,6 +58,8 @@ class RangeVerifier:
         self._digester = classifier.digesters[part.kind] = Digester(self._kind)
         self._counts = classifier.report.kinds[part.kind] = KindCounts()
         self._restricted: set[str] = set()  # the restricted records of the current page
+        self._covers_all = covers_all and all(map(self._kind.is_remote, BOTH))
+        self.recounted: set[str] = set()  # the records whose pair another slice also counts
 
     async def verify(self, overlap_seconds: float) -> None:
         """Read the range, and check its records and the stored records that it no longer contains."""
@@ -93,7 +106,17 @@ class RangeVerifier:
 
     def _vanished(self, record_refs: Sequence[str], tx: Transaction) -> list[Verdict]:
         """Return the differences for stored records that the system did not list."""
-        return [self._check_absent(row) for row in self._load(record_refs, tx).values()]
+        return [self._tracked(self._check_absent(row), row) for row in self._load(record_refs, tx).values()]
+
+    def _is_counted_elsewhere(self, row: PairRow) -> bool:
+        """Return whether a slice of the other system counts this pair."""
+        return self._covers_all and self._side is Side.GOSUSLUGI and row.pair.emias.presence == Presence.HERE
+
+    def _tracked(self, verdict: Verdict, row: PairRow) -> Verdict:
+        """Return the verdict, and record it if it counts a pair for the second time."""
+        if verdict not in (None, "expired") and self._is_counted_elsewhere(row):
+            self.recounted.add(row.pair.gosuslugi.ref or "")
+        return verdict
 
     def _check_page(self, page: Sequence[Observation], tx: Transaction) -> list[Verdict]:
         rows = self._load([record.ref for record in page], tx)
@@ -107,13 +130,13 @@ class RangeVerifier:
                 if record.doc and row.pair.gosuslugi.origin and read(record.doc).restricted:
                     self._restricted.add(record.ref)
             elif record.doc is None:
-                verdicts.append(None if row is None else self._check_absent(row))
+                verdicts.append(None if row is None else self._tracked(self._check_absent(row), row))
             elif row is None:
                 verdicts += ["no_consent"] if record.known else []
                 unmatched += [] if record.known else [record]
             else:
                 reading = read((row.pair.side(self._side).doc or {}) if record.known else record.doc)
-                verdicts.append(self._check_paired(record, reading, row))
+                verdicts.append(self._tracked(self._check_paired(record, reading, row), row))
                 if reading.restricted:
                     self._restricted.add(record.ref)
         records = self._context.map_page(unmatched)
@@ -127,7 +150,9 @@ class RangeVerifier:
         other = row.pair.side(self._side.other)
         if self._context.is_past(record.kind, reading.fields, self._context.clock.now()):
             return "expired"
-        if reading.problems:
+        if self._is_counted_elsewhere(row) and _is_stored(record, reading, row.pair.side(self._side)):
+            return None
+        if reading.problems or self._has_invalid_counterpart(row):
             return self._difference("invalid", record, row)
         if other.presence != Presence.HERE:
             if is_valid_alone(self._kind, self._side, reading.fields):
@@ -137,6 +162,12 @@ class RangeVerifier:
             return "level"
         fields = self._digester.differing(reading.fields, other.current or {})
         return self._difference("differing", record, row, fields) if fields else "level"
+
+    def _has_invalid_counterpart(self, row: PairRow) -> bool:
+        other = row.pair.side(self._side.other)
+        if row.state != PairState.INVALID or other.presence != Presence.HERE or other.doc is None:
+            return False
+        return bool(self._context.mappings[self._kind.name].read(self._side.other, other.doc).problems)
 
     def _check_absent(self, row: PairRow) -> Verdict:
         """Return the difference for a record that is deleted or missing, if its counterpart still exists."""
@@ -208,3 +239,9 @@ class RangeVerifier:
             record_refs[self._side.other] = other.ref
             versions[self._side.other] = other.version
         return ComparedObject(what, record_refs, versions, tuple(fields))
+
+
+def _is_stored(record: Observation, reading: Reading, state: SideState) -> bool:
+    """Return whether a listed record has the content that medmost has stored for it."""
+    has_same_fields = reading.fields == state.current and not reading.problems
+    return record.known or has_same_fields or record.doc == state.doc

@@ -1,22 +1,33 @@
-"""Checks of an adapted clinic API: unconfirmed guesses and the duration of per-patient polling."""
+"""Checks of an adapted clinic API: unconfirmed guesses, totals and the duration of per-patient polling."""
 
 from __future__ import annotations
 
 import math
 import time
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from datetime import UTC, datetime
 
 from medmost.app import App
 from medmost.config.guesses import unconfirmed_error
+from medmost.config.system_files import systems_of
+from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.features.checks.findings import FindingsBuilder
 from medmost.features.checks.schemas import CheckFinding
 from medmost.features.checks.unnoticed_service import check_unnoticed
+from medmost.i18n.names import kind_label
 from medmost.sync.engine.schedule import FRESHNESS_TARGET_SECONDS
 from medmost.sync.inbound.linked_patients import LinkedPatients
 from medmost.systems.adapter.kind_router import lists_per_patient
 from medmost.systems.adapter.per_patient import cycle_seconds
-from medmost.translation import Message
+from medmost.systems.contract import Page
+from medmost.systems.http.limits import request_purpose
+from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
+
+MAX_PAGES = 5
+"""The number of pages of recent changes that are read to check a total."""
 
 
 async def check_clinic_api(app: App) -> list[CheckFinding]:
@@ -24,8 +35,37 @@ async def check_clinic_api(app: App) -> list[CheckFinding]:
     if app.context.guesses:
         findings.add("GUESS", "problem", Message.of(unconfirmed_error(app.context.guesses)))
     await _check_cycle(findings, app)
+    await _check_totals(findings, app)
     await check_unnoticed(findings, app)
     return findings.findings
+
+
+async def _check_totals(findings: FindingsBuilder, app: App) -> None:
+    """Report the lists whose total does not match their rows."""
+    file = systems_of(app.config)[Side.EMIAS]
+    system = app.systems[Side.EMIAS]
+    for kind in app.context.mappings if not (file.fhir or file.python) else ():
+        definition = file.for_kind(kind)
+        if definition.lists_per_patient or not definition.list.pages.total_paths:
+            continue
+        # A declared total is in doubt for a list of changes, and any other for the full list.
+        is_declared = definition.list.pages.total is not None
+        now = datetime.fromtimestamp(app.context.clock.now(), UTC)
+        pages = system.changes(kind, system.position_at(now) if is_declared else None)
+        if warning := await _first_warning(pages, MAX_PAGES if is_declared else 1):
+            message = verbatim("{kind}: {reason}").format(kind=kind_label(kind), reason=warning)
+            findings.add("TOTAL", "warning", message, kind=kind)
+
+
+async def _first_warning(pages: AsyncIterator[Page], max_pages: int) -> Message | None:
+    with request_purpose("audit"), suppress(MedmostError):  # the sample of records reports a failing list
+        for __ in range(max_pages):
+            page = await anext(pages, None)
+            if page is None:
+                break
+            if page.warning is not None:
+                return page.warning
+    return None
 
 
 async def _check_cycle(findings: FindingsBuilder, app: App) -> None:

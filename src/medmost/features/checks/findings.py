@@ -64,6 +64,10 @@ ADVICE: Final[dict[str, Message]] = {
     "CYCLE": _(
         "records will be late: ask the system's operator for a higher rate limit or a list of changes"
     ),
+    "TOTAL": _(
+        "compare `list.pages` in the system file with the specification; "
+        "after a correction, run medmost audit --repair to read the omitted records"
+    ),
     "UNNOTICED": _("correct the system file, or increase audit.verify_share or the times in [audit]"),
     "GUESS": _("compare the marked lines with the specification and with the output of medmost system try"),
     "LIMITS": _(

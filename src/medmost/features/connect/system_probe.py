@@ -399,10 +399,12 @@ class SystemProbe:
         reached = False
         boundary: Observation | None = None
         total: int | None = None
+        warning: Message | None = None
         try:
             async for page in self._in_small_pages.changes(self._kind, None):
                 pages += 1
                 total = total or page.total
+                warning = warning or page.warning
                 boundary = boundary or next((row for row in reversed(page.observations) if row.stamp), None)
                 records = {(record.ref, record.version) for record in page.observations}
                 idle += bool(records) and records <= seen
@@ -425,6 +427,9 @@ class SystemProbe:
                 "of {since}"
             )
             self._note(message, False, why)
+            return
+        if warning is not None:
+            self._note(message, False, warning, promised=False, explained=True)
             return
         is_complete = len(seen) >= (total or 0)
         if is_complete and not reached:

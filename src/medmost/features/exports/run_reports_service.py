@@ -12,6 +12,7 @@ from medmost.features.audit.schemas import AuditReport
 from medmost.features.common.service import append_journal_entry
 from medmost.features.migration.dry_run import Plan
 from medmost.features.migration.report import plan_file
+from medmost.features.migration.result_report import result_file
 from medmost.features.runs.schemas import (
     MakeReport,
     ReportFile,
@@ -36,8 +37,10 @@ async def make_report(app: App, request: MakeReport) -> ReportFile:
         content = await asyncio.to_thread(
             plan_file, msgspec.convert(stored, Plan), suffix, kinds, request.lang
         )
-    else:  # the report of a migration contains its final audit
-        report = msgspec.convert(stored.get("compared") or stored, AuditReport)
+    elif request.what == "migration":
+        content = await asyncio.to_thread(result_file, run, suffix, kinds, request.lang)
+    else:
+        report = msgspec.convert(stored, AuditReport)
         content = await asyncio.to_thread(report_file, report, suffix, kinds, request.lang)
     entry = {"act": "export", "what": f"{request.what} {request.id}", "actor": request.actor}
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))

@@ -11,6 +11,7 @@ from medmost.features.audit.schemas import (
     REPORT_FILE,
     AuditFinding,
     Lang,
+    Scope,
 )
 from medmost.features.status.schemas import SyncResult, is_in_sync
 from medmost.operations.base import WriteOperation, operation
@@ -90,11 +91,12 @@ class PlannedMigration(Struct, kw_only=True):
 
 
 class ComparedKinds(Struct):
-    """The result of the audit at the end of a migration."""
+    """The result of the audit at the end of a migration. `kinds` counts each pair once in any `scope`."""
 
     healthy: bool
     kinds: dict[str, dict[str, int]]
     findings: list[AuditFinding]
+    scope: Scope = "full"
 
 
 class MigrationResult(SyncResult, kw_only=True):

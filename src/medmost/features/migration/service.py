@@ -252,7 +252,7 @@ async def _final_audit(app: App, kinds: list[str], run: RunTracker) -> ComparedK
         report = await audit_in_slices(app, full, "sliced", run)
     else:
         report = await audit_in_full(app, full, run, min_memory_mb=0)  # every record has a pair by now
-    return ComparedKinds(report.healthy, report.summary()["kinds"], report.findings[:100])
+    return ComparedKinds(report.healthy, report.summary()["kinds"], report.findings[:100], report.scope)
 
 
 def _summary(result: MigrationResult) -> dict[str, Any]:

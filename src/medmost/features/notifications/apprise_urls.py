@@ -5,6 +5,9 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
+RESPONSE_SECONDS: Final = 60.0
+"""How long to wait for a response. After a timeout, a message that has arrived would be sent again."""
+_READ_TIMEOUT: Final = re.compile(r"[?&]rto=", re.IGNORECASE)
 _RECIPIENTS: Final = re.compile(r"[?&](?:to|cc|bcc)=[^&]*", re.IGNORECASE)
 _SEMICOLONS: Final = re.compile(r";|%3B", re.IGNORECASE)
 
@@ -20,7 +23,11 @@ def load_plugin(url: str) -> Any:
         storage_mode=apprise.PersistentStoreMode.MEMORY,  # never write addresses to disk
     )
     plugin = apprise.Apprise.instantiate(_normalize_separators(url), asset=asset, suppress_exceptions=True)
-    return plugin if isinstance(plugin, apprise.NotifyBase) else None
+    if not isinstance(plugin, apprise.NotifyBase):
+        return None
+    if not _READ_TIMEOUT.search(url):
+        plugin.socket_read_timeout = max(plugin.socket_read_timeout, RESPONSE_SECONDS)
+    return plugin
 
 
 def _normalize_separators(url: str) -> str:

@@ -1337,6 +1337,13 @@ database:
       ru:
         - Кодировка базы PostgreSQL отличается от UTF8.
         - 'Создайте базу заново: `createdb --encoding=UTF8 --template=template0`.'
+    MM-STATE-VERSION:
+      en:
+        - SQLite is older than 3.35, or PostgreSQL is older than 14.
+        - Install a newer version. See [Requirements](installation.md#requirements).
+      ru:
+        - Версия SQLite ниже 3.35 или версия PostgreSQL ниже 14.
+        - Установите более новую версию. См. [Требования](installation.md#требования).
     MM-STATE-POOLER:
       en:
         - PgBouncer or another pooler runs in transaction or statement mode.
@@ -2410,6 +2417,13 @@ check:
       ru:
         - Какие изменения типа данных не видны при опросе и как долго они могут оставаться незамеченными.
         - Если это предупреждение, задайте `read.gone` в файле системы или измените настройки `audit.verify_*`.
+    MM-CHECK-TOTAL:
+      en:
+        - The total in a list's response exceeds its rows, or does not change with the filter. The rows are still delivered.
+        - Compare `list.pages` with the specification. After a correction, run `medmost audit --repair`.
+      ru:
+        - Общее число записей в ответе больше числа строк или не зависит от фильтра. Полученные строки передаются.
+        - Сверьте `list.pages` со спецификацией. После исправления выполните `medmost audit --repair`.
     MM-CHECK-CYCLE:
       en:
         - The estimated duration of a polling cycle of the per-patient lists.

@@ -199,8 +199,8 @@ notices.hosts:
   ru: Узлы, разрешённые в адресах уведомлений из веб-консоли, например `["api.telegram.org", "mail.example.ru:465"]`. По умолчанию запрещены частные и локальные адреса. Узлы из `contacts.people` разрешены всегда
   default: {en: "any public host", ru: "любой публичный узел"}
 notices.mail:
-  en: 'An Apprise URL for email, with `{to}` for the recipient: `mailtos://name:password@mail.example.ru?to={to}`. Can be a `file:` or `env:` reference. Enables the *Mail* field in the console'
-  ru: 'Адрес Apprise для почты с `{to}` на месте получателя: `mailtos://name:password@mail.example.ru?to={to}`. Допускается ссылка `file:` или `env:`. Включает поле «Почта» в веб-консоли'
+  en: 'An Apprise URL for email, with `{to}` for the recipient: `mailtos://name:password@mail.example.ru?to={to}`. For port 465, write `mail.example.ru:465?mode=ssl&to={to}`. Can be a `file:` or `env:` reference. Enables the *Mail* field in the console'
+  ru: 'Адрес Apprise для почты с `{to}` на месте получателя: `mailtos://name:password@mail.example.ru?to={to}`. Для порта 465 укажите `mail.example.ru:465?mode=ssl&to={to}`. Допускается ссылка `file:` или `env:`. Включает поле «Почта» в веб-консоли'
 notices.telegram:
   en: An Apprise URL for Telegram, such as `tgram://BOT_TOKEN/{to}`, or a reference to one
   ru: Адрес Apprise для Telegram, например `tgram://BOT_TOKEN/{to}`, или ссылка на него

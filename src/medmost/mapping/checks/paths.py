@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.domain.values import paths
-from medmost.domain.values.path_writer import Key, Keys, keys_of
+from medmost.domain.values.path_writer import Keys, keys_of, overlaps
 from medmost.mapping.checks.errors import RuleErrors
 from medmost.mapping.checks.homoglyphs import check_homoglyphs
 from medmost.mapping.language import FieldRule, Place, RowField
@@ -64,7 +64,7 @@ def _check_path(
             _('the path of a list cannot select an item of another list: "{text}"').format(text=text),
             _HINT[:2],
         )
-    if any(_overlaps(keys, mark) for mark in _selector_paths(keys)):
+    if any(overlaps(keys, mark) for mark in _selector_paths(keys)):
         yield errors.error(
             where,
             field.name,
@@ -82,19 +82,7 @@ def _check_path(
 
 
 def _owner_of(keys: Keys, taken: dict[Keys, str]) -> str | None:
-    return next((owner for other, owner in taken.items() if _overlaps(keys, other)), None)
-
-
-def _overlaps(first: Keys, second: Keys) -> bool:
-    """Return whether one path equals or contains the other. A list overlaps each of its rows."""
-    for a, b in zip(first, second, strict=False):
-        if a != b:
-            return _name(a) == _name(b) and (isinstance(a, str) or isinstance(b, str))
-    return True
-
-
-def _name(key: Key) -> str:
-    return key if isinstance(key, str) else key[0]
+    return next((owner for other, owner in taken.items() if overlaps(keys, other)), None)
 
 
 def _selector_paths(keys: Keys) -> Iterator[Keys]:

@@ -35,6 +35,7 @@ _END_SILENT = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity
 WHERE datname = current_database() AND usename = current_user AND application_name ~ '^medmost [0-9]+$'
 AND xact_start IS NOT NULL AND wait_event = 'ClientRead'
 AND state_change < clock_timestamp() - %s * interval '1s'"""
+MIN_SERVER_VERSION = 14
 POOLING_PROBES = 5
 _FULL = (errors.DiskFull, errors.OutOfMemory)
 
@@ -107,6 +108,8 @@ class ServerConnection:
         connection = self._dial()
         postgresql_arrays.register_dumpers(connection)
         try:
+            if (version := connection.info.server_version // 10_000) < MIN_SERVER_VERSION:
+                raise old_server(version)
             if (encoding := connection.info.parameter_status("server_encoding")) != "UTF8":
                 raise wrong_encoding(encoding)
             if not self._pooling_checked:
@@ -260,6 +263,11 @@ def name_lost(name: str) -> Unusable:
             "command"
         ).format(name=name),
     )
+
+
+def old_server(version: int) -> Unusable:
+    message = _("the server runs PostgreSQL {version}, but {required} or newer is required: upgrade it")
+    return Unusable("MM-STATE-VERSION", message.format(version=version, required=MIN_SERVER_VERSION))
 
 
 def wrong_encoding(encoding: str | None) -> Unusable:

@@ -10,6 +10,8 @@ from medmost.files.access import reason
 from medmost.translation import EMPTY
 from medmost.translation import gettext as _
 
+MIN_VERSION = (3, 35)
+"""The first version with `RETURNING` and `MATERIALIZED`."""
 _DAMAGED = {sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB}
 _UNUSABLE = {
     sqlite3.SQLITE_FULL,
@@ -18,6 +20,17 @@ _UNUSABLE = {
     sqlite3.SQLITE_CANTOPEN,
     sqlite3.SQLITE_PERM,
 }
+
+
+def check_version() -> None:
+    """Raise Fatal MM-STATE-VERSION if Python's SQLite library is too old."""
+    if sqlite3.sqlite_version_info < MIN_VERSION:
+        message = _(
+            "this Python uses SQLite {version}, but {required} or newer is required: install a Python with a "
+            'newer SQLite, or use PostgreSQL (see "Installation" in the manual)'
+        )
+        required = ".".join(map(str, MIN_VERSION))
+        raise Fatal("MM-STATE-VERSION", message.format(version=sqlite3.sqlite_version, required=required))
 
 
 def translate_file_error(path: Path, error: BaseException | None) -> Unusable | None:

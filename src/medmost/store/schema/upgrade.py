@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from medmost.domain.errors import Fatal
 from medmost.store.backends.sqlite_backup import back_up_before_upgrade
+from medmost.store.backends.sqlite_errors import check_version
 from medmost.store.backends.sqlite_lock import updating
 from medmost.translation import gettext as _
 
@@ -49,8 +50,9 @@ def upgrade(path: Path, *, keep_copy: bool = True) -> None:
     open a migrated database.
 
     Raises:
-        Fatal: A newer release wrote the database, or there is not enough disk space for the backup.
+        Fatal: SQLite is too old, a newer release wrote the database, or the disk has no room for the backup.
     """
+    check_version()
     current = revision(path)
     if current == newest():  # the usual case; return early because Alembic is slow to import
         return

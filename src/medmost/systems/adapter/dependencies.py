@@ -109,7 +109,8 @@ class EmbeddedChanges:
                 for record in page.observations:
                     changed.refs.pop(record.ref, None)
                 own = page.cursor
-                yield Page(_revised(page.observations), own | {POSITIONS: dict(positions)}, page.total)
+                revised = _revised(page.observations)
+                yield Page(revised, own | {POSITIONS: dict(positions)}, page.total, warning=page.warning)
         refs = list(changed.refs)
         for start in range(0, len(refs), READS_PER_PAGE):
             batch = refs[start : start + READS_PER_PAGE]

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import smtplib
 import ssl
 from pathlib import Path
+from urllib.parse import quote
 
 import pytest
+from aiosmtpd.smtp import AuthResult
 from structlog.testing import capture_logs
 from tools import certificates
 
 from medmost.config.settings import ContactSettings, NotificationSettings, Recipient
+from medmost.features.notifications.apprise_urls import load_plugin
 from medmost.features.notifications.destinations import Destinations
 from medmost.features.notifications.sender import apprise_send
 from support.console.server import console_env
@@ -83,3 +87,36 @@ async def test_destination_is_checked(allowed: bool) -> None:
     with mail_server(inbox) as port, Destinations(stand=allowed).watch(entered=True):
         assert await apprise_send(mailbox(port), "Тема", "Текст") is allowed
     assert len(inbox.messages) == allowed
+
+
+@pytest.mark.filterwarnings("ignore:Session.login_data is deprecated:DeprecationWarning")
+@pytest.mark.parametrize("unsupported", ["PLAIN", "LOGIN"])
+@pytest.mark.parametrize(("password", "accepted"), [("пароль", True), ("другой", False)])
+async def test_password_can_be_cyrillic(unsupported: str, password: str, accepted: bool) -> None:
+    def authenticate(_server, _session, _envelope, _mechanism, data):
+        return AuthResult(success=tuple(data) == (b"duty", "пароль".encode()), handled=False)
+
+    inbox = MailHandler()
+    options = {"auth_require_tls": False, "auth_exclude_mechanism": [unsupported]}
+    with mail_server(inbox, authenticator=authenticate, **options) as port:
+        url = mailbox(port).replace("://", f"://duty:{quote(password)}@")
+        assert await apprise_send(url, "Тема", "Текст") is accepted
+    assert len(inbox.messages) == accepted
+
+
+@pytest.mark.parametrize(("option", "seconds"), [("", 60), ("&rto=20", 20)])
+async def test_slow_server_gets_a_minute_unless_the_url_specifies_a_time(
+    monkeypatch: pytest.MonkeyPatch, option: str, seconds: int
+) -> None:
+    timeouts = []
+    send = smtplib.SMTP.sendmail
+
+    def sendmail(server, *arguments):
+        timeouts.append(server.sock.gettimeout())
+        return send(server, *arguments)
+
+    monkeypatch.setattr(smtplib.SMTP, "sendmail", sendmail)
+    with mail_server(MailHandler()) as port:
+        assert await apprise_send(mailbox(port) + option, "Тема", "Текст")
+    assert timeouts == [seconds]
+    assert load_plugin(f"json://127.0.0.1/?method=POST{option}").request_timeout[1] == seconds

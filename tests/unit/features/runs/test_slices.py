@@ -183,6 +183,51 @@ async def test_audit_in_slices_counts_unlinked_patients_and_small_kinds(tmp_path
         assert (small.partial, small.kinds["organization"].level) == ([], 1)
 
 
+async def test_audit_in_slices_counts_each_pair_once(tmp_path: Path) -> None:
+    async with city(tmp_path) as installation, open_installation(installation) as app:
+        await app.engine.poll_once(["organization", "schedule", "slot"])
+        tamper(installation, Side.GOSUSLUGI, 7, "busy")
+        tamper(installation, Side.GOSUSLUGI, 50, "lost")
+        tamper(installation, Side.EMIAS, 60, "busy")
+        tamper(installation, Side.EMIAS, 70, "lost")
+        tamper(installation, Side.EMIAS, 80, "busy")
+        tamper(installation, Side.GOSUSLUGI, 80, "closed")
+        for side in Side:  # these two are in sync again
+            tamper(installation, side, 90, "busy")
+        in_slices, in_full = [(await audit(app, scope)).kinds["slot"] for scope in ("sliced", "full")]
+    assert (in_full.objects, in_full.findings) == (SLOTS, 5)
+    for name in ("objects", "level", "findings", "differing", "missing_at_emias", "missing_at_gosuslugi"):
+        assert getattr(in_slices, name) == getattr(in_full, name), name
+
+
+async def test_final_audit_counts_the_same_on_both_databases(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The population has conflicts, invalid records, duplicates and records in only one system."""
+    monkeypatch.setattr(sliced, "MAX_SMALL_KIND_PAIRS", 0)
+    monkeypatch.setattr(sliced, "SLICE_RECORDS", 10_000)  # these lists are not sorted by time
+    async with console_env(tmp_path, people=150) as env:
+        links_of_all = [
+            {"oid": str(1000000001 + number), "policy_number": doc["policyNumber"], "consent": {"text": "да"}}
+            for number, ref in enumerate(env.backend.emias.refs("policy")[:40])
+            if "policyNumber" in (doc := env.backend.emias.doc("policy", ref))
+        ]
+        await env.operate("link.import", rows=links_of_all)
+        await env.backend.synchronize()
+        broken = env.backend.gosuslugi.refs("policy")[3]
+        env.backend.gosuslugi.edit("policy", broken, **{"Дата рождения": "31.02.1980"})
+        _, in_one_process = await env.operate("migrate")
+
+        async def in_slices(app: App, kinds: list[str], tracker: RunTracker, **_: Any) -> Any:
+            return await sliced.audit_in_slices(app, kinds, "sliced", tracker)
+
+        monkeypatch.setattr("medmost.features.migration.service.audit_in_full", in_slices)
+        _, shared = await env.operate("migrate")
+    expected = in_one_process["compared"]["kinds"]
+    assert expected["policy"]["objects"] > expected["policy"]["level"] > 100
+    assert (shared["compared"]["scope"], shared["compared"]["kinds"]) == ("sliced", expected)
+
+
 async def test_interrupted_audit_executes_only_the_unfinished_slices(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 import msgspec
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Observation
-from medmost.systems.adapter.paging.guards import halved, incomplete_list_error
+from medmost.systems.adapter.paging.guards import halved
 from medmost.systems.adapter.paging.lists import ListPage, PageReader, TimedRow, page_of
 from medmost.systems.adapter.paging.offset_scan import Fetch, ListResponse, ScanPosition, walk
+from medmost.systems.adapter.paging.totals import with_checked_total
 from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.contract import Cursor, Page
@@ -31,13 +33,14 @@ class TimestampPaginator:
     def __init__(self, lists: PageReader) -> None:
         self._lists = lists
 
-    async def pages(
-        self, kind: str, cursor: Cursor | None, *, until_end: bool = False
-    ) -> AsyncIterator[Page]:
+    def pages(self, kind: str, cursor: Cursor | None, *, until_end: bool = False) -> AsyncIterator[Page]:
         """Yield the pages of one polling cycle.
 
         The cycle ends after it passes its own start time or, with `until_end`, at the end of the list.
         """
+        return with_checked_total(self._lists, kind, partial(self._cycle, kind, until_end=until_end), cursor)
+
+    async def _cycle(self, kind: str, cursor: Cursor | None, *, until_end: bool) -> AsyncIterator[Page]:
         lists = self._lists
         start_time = lists.clock.monotonic()
         size = lists.page_size
@@ -54,13 +57,17 @@ class TimestampPaginator:
         async for records, after, page_total in walk(
             fetch, position, size, until_end=until_end, side=lists.side
         ):
+            if after is None:  # an error follows, so the cursor stays
+                yield page_of(records, cursor or {})
+                continue
             total = page_total if page_total is not None else total
             deleted: list[Observation] = []
             if after.done and not until_end:
                 deleted = await lists.deleted_since(kind, deletes)
                 if after.started is not None:
                     lists.remote_clock.finished(kind, after.started, start_time)
-            yield page_of([*records, *deleted], self._cursor(after, number, deletes), total)
+            cursor = self._cursor(after, number, deletes)
+            yield page_of([*records, *deleted], cursor, total)
 
     def position_at(self, at: datetime) -> Cursor:
         return {"after": self._lists.form.text(at)}
@@ -112,10 +119,8 @@ class TimestampPaginator:
         while is_limited and size == len(page.rows) + page.skipped != page.total:
             size *= 2
             page = await lists.page(kind, lists.definition.ask, values | {"size": size}, lists.end())
-        if lists.has_next(page):
-            raise incomplete_list_error(lists.side, len(page.rows), page.total)
-        if values["since"] is None and page.total is None:
-            lists.check_likely_total(page)
+        if values["since"] is None:
+            lists.check_likely_total(kind, page)
         return page
 
     def _listing(self, list_page: ListPage, rows: list[TimedRow], page: int, size: int) -> ListResponse:
@@ -137,7 +142,8 @@ class TimestampPaginator:
             more = True
         may_be_capped = listed < size and (more, total, page_size) == (None, None, None)
         total = None if total is None else total - list_page.skipped
-        return ListResponse(rows, full, total, list_page.time, more, may_be_capped)
+        is_cut = pages.by == "whole" and bool(lists.has_next(list_page))
+        return ListResponse(rows, full, total, list_page.time, more, may_be_capped, is_cut)
 
     def _cursor(self, position: ScanPosition, number: int, deletes: datetime | None) -> Cursor:
         text = self._lists.form.text

@@ -18,6 +18,7 @@ from medmost.domain.errors import MedmostError, Transient
 from medmost.systems.adapter.paging.guards import halved, incomplete_list_error
 from medmost.systems.adapter.paging.lists import ListPage, PageReader, page_of
 from medmost.systems.adapter.paging.token_scan import MAX_TRACKED_ROWS, Progress, TokenScan, row_key
+from medmost.systems.adapter.paging.totals import with_checked_total
 from medmost.systems.adapter.record import Row
 from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.contract import Cursor, Page
@@ -68,13 +69,14 @@ class TokenPaginator:
         # Kind -> the last page token that failed, and its number of consecutive failures.
         self._failures: dict[str, tuple[str, int]] = {}
 
-    async def pages(
-        self, kind: str, cursor: Cursor | None, *, until_end: bool = False
-    ) -> AsyncIterator[Page]:
+    def pages(self, kind: str, cursor: Cursor | None, *, until_end: bool = False) -> AsyncIterator[Page]:
         """Yield the pages of one polling cycle. Raise Transient MM-SYS-PAGE if the list is incomplete.
 
         The cycle ends after it passes its own start time or, with `until_end`, at the end of the list.
         """
+        return with_checked_total(self._lists, kind, partial(self._cycle, kind, until_end=until_end), cursor)
+
+    async def _cycle(self, kind: str, cursor: Cursor | None, *, until_end: bool) -> AsyncIterator[Page]:
         lists = self._lists
         start_time = self._lists.clock.monotonic()
         cycle = self._start(kind, cursor)
@@ -210,7 +212,7 @@ class TokenPaginator:
         if is_cut:
             return await self._enlarge(cycle, expected)
         if scan.since is None and progress.pages == 1:
-            self._lists.check_likely_total(page)
+            self._lists.check_likely_total(cycle.kind, page)
         return False
 
     def _repeat(self, cycle: _Cycle, expected_rows: int) -> bool:

@@ -16,12 +16,17 @@ def unstable_list_error(side: Side) -> Transient:
     return invalid_response_error(side, _("the list keeps changing while it is read"))
 
 
-def incomplete_list_error(side: Side, rows: int, total: int | None) -> Transient:
+class IncompleteList(Transient):
+    """A list that ended before its total, or without the token of its next page."""
+
+
+def incomplete_list_error(side: Side, rows: int, total: int | None) -> IncompleteList:
     """Return the error for a list that ended too early."""
     message = _("the list ended after {count} records, but it has more: check `list.pages`")
     if total is not None:
         message = _("the list ended after {count} of {total} records: check `list.pages`")
-    return invalid_response_error(side, message.format(count=rows, total=total))
+    error = invalid_response_error(side, message.format(count=rows, total=total))
+    return IncompleteList(error.code, error.ru, error.en)
 
 
 def halved(size: int, error: MedmostError) -> int | None:

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any
 
 import msgspec
+import structlog
 
 from medmost.domain.record import Doc, ListedVersions, Observation, epoch_ms
 from medmost.systems.adapter.calls import RequestBuilder
@@ -27,8 +28,10 @@ from medmost.systems.contract import Cursor, KnownRecords, Page
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.http.limits import gather_requests
 from medmost.systems.settings import SystemSettings
+from medmost.translation import Message
 from medmost.translation import gettext as _
 
+log = structlog.get_logger()
 TimedRow = tuple[datetime, str, int, Observation | None]
 """A row with a known modification time."""
 ReadRecord = Callable[[str, str, float], Awaitable[Observation | None]]
@@ -83,6 +86,8 @@ class PageReader:
         more = system.list.pages.more
         self._more = sign_reader(more) if more is not None else None
         self._per_patient = system.lists_per_patient
+        self.constant_totals: set[str] = set()  # the kinds whose declared total ignores the filter
+        self.warnings: dict[str, Message] = {}  # by kind
 
     def end(self) -> float:
         """Return the deadline for a page that is requested now."""
@@ -94,6 +99,7 @@ class PageReader:
         """Fetch one page. `link` is the page's URL, if the system provided it."""
         requests = self._requests
         config = self.definition
+        has_total = values.get("since") is None or kind not in self.constant_totals
         if config.since is not None and values.get("since") is None:
             values = {**values, "since": self.form.write(BEGINNING)}
         response = await requests.search(
@@ -122,7 +128,7 @@ class PageReader:
         except (TypeError, ValueError):
             raise self._missing_time_error() from None
         self.remote_clock.observe(server_time)
-        totals = (self.number(path, body) for path in config.pages.total_paths)
+        totals = (self.number(path, body) for path in config.pages.total_paths if has_total)
         likely_total = next((total for total in totals if total is not None), None)
         total = likely_total if config.pages.total is not None else None
         return ListPage(listed, body, server_time, skipped, total, likely_total)
@@ -210,13 +216,27 @@ class PageReader:
             raise invalid_response_error(self.side, _("the response repeats a previous page token"))
         return str(token)
 
-    def check_likely_total(self, page: ListPage) -> None:
-        """Raise Transient MM-SYS-PAGE if the only page of an unfiltered list evidently omits records."""
+    def check_likely_total(self, kind: str, page: ListPage) -> None:
+        """Warn if the only page of an unfiltered list has fewer rows than an undeclared total."""
         at = self.definition.pages.at
+        if self.definition.pages.total is not None:
+            return
         listed = len(page.rows) + page.skipped
         states_end = at is not None and has_path(page.body, at)
         if not self._per_patient and not states_end and 0 < listed < (page.likely_total or 0):
-            raise incomplete_list_error(self.side, listed, page.likely_total)
+            message = _(
+                "the list has {count} records, but the response appears to count {total}: "
+                "unless the others are hidden from medmost, correct `list.pages`"
+            )
+            self.warn(kind, message.format(count=listed, total=page.likely_total))
+        else:
+            self.warnings.pop(kind, None)
+
+    def warn(self, kind: str, message: Message) -> None:
+        """Attach a warning to the following pages of a kind. Only the first one is logged."""
+        if kind not in self.warnings:
+            log.warning("a list may be incomplete", system=self.side.value, kind=kind, reason=message.en)
+        self.warnings[kind] = message
 
     def truncated(self, at: datetime) -> datetime:
         """Return a time at the precision of the system's queries."""

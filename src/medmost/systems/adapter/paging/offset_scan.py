@@ -23,7 +23,13 @@ import msgspec
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
-from medmost.systems.adapter.paging.guards import MAX_RESTARTS, halved, unstable_list_error
+from medmost.systems.adapter.paging.guards import (
+    MAX_RESTARTS,
+    IncompleteList,
+    halved,
+    incomplete_list_error,
+    unstable_list_error,
+)
 from medmost.systems.error_mapping import invalid_response_error, may_be_rejection
 from medmost.translation import gettext as _
 
@@ -40,6 +46,7 @@ class ListResponse(msgspec.Struct, frozen=True):
     time: datetime  # the server time
     more: bool | None = None  # whether a page follows; None if only a short page marks the end
     may_be_capped: bool = False  # nothing shows that the server has applied the requested size
+    is_cut: bool = False  # the response announces more rows, but the list has no pages
 
     @property
     def ends(self) -> bool:
@@ -64,8 +71,10 @@ Fetch = Callable[[datetime | None, int, int], Awaitable[ListResponse]]
 
 async def walk(
     fetch: Fetch, position: ScanPosition, size: int, *, until_end: bool, side: Side = Side.GOSUSLUGI
-) -> AsyncIterator[tuple[list[Any], ScanPosition, int | None]]:
+) -> AsyncIterator[tuple[list[Any], ScanPosition | None, int | None]]:
     """Yield pages of records, each with the position that follows it. The last position is `done`.
+
+    If the list ends too early, its last rows are yielded without a position, and `IncompleteList` is raised.
 
     With `until_end`, the scan continues to the end of the list. Otherwise it stops after passing its own
     start time, so that it terminates even on a busy list. Later changes belong to the next cycle.
@@ -109,6 +118,9 @@ async def walk(
         _check(listing, position, side)
         started = position.started or listing.time
         fresh = [record for __, ref, version, record in listing.rows if (ref, version) not in already_yielded]
+        if shortfall := _shortfall(listing, position, side):
+            yield fresh, None, None
+            raise shortfall
         after = _after(listing, position, started, until_end=until_end)
         yield fresh, after, listing.total if position.border is None else None
         if after.done:
@@ -193,7 +205,12 @@ def _check(listing: ListResponse, position: ScanPosition, side: Side) -> None:
         raise invalid_response_error(
             side, _("the response is an empty page but indicates that there are more pages")
         )
-    rows_read = position.page * listing.size + len(stamps)
-    is_short = listing.ends or len(stamps) < listing.size
-    if listing.total is not None and is_short and listing.total > rows_read:
-        raise invalid_response_error(side, _("the page has fewer records than the reported total implies"))
+
+
+def _shortfall(listing: ListResponse, position: ScanPosition, side: Side) -> IncompleteList | None:
+    """Return the error for a page that ends the list too early."""
+    rows_read = position.page * listing.size + len(listing.rows)
+    is_short = listing.ends or len(listing.rows) < listing.size
+    if is_short and (listing.total or 0) > rows_read:
+        return incomplete_list_error(side, rows_read, listing.total)
+    return incomplete_list_error(side, rows_read, None) if listing.is_cut else None

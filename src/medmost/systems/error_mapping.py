@@ -36,6 +36,10 @@ class GatewayError(Transient):
     """A rejection that cannot be attributed to the system. The request had no effect."""
 
 
+class ServiceUnavailable(Transient):
+    """Status 503, which describes the state of the system and not the request."""
+
+
 def system_title(side: Side) -> Message:
     """Return the display name of the system on `side`."""
     return SYSTEM_NAMES[side]
@@ -56,7 +60,8 @@ def error_for_status(
         return rate_limit_error(side, retry_after)
     # Some systems use status 500 even for version conflicts, so a recognized error code takes precedence.
     if status in (408, 425) or (status >= 500 and remote_error.means is None):
-        return Transient(
+        error_class = ServiceUnavailable if status == 503 else Transient
+        return error_class(
             "MM-SYS-DOWN",
             _("{reason} failed with status {status}").format(reason=message, status=status),
             retry_after=retry_after,
@@ -96,6 +101,15 @@ def is_rejection(error: MedmostError) -> bool:
 def may_be_rejection(error: MedmostError) -> bool:
     """Return whether the system or its gateway rejected the request, so that another request may work."""
     return isinstance(error, GatewayError) or is_rejection(error)
+
+
+def may_depend_on_content(error: MedmostError) -> bool:
+    """Return whether the route or the body of a request can have caused the error."""
+    if isinstance(error, GatewayError) or error.code == "MM-SYS-WAIT":
+        return True
+    if isinstance(error, Transient):
+        return error.arrived and not isinstance(error, ServiceUnavailable)
+    return error.code not in ("MM-SYS-CREDENTIALS", "MM-SYS-ENVIRONMENT")
 
 
 def rejection_error(side: Side, remote_error: RemoteError) -> Refused:

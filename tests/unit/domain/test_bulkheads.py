@@ -8,12 +8,13 @@ from typing import Any
 
 from medmost.domain.record import Side
 from medmost.domain.traffic.bulkheads import (
+    NOT_STARTED,
     PREFETCH_PER_SLOT,
     SLOW_RESPONSE_SECONDS,
     Bulkheads,
     SlotsSnapshot,
 )
-from medmost.domain.traffic.priorities import LAST_RANK, lane_of
+from medmost.domain.traffic.priorities import LAST_RANK, Lane, Priority, lane_of
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Write
 from support.memory.app import MemoryEnv, memory_env
@@ -160,3 +161,26 @@ def test_claimed_history_leaves_room_only_for_current_changes() -> None:
     slots = SlotsSnapshot(kinds, {"result": 1000}, {}, current={"result": 1})
     assert slots.lane_capacity(lane_of(LAST_RANK, "result", 0.1), [], 0.1) == 0
     assert slots.lane_capacity(lane_of(0, "result", 0.1), [], 0.1) == 1
+
+
+def test_throttled_history_claims_the_slots_for_one_kind_at_a_time() -> None:
+    kinds = ["slot", "visit", "result", "vaccination", "schedule"]
+    bulkheads = Bulkheads(64)
+
+    def capacity(kind: str, now: float, priority: Priority = Priority.OLD_HISTORY) -> int:
+        return SlotsSnapshot(bulkheads.snapshot(), {}, {}).lane_capacity(
+            Lane(priority, kind, 0, 0), kinds, now
+        )
+
+    assert capacity("visit", 0.0) == 12
+    for _ in range(52):
+        bulkheads.start_request("slot", 0.0)
+        bulkheads.restart_request("slot", 0.0, NOT_STARTED, 0.0)
+    assert capacity("visit", 8.0) == 0
+    assert capacity("slot", 8.0, Priority.CURRENT) == 3
+    for _ in range(52):
+        bulkheads.restart_request("slot", NOT_STARTED, 8.0, 8.0)
+    assert capacity("visit", 8.5) == 0
+    assert capacity("visit", 9.5) == 52, "a slow kind must not hold up the others"
+    assert capacity("slot", 9.5) == 0
+    assert capacity("visit", 14.0) == 12

@@ -11,6 +11,7 @@ from medmost.domain.traffic.rate_limits import (
     Breaker,
     BreakerRules,
     CallWindow,
+    SharedWindow,
     next_interval,
     next_start,
     retry_delay,
@@ -185,3 +186,14 @@ def test_call_stops_counting_after_a_minute() -> None:
     window = CallWindow(1)
     window.take(0.0)
     assert (window.calls(60.0), window.calls(61.0)) == (1, 0)
+
+
+def test_current_calls_delay_history_by_at_most_four_turns() -> None:
+    window = SharedWindow(60)
+    turn_seconds = 60 / (0.9 * 54)
+    for _ in range(30):
+        window.yield_history_turn(0.0)
+    assert round(window.history_wait(0.0), 3) == round(4 * turn_seconds - 1, 3)
+    window.take_history_turn(100.0)
+    window.yield_history_turn(100.0)
+    assert round(window.history_wait(100.0), 3) == round(2 * turn_seconds - 1, 3)

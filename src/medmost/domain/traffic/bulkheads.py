@@ -5,6 +5,7 @@ A kind or patient with slow responses occupies at most one fifth of the slots.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Hashable, Iterable, Mapping
 
 from medmost.domain.traffic.priorities import Lane
@@ -18,6 +19,10 @@ A commit takes several milliseconds regardless of how many responses it contains
 SLOW_RESPONSE_SECONDS = 1.0
 """Latency above which a response is slow. Also the idle time after which a raised limit is reset."""
 MAX_TURN_SECONDS = 3600.0
+THROTTLED_SECONDS = 5.0
+"""How long after a wait for the rate limit a system still counts as throttled."""
+NOT_STARTED = math.inf
+"""The start time of a request that is waiting for the rate limit."""
 
 
 class Bulkheads:
@@ -25,15 +30,21 @@ class Bulkheads:
 
     Each key starts with one fifth of the slots. Fast responses raise its limit into capacity that other keys
     do not need, but never into the last fifth, which is reserved for the next key. A slow or missing response
-    resets the limit to one fifth.
+    resets the limit to one fifth. Waiting for the rate limit does not count as a slow response.
+
+    While the system is throttled, calls are scarcer than slots, and small shares would mean small batches.
+    Every key that is not slow may then use four fifths, and history claims them for one kind at a time.
     """
 
     def __init__(self, slot_count: int) -> None:
         self.slot_count = slot_count
         self.base_limit = max(1, slot_count // BASE_SHARE_DIVISOR)
+        self.max_limit = max(self.base_limit, slot_count - self.base_limit)
         self._in_flight: dict[Hashable, list[float]] = {}  # key -> start times of its requests
         self._limits: dict[Hashable, int] = {}  # key -> limit as raised by fast responses
         self._idle_since: dict[Hashable, float] = {}  # key -> time it became idle, oldest first
+        self._waiting_count = 0  # requests that are waiting for the rate limit
+        self._throttled_at = -math.inf  # the end of the last such wait
 
     def snapshot(self) -> Bulkheads:
         """Return a copy of the current state for use in another thread."""
@@ -41,6 +52,8 @@ class Bulkheads:
         copy._in_flight = {key: list(starts) for key, starts in self._in_flight.items()}
         copy._limits = dict(self._limits)
         copy._idle_since = dict(self._idle_since)
+        copy._waiting_count = self._waiting_count
+        copy._throttled_at = self._throttled_at
         return copy
 
     def limit(self, key: Hashable, other_key_count: int, now: float) -> int:
@@ -48,6 +61,8 @@ class Bulkheads:
         self._expire_idle(now)
         if self.is_slow(key, now):
             return self.base_limit
+        if self.is_throttled(now):
+            return self.max_limit
         fair_share = max(self.base_limit, (self.slot_count - self.base_limit) // (other_key_count + 1))
         return min(fair_share, self._limits.get(key, self.base_limit))
 
@@ -60,6 +75,8 @@ class Bulkheads:
 
         They use a quarter of the reserved fifth, and only while the responses are fast.
         """
+        if self.is_throttled(now) and not self.is_slow(key, now):
+            return max(1, self.base_limit // 4)
         return self.base_limit // 4 if self.limit(key, 0, now) > self.base_limit else 0
 
     def used_slots(self, key: Hashable) -> int:
@@ -70,6 +87,20 @@ class Bulkheads:
         starts = self._in_flight.get(key)
         return starts is not None and now - min(starts) > SLOW_RESPONSE_SECONDS
 
+    def is_throttled(self, now: float) -> bool:
+        """Return whether a request is waiting for the rate limit, or has just done so."""
+        return self._waiting_count > 0 or 0 <= now - self._throttled_at <= THROTTLED_SECONDS
+
+    def busy_keys(self) -> set[Hashable]:
+        return set(self._in_flight)
+
+    def restart_request(self, key: Hashable, started_at: float, new_start: float, now: float) -> None:
+        """Replace the start time of a request, because it starts or stops waiting for the rate limit."""
+        starts = self._in_flight[key]
+        starts[starts.index(started_at)] = new_start
+        self._waiting_count += (new_start == NOT_STARTED) - (started_at == NOT_STARTED)
+        self._throttled_at = now
+
     def start_request(self, key: Hashable, now: float) -> None:
         """Record the start of a request."""
         self._expire_idle(now)
@@ -79,6 +110,7 @@ class Bulkheads:
     def finish_request(self, key: Hashable, started_at: float, now: float) -> None:
         """Record the end of the request that started at `started_at`, and adjust the limit."""
         self._in_flight[key].remove(started_at)
+        self._waiting_count -= started_at == NOT_STARTED
         late = now - started_at > SLOW_RESPONSE_SECONDS
         self._limits[key] = (
             self.base_limit if late else min(self._limits.get(key, self.base_limit) + 1, self.slot_count)
@@ -133,7 +165,8 @@ class SlotsSnapshot:
 
         A kind with fast responses may prefetch several times its limit, so that a free slot is refilled
         immediately instead of after the next commit. Other kinds are limited to one fifth of the slots,
-        counting both queued and in-flight requests.
+        counting both queued and in-flight requests. Nothing is prefetched while the system is throttled,
+        because the leases would expire in the queue.
         """
         kinds = self._kinds
         others = self._kinds.count_other_keys(kind, waiting)
@@ -142,16 +175,31 @@ class SlotsSnapshot:
         if own_limit > kinds.base_limit:
             # Like the slots, the last fifth of the queue is reserved for the next kind.
             share = min(own_limit, (kinds.slot_count - kinds.base_limit) // (others + 1))
-            claim_limit = max(claim_limit, PREFETCH_PER_SLOT * share)
+            per_slot = 1 if kinds.is_throttled(now) else PREFETCH_PER_SLOT
+            claim_limit = max(claim_limit, per_slot * share)
         free = claim_limit - self._kinds.used_slots(kind) - self._ready.get(kind, 0)
         return free if free * 4 >= self._kinds.base_limit else 0
 
     def lane_capacity(self, lane: Lane, waiting: Iterable[str], now: float) -> int:
         """Return how many requests to claim from a lane. Claimed history leaves room for current changes."""
+        kinds = self._kinds
+        if lane.priority.is_history and kinds.is_throttled(now) and not kinds.is_slow(lane.kind, now):
+            return self._throttled_history_capacity(now)
         capacity = self.claim_capacity(lane.kind, waiting, now)
         if lane.priority.is_history:
             return capacity
         return max(capacity, self._kinds.express_slots(lane.kind, now) - self._current.get(lane.kind, 0))
+
+    def _throttled_history_capacity(self, now: float) -> int:
+        """Return the slots that history has left, once they are enough for a large batch of one kind."""
+        kinds = self._kinds
+        claimed = sum(
+            kinds.used_slots(kind) + self._ready.get(kind, 0) - self._current.get(kind, 0)
+            for kind in {*map(str, kinds.busy_keys()), *self._ready}
+            if not kinds.is_slow(kind, now)
+        )
+        free = kinds.max_limit - claimed
+        return free if 2 * free >= kinds.max_limit else 0
 
     def admits_patient(self, patient: bytes, just_claimed: int) -> bool:
         """Return whether another request may be claimed for a patient, in addition to `just_claimed`.

@@ -39,6 +39,7 @@ from medmost.systems.adapter.paging.guards import EmptyPages
 from medmost.systems.adapter.record_headers import headers_only_for
 from medmost.systems.contract import Page, System
 from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS, set_temporarily
+from medmost.systems.http.pacing import as_history
 
 READ_BATCH_SIZE = 200
 MAX_CONCURRENT_READS = 16
@@ -158,7 +159,9 @@ class Poller:
         side = self.side.value
         now = self.context.clock.now
         await self._write(leadership, lambda tx: cursors.start_cycle(tx, side, kind, now()))
-        position = await self.database.read(lambda tx: cursors.cursor(tx, side, kind))
+        position, finish_times = await self.database.read(
+            lambda tx: (cursors.cursor(tx, side, kind), cursors.cycle_finish_times(tx))
+        )
         # Per-patient lists omit the stored records of patients who are no longer linked.
         full_read = (mode == "everything" or position is None) and not lists_per_patient(self.system, kind)
         known = (
@@ -166,6 +169,8 @@ class Poller:
         )
         correlation = self.context.new_correlation_id()
         pages = self.system.changes(kind, position) if mode == "changes" else self.system.everything(kind)
+        if mode == "everything" or finish_times.get((side, kind)) is None:
+            pages = as_history(pages)
         age = await self.database.read(partial(journal.age_seconds, now=now())) if known else None
         with (
             headers_only_for(self._unchanged),

@@ -11,6 +11,7 @@ from medmost.store.leader import Leadership
 from medmost.sync.inbound.poll import Poller, PollResult, ProgressCallback
 from medmost.systems.contract import Page
 from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS, set_temporarily
+from medmost.systems.http.pacing import as_history
 
 
 class RangePoller(Poller):
@@ -35,7 +36,7 @@ class RangePoller(Poller):
         with set_temporarily(KNOWN_FOR_SECONDS, age):
             await self._ingest_pages(
                 kind,
-                self._pages(),
+                as_history(self._pages()),
                 result,
                 f"poll.{mode}",
                 self.context.new_correlation_id(),

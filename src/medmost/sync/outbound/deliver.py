@@ -33,6 +33,7 @@ from medmost.sync.outbound.wrong_slots import reject_wrong_slot
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 from medmost.systems.http.limits import request_deadline
+from medmost.systems.http.pacing import Caller, calling_as
 
 log = structlog.get_logger()
 IDLE_SECONDS = 1.0  # polling interval that finds due deliveries if no wake-up signal arrives
@@ -149,17 +150,22 @@ class Deliverer:
             self._task_error = task.exception()
 
     async def _execute(self, request: OutboundRequest) -> None:
+        caller = Caller(
+            is_history=request.priority.is_history,
+            on_wait=lambda waiting: self._slots.set_waiting(request, waiting, self.context.clock.now()),
+        )
         try:
-            outcome = await send(
-                request,
-                self.system,
-                self._classify_match,
-                self.context.clock.now,
-                schema_check=self._schema_check,
-            )
-            outcome = await reject_wrong_slot(
-                outcome, self.context.mappings[request.kind], self.system, self._is_foreign
-            )
+            with calling_as(caller):
+                outcome = await send(
+                    request,
+                    self.system,
+                    self._classify_match,
+                    self.context.clock.now,
+                    schema_check=self._schema_check,
+                )
+                outcome = await reject_wrong_slot(
+                    outcome, self.context.mappings[request.kind], self.system, self._is_foreign
+                )
             # Access the list only after the await, because a commit may have replaced it.
             self._results.append(outcome)
         finally:

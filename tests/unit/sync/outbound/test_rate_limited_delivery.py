@@ -1,0 +1,203 @@
+"""Under a rate limit, writes stay in batches, and history leaves calls for current changes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.errors import Transient
+from medmost.domain.record import Side
+from medmost.sync.inbound.poll import Poller
+from medmost.systems.contract import Page
+from medmost.systems.http.limits import request_purpose
+from medmost.systems.http.pacing import Caller, calling_as
+from support.memory.app import MemoryEnv
+from support.memory.backlog import add_organizations, days_ago
+from support.memory.patients import ANNA, document, result
+from support.memory.rate_limited import LimitedApi, limited_env, loop_time, simulated
+
+
+async def add_old_organizations(env: MemoryEnv, count: int) -> float:
+    """Add history that belongs to no patient, and return the time at which its delivery starts."""
+    for number in range(count):
+        doc = document("organization", Side.EMIAS, oid=f"1.2.4.{number}")
+        env.emias.put("organization", doc, at=days_ago(400))
+    await env.engine.poll_once()
+    return loop_time()
+
+
+async def seconds_until_written(env: MemoryEnv, kind: str) -> float:
+    """Make a current change, and return how long it takes to reach Gosuslugi."""
+    name = f"1.2.5.{round(loop_time() * 1000)}"
+    doc = result(ANNA, name) if kind == "result" else document(kind, Side.EMIAS, oid=name)
+    env.emias.put(kind, doc)
+    start = loop_time()
+    await env.engine.poll_once([kind])
+    target = env.gosuslugi
+    while not any(name in str(target.doc(kind, ref)) for ref in target.refs(kind)[-60:]):
+        assert loop_time() - start < 60
+        await asyncio.sleep(0.25)
+    return loop_time() - start
+
+
+def test_history_uses_four_fifths_of_the_limit_in_full_batches(tmp_path: Path) -> None:
+    api = LimitedApi(60)
+
+    async def scenario() -> float:
+        async with limited_env(tmp_path, api) as (env, _):
+            start = await add_old_organizations(env, 3600)
+            await asyncio.sleep(70)
+            return start
+
+    start = simulated(scenario())
+    minute = api.between(start + 10, start + 70)
+    assert 48 <= len(minute) <= 50
+    assert sum(minute) / len(minute) >= 40
+    assert all(7 <= len(api.between(start + offset, start + offset + 10)) <= 10 for offset in range(0, 60, 5))
+
+
+@pytest.mark.parametrize(("has_bulk_api", "searches_first"), [(True, True), (False, False), (False, True)])
+def test_current_change_does_not_wait_for_history(
+    tmp_path: Path, has_bulk_api: bool, searches_first: bool
+) -> None:
+    api = LimitedApi(60)
+
+    async def scenario() -> None:
+        async with limited_env(tmp_path, api) as (env, target):
+            target.has_bulk_api = has_bulk_api
+            target.searches_first = searches_first
+            await add_old_organizations(env, 300)
+            for kind in ("organization", "result") * 8:
+                await asyncio.sleep(10)
+                assert await seconds_until_written(env, kind) <= 1
+            searches = sum(not records for _, records in api.calls)
+            written = sum(records for _, records in api.calls)
+            assert written >= 60
+            assert searches - written <= 5, "a search was wasted"
+
+    simulated(scenario())
+
+
+def test_current_change_does_not_wait_for_a_batch_of_history(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        async with limited_env(tmp_path, LimitedApi(12)) as (env, _):
+            await add_old_organizations(env, 700)
+            for kind in ("organization", "result") * 2:
+                await asyncio.sleep(17)
+                assert await seconds_until_written(env, kind) <= 1
+            assert len(env.gosuslugi.refs("organization")) < 700
+
+    simulated(scenario())
+
+
+def test_status_429_does_not_end_batching(tmp_path: Path) -> None:
+    api = LimitedApi(60_000)
+    api.statuses[2] = 429
+
+    async def scenario() -> int:
+        async with limited_env(tmp_path, api) as (env, _):
+            add_organizations(env, 600)
+            await env.engine.poll_once()
+            await asyncio.sleep(30)
+            return len(env.gosuslugi.refs("organization"))
+
+    assert simulated(scenario()) == 600
+    assert len(api.calls) <= 60
+
+
+@pytest.mark.parametrize(
+    ("status", "next_calls"), [(429, [3]), (503, [3]), (401, [3]), (500, [1, 1, 1]), (400, [1, 1, 1])]
+)
+def test_only_an_error_that_a_record_can_cause_splits_batches(status: int, next_calls: list[int]) -> None:
+    api = LimitedApi(1000)
+    api.statuses[1] = status
+
+    async def scenario() -> None:
+        await asyncio.gather(*(api.write("slot") for _ in range(3)), return_exceptions=True)
+        await asyncio.sleep(5)
+        await asyncio.gather(*(api.write("slot") for _ in range(3)))
+
+    simulated(scenario())
+    assert api.between(5, 10) == next_calls
+
+
+def test_current_changes_burst_and_then_fill_a_batch_while_they_wait() -> None:
+    api = LimitedApi(60)
+
+    async def write_after(seconds: float) -> None:
+        await asyncio.sleep(seconds)
+        await api.write("slot")
+
+    async def scenario() -> None:
+        await asyncio.gather(*(api.call() for _ in range(54)))
+        rejected = await asyncio.gather(api.write("slot"), api.write("slot"), return_exceptions=True)
+        assert [error.code for error in rejected if isinstance(error, Transient)] == ["MM-SYS-BUSY"] * 2
+        await asyncio.gather(*(write_after(50 + offset) for offset in range(5)))
+
+    simulated(scenario())
+    assert len(api.between(0, 1)) == 54
+    assert api.between(1, 70) == [5]
+
+
+async def call_as_history(api: LimitedApi, until: float) -> None:
+    while loop_time() < until:
+        with calling_as(Caller(is_history=True)):
+            await asyncio.gather(api.call(1), return_exceptions=True)
+
+
+def test_workers_together_leave_the_reserve_for_interactive_calls() -> None:
+    workers = [LimitedApi(120, processes=2) for _ in range(2)]
+
+    async def book(api: LimitedApi) -> None:
+        await asyncio.sleep(100)
+        with request_purpose("interactive"):
+            await asyncio.gather(*(api.call(2, until=loop_time() + 0.5) for _ in range(6)))
+
+    async def scenario() -> None:
+        await asyncio.gather(*(call_as_history(api, 200) for api in workers * 20), *map(book, workers))
+
+    simulated(scenario())
+    per_minute = [sum(len(api.between(start, start + 60)) for api in workers) for start in range(140)]
+    assert 96 <= min(per_minute) <= max(per_minute) <= 120
+
+
+def test_history_yields_its_turns_to_current_calls() -> None:
+    api = LimitedApi(60)
+
+    async def call_steadily() -> None:
+        while loop_time() < 180:
+            await asyncio.gather(api.call(until=loop_time() + 0.5), asyncio.sleep(3))
+
+    async def scenario() -> None:
+        await asyncio.gather(call_steadily(), call_as_history(api, 180))
+
+    simulated(scenario())
+    assert sum(api.between(120, 180)) in (28, 29)
+
+
+def test_only_the_first_read_of_a_list_is_spread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    api = LimitedApi(60)
+
+    async def changes(_kind: str, _position: object) -> AsyncIterator[Page]:
+        for _ in range(10):
+            await api.call()
+            yield Page((), {"page": 1}, None)
+
+    async def seconds_to_poll(poller: Poller) -> float:
+        start = loop_time()
+        assert (await poller.poll_once("slot")).error is None
+        return loop_time() - start
+
+    async def scenario() -> tuple[float, float]:
+        async with limited_env(tmp_path, LimitedApi(60)) as (env, _):
+            await env.database.write(lambda tx: tx.execute("DELETE FROM cursor"))
+            monkeypatch.setattr(env.emias, "changes", changes)
+            poller = env.engine.pollers[Side.EMIAS]
+            return await seconds_to_poll(poller), await seconds_to_poll(poller)
+
+    first, second = simulated(scenario())
+    assert first > 9
+    assert second < 2

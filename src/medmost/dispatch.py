@@ -15,6 +15,7 @@ from medmost.domain.errors import Fatal
 from medmost.operations.base import Request, ResponseT, decode
 from medmost.operations.discovery import modules_of
 from medmost.operations.progress import Progress, no_progress
+from medmost.store.database import Reader, reading_on
 from medmost.translation import gettext as _
 
 
@@ -40,9 +41,10 @@ async def run(app: App, request: Request[ResponseT], progress: Progress = no_pro
     """Run the handler of a request and return its response."""
     handler = OPERATIONS[type(request)]
     reports_progress = "progress" in signature(handler).parameters
-    response: ResponseT = await (
-        handler(app, request, progress) if reports_progress else handler(app, request)
-    )
+    with reading_on(Reader.OPERATIONS):  # however slow its reads are, polling does not wait for them
+        response: ResponseT = await (
+            handler(app, request, progress) if reports_progress else handler(app, request)
+        )
     return response
 
 

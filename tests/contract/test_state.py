@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
+import threading
 from collections.abc import AsyncIterator, Callable, Sequence
 from functools import partial
 from pathlib import Path
@@ -27,7 +28,7 @@ from medmost.store.channels import bookings, documents, policy_checks
 from medmost.store.channels.policy_checks import PolicyCheck
 from medmost.store.controls import comparisons, stages, trials
 from medmost.store.controls.comparisons import EntryComparison
-from medmost.store.database import Database
+from medmost.store.database import Database, Reader, reading_on
 from medmost.store.filters import RecordFilter
 from medmost.store.history import counters, events
 from medmost.store.records import (
@@ -823,3 +824,50 @@ async def test_read_submitted_during_close_does_not_connect_again(tmp_path: Path
     with pytest.raises(RuntimeError, match="shutdown"):
         await database.read(lambda tx: tx.execute("SELECT 1").fetchone())
     await closing
+
+
+@pytest.mark.parametrize("slow", [Reader.OPERATIONS, Reader.LONG])
+async def test_slow_read_delays_no_other_reader(state: Database, slow: Reader) -> None:
+    started = threading.Event()
+    release = threading.Event()
+
+    def value(tx: Transaction) -> str | None:
+        return settings.setting(tx, "example")
+
+    def read_slowly(tx: Transaction) -> tuple[str | None, str | None]:
+        first = value(tx)
+        started.set()
+        assert release.wait(30)
+        return first, value(tx)
+
+    await state.write(lambda tx: settings.set_setting(tx, "example", "old"))
+    with reading_on(Reader.OPERATIONS):
+        task = asyncio.create_task((state.read_long if slow is Reader.LONG else state.read)(read_slowly))
+    assert await asyncio.to_thread(started.wait, 30)
+    await state.write(lambda tx: settings.set_setting(tx, "example", "new"))
+    for other in set(Reader) - {slow}:
+        with reading_on(other):
+            assert await state.read(value) == "new"
+    release.set()
+    assert await task == ("old", "old")
+    assert await state.read_long(value) == "new"
+
+
+async def test_reads_share_one_connection_if_the_server_allows_no_more(
+    fresh_postgresql: FreshDatabase, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def reject(*_: object, **__: object) -> None:
+        raise psycopg.OperationalError("too many connections")
+
+    def select_one(tx: Transaction) -> int:
+        return int(tx.execute("SELECT 1").fetchone()[0])
+
+    database = await PostgresqlDatabase(fresh_postgresql(), reconnect_timeout_seconds=0).open()
+    try:
+        await database.read(select_one)
+        monkeypatch.setattr(psycopg, "connect", reject)
+        assert await database.read_long(select_one) == 1
+        with reading_on(Reader.OPERATIONS):
+            assert await database.read(select_one) == 1
+    finally:
+        await database.close()

@@ -18,6 +18,7 @@ from medmost.features.patients.coverage import measure_coverage
 from medmost.features.status.collect import status
 from medmost.features.status.conditions import end_outage_from_last_run, save_activity
 from medmost.store.controls import stages
+from medmost.store.database import Reader, reading_on
 from medmost.store.history import activity, counters, throughput
 from medmost.store.records import overdue
 from medmost.store.sizes import size_metrics
@@ -37,6 +38,10 @@ class MetricsRefresher:
         self._sized_at = 0.0
 
     async def refresh(self) -> None:
+        with reading_on(Reader.OPERATIONS):
+            await self._refresh()
+
+    async def _refresh(self) -> None:
         app = self._app
         current = await app.database.read(counters.totals)
         previous = current if self._previous is None else self._previous

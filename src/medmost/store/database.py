@@ -6,6 +6,8 @@ coroutine waits for the result without blocking the event loop.
 A backend with concurrent writers (`store.backends.postgresql`) may retry the function if its transaction
 conflicts with another one. The function must therefore have no effects other than its database writes and its
 return value.
+
+Reads use separate connections (see `Reader`), so that a slow one delays only reads of its own type.
 """
 
 from __future__ import annotations
@@ -13,8 +15,11 @@ from __future__ import annotations
 import asyncio
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Executor
+from contextlib import contextmanager
+from contextvars import ContextVar
+from enum import Enum, auto
 from pathlib import Path
 from typing import Protocol, TypeVar
 
@@ -24,6 +29,31 @@ from medmost.store.transaction import Transaction
 T = TypeVar("T")
 Work = Callable[[Transaction], T]
 MAX_PAUSE_SECONDS = 30.0
+
+
+class Reader(Enum):
+    """A read connection, which has its own thread and runs one read at a time."""
+
+    SYNC = auto()
+    """Polling, webhooks, deliveries and bookings."""
+    OPERATIONS = auto()
+    """Pages, commands and monitoring. The connection is opened when it is first needed."""
+    LONG = auto()
+    """Reads that can take minutes. The connection is open only during the read."""
+
+
+READER: ContextVar[Reader] = ContextVar("reader", default=Reader.SYNC)
+
+
+@contextmanager
+def reading_on(reader: Reader) -> Iterator[None]:
+    """Select the connection for the reads of the current task, and of the tasks that it starts."""
+    previous = READER.get()
+    READER.set(reader)
+    try:
+        yield
+    finally:
+        READER.set(previous)  # a reset token is not valid in the context that finalizes an abandoned task
 
 
 async def timed_read(database: Database, work: Work[T], min_pause_seconds: float) -> tuple[T, float]:
@@ -38,7 +68,8 @@ async def timed_read(database: Database, work: Work[T], min_pause_seconds: float
         started = loop.time()
         return work(tx), max(min_pause_seconds, min(19 * (loop.time() - started), MAX_PAUSE_SECONDS))
 
-    return await database.read(timed)
+    with reading_on(Reader.OPERATIONS):
+        return await database.read(timed)
 
 
 class Keys(Protocol):
@@ -96,6 +127,11 @@ class Database(ABC):
             Unusable: In the same cases as `write`.
         """
 
+    async def read_long(self, work: Work[T]) -> T:
+        """Run a read whose duration grows with the data. It delays neither synchronization nor pages."""
+        with reading_on(Reader.LONG):
+            return await self.read(work)
+
     @abstractmethod
     async def backup(self, target: Path) -> None:
         """Create a consistent backup at `target` while the database remains in use.
@@ -134,9 +170,12 @@ class Database(ABC):
         """Wait for running transactions to finish, then close all connections."""
 
 
-async def close_on_thread(thread: Executor, close: Callable[[], None]) -> None:
-    """Run `close` as the thread's last task. A later task is rejected, because it would connect again."""
-    closing = asyncio.get_running_loop().run_in_executor(thread, close)
-    thread.shutdown(wait=False)
-    await closing
-    thread.shutdown(wait=True)
+async def close_on_threads(closers: Mapping[Executor, Callable[[], None]]) -> None:
+    """Run each function as its thread's last task. A later task would connect again, so it is rejected."""
+    loop = asyncio.get_running_loop()
+    closing = [loop.run_in_executor(thread, close) for thread, close in closers.items()]
+    for thread in closers:
+        thread.shutdown(wait=False)
+    for thread, future in zip(closers, closing, strict=True):
+        await future
+        thread.shutdown(wait=True)

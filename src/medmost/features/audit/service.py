@@ -55,7 +55,7 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditRes
             report = await audit_in_full(app, kinds, run)
         else:
             report = await audit_in_slices(app, kinds, request.scope, run)
-        for item in await app.database.read(lambda tx: changed_around_restore(tx, app.context, kinds)):
+        for item in await app.database.read_long(lambda tx: changed_around_restore(tx, app.context, kinds)):
             report.kinds[item.kind].increment(item.what)
             report.foreign.append(item)
         result = await _process_report(app, request, report, run)
@@ -187,6 +187,6 @@ async def show_period(app: App, request: ShowPeriod) -> ComparedPeriods:
     result = ComparedPeriods(days, current, previous)
     if target is not None:
         titles = {name: mapping.kind for name, mapping in app.context.mappings.items()}
-        write_period(days, previous, current, target, titles, lang=request.lang)
+        await asyncio.to_thread(write_period, days, previous, current, target, titles, lang=request.lang)
         result.report = target.name
     return result

@@ -61,8 +61,8 @@ async def check_systems(app: App, _request: CheckSystems, progress: Progress) ->
     report.findings += check_hosts(app)
     report.findings += await check_standbys(app)
     terms = terms_of(app.config, app.context.mappings)
-    report.findings += await app.database.read(partial(check_consents, terms=terms))
-    report.findings += await app.database.read(partial(check_recreated_links, cipher=app.context.cipher))
+    report.findings += await app.database.read_long(partial(check_consents, terms=terms))
+    report.findings += await app.database.read_long(partial(check_recreated_links, cipher=app.context.cipher))
     report.findings += await app.database.read(partial(_in_person_findings, app=app))
     if not app.config.legal.operator:
         report.findings.append(

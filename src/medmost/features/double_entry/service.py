@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import datetime, timedelta
 from pathlib import Path
 
@@ -98,13 +99,14 @@ async def list_corrections(app: App, request: ListCorrections) -> Corrections:
     target = check_sheet(Path(request.file)) if request.file else None
     after = request.after or 0
     limit = request.limit or review.MAX_CORRECTIONS
-    rows, more = await app.database.read(
+    read = app.database.read if request.limit else app.database.read_long
+    rows, more = await read(
         lambda tx: review.corrections(
             tx, app.context, kinds, organization=organization, after=after, limit=limit
         )
     )
     if target is not None:
-        write_sheet(target, rows, request.lang)
+        await asyncio.to_thread(write_sheet, target, rows, request.lang)
     corrections = Corrections(rows, None if target is None else target.name)
     if request.limit and more is not None:
         corrections.more = more

@@ -5,6 +5,7 @@ Every export is recorded in the journal.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -110,7 +111,7 @@ async def export(app: App, request: Export) -> ExportResult:
         filters
     )
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
-    cells = [[_cell(row, name, columns) for name in columns] for row in rows]
+    cells = await asyncio.to_thread(lambda: [[_cell(row, name, columns) for name in columns] for row in rows])
     return ExportResult(headers, cells, len(all_rows) > MAX_ROWS)
 
 

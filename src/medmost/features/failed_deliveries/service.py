@@ -59,7 +59,7 @@ async def list_failed_deliveries(app: App, request: ListFailedDeliveries) -> lis
             for row in rows
         ]
 
-    return await app.database.read(read)
+    return await (app.database.read(read) if request.limit else app.database.read_long(read))
 
 
 async def count_failed_deliveries(app: App, request: CountFailedDeliveries) -> int:

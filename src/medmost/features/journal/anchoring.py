@@ -108,7 +108,7 @@ class CheckpointService:
         return Checkpoint(statement=statement, key=key_fingerprint(public_key), signature=signature)
 
     async def create_checkpoint(
-        self, on_snapshot: Callable[[Transaction], None] = lambda _: None, *, always_stamp: bool = False
+        self, on_snapshot: Callable[[Transaction], None] | None = None, *, always_stamp: bool = False
     ) -> NewCheckpoint:
         """Sign the current state of the journal. The first checkpoint of each day is also timestamped.
 
@@ -123,12 +123,14 @@ class CheckpointService:
         last_created_at, last_stamped_at = await app.database.read(checkpoints.last_times)
 
         def build_statement(tx: Transaction) -> str:
-            on_snapshot(tx)
+            if on_snapshot is not None:
+                on_snapshot(tx)
             return checkpoints.current_statement(
                 tx, app.context.cipher, now, int(app.context.retention.journal)
             )
 
-        statement = await app.database.read(build_statement)
+        read = app.database.read if on_snapshot is None else app.database.read_long
+        statement = await read(build_statement)
         public_key, signature = await asyncio.to_thread(_sign, self._key, statement.encode())
         stamp = b""
         if self._settings.stamps and (always_stamp or last_stamped_at // DAY != now // DAY):

@@ -91,7 +91,7 @@ async def reencrypt_all(
         on_progress: Receives the number of processed rows and the total.
         rests: Returns whether to pause between batches because other work needs the database.
     """
-    total = await database.read(reencrypt.count)
+    total = await database.read_long(reencrypt.count)
     done = reencrypted = 0
     for table in reencrypt.TABLES:
         last = reencrypt.initial_cursor(table)

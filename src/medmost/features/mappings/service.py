@@ -76,7 +76,7 @@ async def _compare_with_active(
         progress(kind, done, None)
         if difference.was and difference.now:
             count = partial(count_effects, context=app.context, new=new[kind], found=difference)
-            await app.database.read(count)
+            await app.database.read_long(count)
         _add_descriptions(difference, {**app.context.mappings, **new}[kind].kind)
         differences.append(difference)
     return differences

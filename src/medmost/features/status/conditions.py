@@ -15,6 +15,7 @@ from medmost.features.stages import pause_store
 from medmost.operations.conditions import Conditions, Disruption
 from medmost.store.channels import documents
 from medmost.store.controls import comparisons, safety_stops, stages
+from medmost.store.database import Reader, reading_on
 from medmost.store.history import activity, incidents
 from medmost.store.transaction import Transaction
 
@@ -69,12 +70,14 @@ async def current_conditions(app: App) -> Conditions:
             unused.add("/entries")
         return Conditions(disruptions, frozenset(unused), len(app.context.mappings))
 
-    return await app.database.read(query)
+    with reading_on(Reader.OPERATIONS):
+        return await app.database.read(query)
 
 
 async def save_activity(app: App, *, samples_backlog: bool) -> None:
     """Store the failed requests of this process since the last call, and optionally the current backlog."""
-    backlog = await app.database.read(activity.backlog) if samples_backlog else {}
+    with reading_on(Reader.OPERATIONS):
+        backlog = await app.database.read(activity.backlog) if samples_backlog else {}
     errors = app.throughput.take_errors()
     if errors or backlog:
         now = app.context.clock.now()

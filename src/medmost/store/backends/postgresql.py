@@ -54,7 +54,7 @@ from medmost.store.backends.postgresql_connection import (
 )
 from medmost.store.backends.postgresql_sql import PostgresqlTransaction
 from medmost.store.backends.sqlite_errors import pg_dump_required
-from medmost.store.database import Database, Keys, T, Work, close_on_thread
+from medmost.store.database import READER, Database, Keys, Reader, T, Work, close_on_threads, reading_on
 from medmost.store.key_ring import VERSION_QUERY
 from medmost.store.records import counts
 from medmost.store.recovery_files import CommitStamp, Entry
@@ -90,12 +90,16 @@ class _RetryExclusive(Exception):
     """The transaction must be retried with the exclusive lock."""
 
 
+class _NoConnection(Exception):
+    """An additional read connection cannot be opened."""
+
+
 class _KeysChanged(Exception):
     """The database keys have changed, so the transaction must be retried with the new keys."""
 
 
 class PostgresqlDatabase(Database):
-    """A database with one write connection and one read connection, each on its own thread."""
+    """A database with one write connection and one connection for each `Reader`, each on its own thread."""
 
     shared = True
 
@@ -108,11 +112,13 @@ class PostgresqlDatabase(Database):
         silence: float = SILENT_SECONDS,
     ) -> None:
         self._writing = ServerConnection(url, password, self._greet_writer, silence)
-        self._reading = ServerConnection(url, password, self._verify_history)
+        self._readers = {reader: ServerConnection(url, password, self._verify_history) for reader in Reader}
         self._silence = silence
         self._number: int | None = None
         self._writer_thread = ThreadPoolExecutor(1, thread_name_prefix="state-writer")
-        self._reader_thread = ThreadPoolExecutor(1, thread_name_prefix="state-reader")
+        self._reader_threads = {
+            reader: ThreadPoolExecutor(1, thread_name_prefix="state-reader") for reader in Reader
+        }
         self._reconnect_timeout_seconds = reconnect_timeout_seconds
         self._closing = threading.Event()
         self._impatient = False
@@ -128,7 +134,8 @@ class PostgresqlDatabase(Database):
 
     def use_password(self, password: str | None) -> None:
         """Use `password` for new connections. Open connections are not affected."""
-        self._writing.password = self._reading.password = password
+        for server in (self._writing, *self._readers.values()):
+            server.password = password
 
     def stop_waiting(self) -> None:
         self._impatient = True
@@ -226,9 +233,27 @@ class PostgresqlDatabase(Database):
         )
 
     async def read(self, work: Work[T]) -> T:
-        return await asyncio.get_running_loop().run_in_executor(
-            self._reader_thread, self._run_read, work, self.keys
-        )
+        reader = READER.get()
+        server = self._readers[reader]
+        loop = asyncio.get_running_loop()
+
+        def run() -> T:
+            if reader is not Reader.SYNC:
+                try:
+                    server.connection()
+                except psycopg.Error as error:
+                    raise _NoConnection from error
+            try:
+                return self._run_read(server, work, self.keys)
+            finally:
+                if reader is Reader.LONG:
+                    server.close()
+
+        try:
+            return await loop.run_in_executor(self._reader_threads[reader], run)
+        except _NoConnection:  # the server is down, or allows no further connection
+            with reading_on(Reader.SYNC):
+                return await self.read(work)
 
     def now(self) -> float:
         """Return the server's time, because the clocks of the hosts that share a database may differ."""
@@ -413,28 +438,29 @@ class PostgresqlDatabase(Database):
         return await self._query(postgresql_replication.replication)
 
     async def _query(self, query: Callable[[psycopg.Connection], T]) -> T:
-        return await self.read(lambda _: query(self._reading.connection()))
+        with reading_on(Reader.SYNC):
+            return await self.read(lambda _: query(self._readers[Reader.SYNC].connection()))
 
     # ---------------------------------------------------------------- reading
-    def _run_read(self, work: Work[T], keys: Keys | None) -> T:
+    def _run_read(self, server: ServerConnection, work: Work[T], keys: Keys | None) -> T:
         while True:
             try:
-                connection = self._reading.connection()
+                connection = server.connection()
                 try:
                     with connection.pipeline() as pipeline:
                         connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
                         result = _run_with_key_check(keys, PostgresqlTransaction(connection, pipeline), work)
                         connection.execute("COMMIT")
                 except BaseException:
-                    self._reading.roll_back()
+                    server.roll_back()
                     raise
                 return result
             except _KeysChanged:
-                self._run_read(self._follow_keys, keys=None)
+                self._run_read(server, self._follow_keys, keys=None)
             except psycopg.Error as error:
-                self._await_reconnect(self._reading, error)
+                self._await_reconnect(server, error)
             finally:
-                self._reading.end_outage_if_connected()
+                server.end_outage_if_connected()
 
     def _follow_keys(self, tx: Transaction) -> None:
         if self.keys is not None:
@@ -453,8 +479,10 @@ class PostgresqlDatabase(Database):
         self._closing.set()
         await asyncio.get_running_loop().run_in_executor(self._writer_thread, self._compact_counts)
         await asyncio.get_running_loop().run_in_executor(self._writer_thread, self._close_stamp)
-        await close_on_thread(self._reader_thread, self._reading.close)
-        await close_on_thread(self._writer_thread, self._writing.close)
+        await close_on_threads(
+            {self._reader_threads[reader]: self._readers[reader].close for reader in Reader}
+        )
+        await close_on_threads({self._writer_thread: self._writing.close})
 
     def _close_stamp(self) -> None:
         """Make the final commit, which releases this writer from confirming a later promotion."""

@@ -1,4 +1,4 @@
-"""The SQLite backend, with one write connection and one read connection on separate threads.
+"""The SQLite backend, with one write connection and several read connections on separate threads.
 
 There is exactly one writer because SQLite 3.40 has a WAL bug with multiple writers. A unit of work is a plain
 function that takes a cursor-like transaction. The caller awaits it without blocking the event loop.
@@ -21,7 +21,7 @@ from medmost.files.access import inherit_owner, make_directory
 from medmost.store import rollback
 from medmost.store.backends.sqlite_backup import back_up
 from medmost.store.backends.sqlite_errors import damaged, is_io_error, translate_file_error
-from medmost.store.database import Database, T, Work, close_on_thread
+from medmost.store.database import READER, Database, Reader, T, Work, close_on_threads
 from medmost.store.schema import upgrade
 
 WRITER_CACHE = 24_576
@@ -39,6 +39,12 @@ class SqliteDatabase(Database):
         self.path = path
         self._writer_thread = executor or ThreadPoolExecutor(1, thread_name_prefix="state-writer")
         self._reader_thread = executor or ThreadPoolExecutor(1, thread_name_prefix="state-reader")
+        self._other_threads = {
+            reader: ThreadPoolExecutor(1, thread_name_prefix=f"state-{reader.name.lower()}")
+            for reader in (Reader.OPERATIONS, Reader.LONG)
+            if executor is None
+        }
+        self._other_readers: dict[Reader, sqlite3.Connection] = {}
         self._writer: sqlite3.Connection | None = None
         self._reader: sqlite3.Connection | None = None
         # Set after an I/O error during a write, because the contents of the disk are then unknown.
@@ -62,8 +68,7 @@ class SqliteDatabase(Database):
             self.path.chmod(0o600)
             inherit_owner(self.path)
         self._writer = self._connect(WRITER_CACHE)
-        self._reader = self._connect(READER_CACHE)
-        self._reader.execute("PRAGMA query_only = on")
+        self._reader = self._connect_reader()
         if self.path.stat().st_size <= MAX_STARTUP_CHECK_BYTES:
             self._check(self._writer)
 
@@ -77,6 +82,11 @@ class SqliteDatabase(Database):
                 self._check(connection)
 
         await asyncio.to_thread(self._translate_errors, check_file)
+
+    def _connect_reader(self) -> sqlite3.Connection:
+        connection = self._connect(READER_CACHE)
+        connection.execute("PRAGMA query_only = on")
+        return connection
 
     def _connect(self, cache: int) -> sqlite3.Connection:
         connection = sqlite3.connect(self.path, isolation_level=None, check_same_thread=False, timeout=30)
@@ -134,8 +144,11 @@ class SqliteDatabase(Database):
 
     async def read(self, work: Work[T]) -> T:
         """Run `work` on a consistent snapshot without waiting for the writer. Errors are as for `write`."""
+        reader = READER.get()
+        thread = self._other_threads.get(reader)
+        run = self._run_read if thread is None else partial(self._run_other_read, reader)
         return await asyncio.get_running_loop().run_in_executor(
-            self._reader_thread, self._translate_errors, self._run_read, work
+            thread or self._reader_thread, self._translate_errors, run, work
         )
 
     def _translate_errors(self, run: Callable[..., T], *args: Work[T]) -> T:
@@ -149,7 +162,23 @@ class SqliteDatabase(Database):
             raise file_error from error
 
     def _run_read(self, work: Work[T]) -> T:
-        connection = self._open_connection(self._reader)
+        return self._read_snapshot(self._open_connection(self._reader), work)
+
+    def _run_other_read(self, reader: Reader, work: Work[T]) -> T:
+        self._open_connection(self._writer)  # a database that is not open must not be created
+        if reader not in self._other_readers:
+            self._other_readers[reader] = self._connect_reader()
+        try:
+            return self._read_snapshot(self._other_readers[reader], work)
+        finally:
+            if reader is Reader.LONG:
+                self._close_other_reader(reader)
+
+    def _close_other_reader(self, reader: Reader) -> None:
+        if (connection := self._other_readers.pop(reader, None)) is not None:
+            connection.close()
+
+    def _read_snapshot(self, connection: sqlite3.Connection, work: Work[T]) -> T:
         while True:
             connection.execute("BEGIN")
             keys = None
@@ -178,6 +207,10 @@ class SqliteDatabase(Database):
         for thread, connection in ((self._writer_thread, self._writer), (self._reader_thread, self._reader)):
             shrink = partial(self._open_connection(connection).execute, "PRAGMA shrink_memory")
             await asyncio.get_running_loop().run_in_executor(thread, shrink)
+        if (operations := self._other_threads.get(Reader.OPERATIONS)) is not None:
+            await asyncio.get_running_loop().run_in_executor(
+                operations, self._close_other_reader, Reader.OPERATIONS
+            )
 
     async def backup(self, target: Path) -> None:
         """Write a consistent copy through a separate connection, so that writes continue meanwhile.
@@ -200,8 +233,11 @@ class SqliteDatabase(Database):
                 self._writer.close()
             self._writer = None
 
-        await close_on_thread(self._reader_thread, close_reader)
-        await close_on_thread(self._writer_thread, close_writer)
+        closers: dict[Executor, Callable[[], None]] = {self._reader_thread: close_reader}
+        for reader, thread in self._other_threads.items():
+            closers[thread] = partial(self._close_other_reader, reader)
+        await close_on_threads(closers)
+        await close_on_threads({self._writer_thread: close_writer})
 
 
 def _release_cursors(error: BaseException) -> None:

@@ -170,16 +170,15 @@ def main() -> None:
 
 
 def caption(runs: int | None = None) -> Text:
-    """Return the date, hardware and load average, and optionally the number of runs."""
+    """Return the date and the hardware, and optionally the number of runs."""
     model = re.search(r"model name\s*: (.+)", Path("/proc/cpuinfo").read_text())
     name = model[1].strip() if model else "CPU"
     cores = os.cpu_count()
     memory = round(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 1024**3)
-    load = round(os.getloadavg()[1])
     python = ".".join(map(str, sys.version_info[:3]))
     day = date.today()  # noqa: DTZ011  # the local date is intended
-    ru = f"{day:%d.%m.%Y}, {name}, ядер {cores}, {memory} ГБ, Python {python}; средняя загрузка {load}"
-    en = f"{day:%Y-%m-%d}, {name}, {cores} cores, {memory} GB, Python {python}; load average {load}"
+    ru = f"{day:%d.%m.%Y}, {name}, ядер {cores}, {memory} ГБ, Python {python}"
+    en = f"{day:%Y-%m-%d}, {name}, {cores} cores, {memory} GB, Python {python}"
     return (ru, en) if runs is None else (f"{ru}; запусков: {runs}", f"{en}; runs: {runs}")
 
 

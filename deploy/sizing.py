@@ -48,12 +48,25 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
     "link_import_ms": 2,
     # The rate limit agreed with the operators of the systems.
     "calls_a_minute": 60_000,
+    # Verification, which only a clinic system that does not announce every change needs: the settings
+    # audit.verify_share, audit.verify_* (in seconds), audit.recent_days and systems.emias.page_size.
+    "verify_share": 0.1,
+    "verify_upcoming": 900,
+    "verify_recent": 3600,
+    "verify_all": 86400,
+    "recent_days": 30,
+    "page_size": 1000,
+    "verify_ms_a_record": 0.2,  # on one thread of one process, if the results do not include it
+    "booking_days_ahead": 7,  # the average time from a booking to its visit
     # Monthly prices in rubles at a Russian cloud provider in 2026. Replace them with your own.
     "core_price": 900,
     "gb_price": 12,
 }
+POSITIVE_ASSUMPTIONS = ("calls_a_minute", "verify_upcoming", "verify_recent", "verify_all", "page_size")
 TARGET_UTILIZATION = 0.5
 """The planned utilization of a process. The remaining capacity is for catching up after an outage."""
+HISTORY_SHARE = 0.8
+"""The share of the rate limit that a migration uses. The rest remains for current changes and bookings."""
 RECENT_DAYS = 90
 """The age of the records that a migration reads and delivers first."""
 
@@ -82,20 +95,34 @@ def measured_costs(path: Path) -> dict[str, float]:
     audit_ms = min(
         1000 * results["full_audit"]["seconds"] / migration["pairs"], migration["cpu_ms_per_pair"] / 2
     )
-    return serial_steps | {
-        "absorbed_a_second": 1000
-        * migrated_share
-        / (migration["cpu_ms_per_pair"] - audit_ms),  # by one process
-        "process_memory_mb": max(migration.get("peak_memory_mb", 0), results["full_audit"]["peak_memory_mb"]),
-        "calls_a_bulk_create": migration["calls_per_bulk_create"],
-        "pair_kb": migration["kb_per_synchronized_pair"],
-        "unlinked_pair_kb": migration["kb_per_unlinked_pair"],
-        "audit_ms_a_record": results["full_audit"]["cpu_ms_per_record"],
-        "nightly_audit_ms_a_record": results["nightly_audit"]["cpu_ms_per_record"],
-        "delivered_a_second": 1000 / peak["cpu_ms_per_change"],  # from webhook to write, with the database
-        "calls_a_change": peak["calls_per_change"],
-        "journal_kb_a_change": peak["journal_kb_per_change"],
-    }
+    optional = {}
+    if "verification" in results:
+        optional["verify_ms_a_record"] = results["verification"]["cpu_ms_per_record"]
+    # Batches fill while they wait for the rate limit, so a run with a limit has the more accurate figure.
+    calls_per_create = migration["calls_per_bulk_create"]
+    if "rate_limit" in results:
+        calls_per_create = 1 / results["rate_limit"]["records_per_writing_call"]
+    return (
+        serial_steps
+        | optional
+        | {
+            "absorbed_a_second": 1000
+            * migrated_share
+            / (migration["cpu_ms_per_pair"] - audit_ms),  # by one process
+            "process_memory_mb": max(
+                migration.get("peak_memory_mb", 0), results["full_audit"]["peak_memory_mb"]
+            ),
+            "calls_a_bulk_create": calls_per_create,
+            "pair_kb": migration["kb_per_synchronized_pair"],
+            "unlinked_pair_kb": migration["kb_per_unlinked_pair"],
+            "audit_ms_a_record": results["full_audit"]["cpu_ms_per_record"],
+            "nightly_audit_ms_a_record": results["nightly_audit"]["cpu_ms_per_record"],
+            "delivered_a_second": 1000
+            / peak["cpu_ms_per_change"],  # from webhook to write, with the database
+            "calls_a_change": peak["calls_per_change"],
+            "journal_kb_a_change": peak["journal_kb_per_change"],
+        }
+    )
 
 
 def volumes(people: float, assumptions: Mapping[str, float]) -> dict[str, Volume]:
@@ -132,7 +159,35 @@ def copy_hours(people: float, assumptions: Mapping[str, float]) -> tuple[float, 
     calls = searched * assumptions["calls_a_searched_create"]
     calls += (total.pairs - searched - people) * assumptions["calls_a_bulk_create"]  # both have the policies
     seconds = (total.pairs + total.unlinked_pairs - people) / assumptions["absorbed_a_second"]
-    return seconds / 3600, calls / assumptions["calls_a_minute"] / 60
+    return seconds / 3600, calls / (HISTORY_SHARE * assumptions["calls_a_minute"]) / 60
+
+
+def verification(people: float, assumptions: Mapping[str, float]) -> dict[str, float]:
+    """Return the load of verification at the assumed times, and the times at which it is exactly full.
+
+    All passes share one thread and `verify_share` of the rate limit. Each repeats after half of its time.
+    """
+    if not assumptions["verify_share"]:
+        return {}
+    calls_a_second = assumptions["verify_share"] * assumptions["calls_a_minute"] / 60
+    seconds_a_record = max(
+        assumptions["verify_ms_a_record"] / 1000, 1 / (calls_a_second * assumptions["page_size"])
+    )
+    # The clinic's lists include unlinked patients and records beyond the horizon. Requests are not in them.
+    listed = volumes(people, {**assumptions, "horizon_days": 0})
+    del listed["request"]
+    recent_a_day = sum(
+        listed[kind].changes + listed[kind].unlinked_changes for kind in ("result", "vaccination")
+    )
+    records = {
+        "verify_upcoming": people * assumptions["visits_a_year"] / 365 * assumptions["booking_days_ahead"],
+        "verify_recent": recent_a_day * assumptions["recent_days"],
+        "verify_all": sum(volume.pairs + volume.unlinked_pairs for volume in listed.values()),
+    }
+    load = sum(2 * count * seconds_a_record / assumptions[name] for name, count in records.items())
+    return {"verification load (above 1, it is late)": load} | {
+        f"shortest audit.{name}, seconds": math.ceil(load * assumptions[name]) for name in records
+    }
 
 
 def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, float]:
@@ -200,7 +255,7 @@ def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, f
         / assumptions["ferzl_days"]
         / 1440,
         "rubles per month": cores * assumptions["core_price"] + 2 * storage * assumptions["gb_price"],
-    }
+    } | verification(people, assumptions)
 
 
 def main() -> None:
@@ -223,7 +278,12 @@ def main() -> None:
         name, _, value = override.partition("=")
         if name not in assumptions:
             parser.error(f"unknown assumption {name}; valid names are {', '.join(assumptions)}")
-        assumptions[name] = float(value)
+        try:
+            assumptions[name] = float(value)
+        except ValueError:
+            parser.error(f"{name} must be a number")
+        if name in POSITIVE_ASSUMPTIONS and not assumptions[name] > 0:
+            parser.error(f"{name} must be positive")
     columns = args.people or [13e6, 146e6]
     print_row("insured people, millions", [people / 1e6 for people in columns])
     for kind in volumes(columns[0], assumptions):

@@ -102,6 +102,10 @@ SIZING_ROWS = {
         "Required `ferzl.per_minute`",
         "Требуемый `ferzl.per_minute`",
     ),
+    **{
+        f"shortest audit.{name}, seconds": (f"Shortest `audit.{name}`, s", f"Наименьший `audit.{name}`, с")
+        for name in ("verify_upcoming", "verify_recent", "verify_all")
+    },
 }
 """The English and Russian labels of the estimates that the manual takes from deploy/sizing.py."""
 CITY_ROWS = {

@@ -25,6 +25,7 @@ from benchmarks.city.population import DAY, PER_PERSON, RealisticPopulation
 from medmost_demo.fhir_clinic import fhir_server
 
 MIN_PAIRS = 1_000
+MIN_PER_MINUTE = 30
 
 
 async def measure(folder: Path, server: Server, args: argparse.Namespace) -> None:
@@ -54,13 +55,20 @@ async def measure(folder: Path, server: Server, args: argparse.Namespace) -> Non
         report("policies", await phases.read_policies())
         report("link_import", await phases.import_links())
         report("renumbering", await phases.renumber())
-        report("migration", await phases.migrate())
+        if args.per_minute is None:
+            report("migration", await phases.migrate())
+        else:
+            migration, calls = await phases.migrate_at_limit(args.per_minute)
+            report("migration", migration)
+            report("rate_limit", calls)
         async with phases.serving():
             report("erasure", await phases.erase())
             report("idle", await phases.idle(args.idle))
             report("full_audit", await phases.audit("full"))
             report("peak", await phases.peak())
             report("nightly_audit", await phases.audit("nightly"))
+        if args.verify:
+            report("verification", await phases.verify())
     nightly = results["nightly_audit"]
     full = results["full_audit"]
     names = ("cpu_seconds", "calls", "records_checked", "records_downloaded")
@@ -86,10 +94,14 @@ def main() -> None:
     parser.add_argument(
         "--fhir", action="store_true", help="replace EMIAS with an in-memory HAPI FHIR server"
     )
+    parser.add_argument("--per-minute", type=int, help="rate limit of Gosuslugi during the migration")
+    parser.add_argument("--verify", action="store_true", help="also measure a verification pass")
     parser.add_argument("--json", type=Path, help="file to write the results to")
     args = parser.parse_args()
     if args.pairs < MIN_PAIRS or args.workers < 1 or args.idle <= 0 or not 0 <= args.copied <= 1:
         parser.error(f"--pairs must be at least {MIN_PAIRS}, --workers and --idle positive, --copied 0 to 1")
+    if args.per_minute is not None and (args.per_minute < MIN_PER_MINUTE * args.workers or args.copied == 1):
+        parser.error(f"--per-minute must be at least {MIN_PER_MINUTE} per worker, and needs records to copy")
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))  # also stop the servers
     with (
         tempfile.TemporaryDirectory(prefix="medmost-city-") as name,

@@ -6,8 +6,8 @@ import asyncio
 import csv
 import os
 import subprocess
-from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -73,6 +73,16 @@ class Installation:
         self.environ["MEDMOST_METRICS__PORT"] = str(metrics_port)
         self.environ["MEDMOST_CONSOLE__PORT"] = str(port)
         self.console = f"http://127.0.0.1:{port}"
+
+    @contextmanager
+    def configured(self, **settings: object) -> Iterator[None]:
+        """Override settings, such as `POLL__MIN`, for the processes that start in the block."""
+        previous = self.environ
+        self.environ = previous | {f"MEDMOST_{name}": str(value) for name, value in settings.items()}
+        try:
+            yield
+        finally:
+            self.environ = previous
 
     def log(self) -> str:
         return (self.folder / "medmost.log").read_text()[-3000:]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import subprocess
 import time
+from bisect import bisect_left
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
@@ -18,7 +19,7 @@ from standardwebhooks import Webhook
 from benchmarks.city.database import Server, numbers
 from benchmarks.city.fhir import FhirSource
 from benchmarks.city.installation import CommandResult, Installation, cpu_seconds, peak_memory_mb
-from benchmarks.city.population import KINDS, RealisticPopulation, document, mappings, policy_number
+from benchmarks.city.population import DAY, KINDS, RealisticPopulation, document, mappings, policy_number
 from benchmarks.service import Service
 from medmost.domain.record import Doc, Fields, Side
 
@@ -129,6 +130,61 @@ class Phases:
         }
         return figures | self._sizes()
 
+    async def migrate_at_limit(self, per_minute: int) -> tuple[Figures, Figures]:
+        """Migrate under a rate limit at Gosuslugi. Also return the calls from the first write to the last."""
+        target = self._city.systems[Side.GOSUSLUGI]
+        del target.call_times[:], target.write_times[:]
+        with self._city.configured(SYSTEMS__GOSUSLUGI__PER_MINUTE=per_minute):
+            migration = await self.migrate()
+        times = target.call_times
+        busiest = max(bisect_left(times, at + 60) - position for position, at in enumerate(times))
+        if busiest > per_minute:
+            raise RuntimeError(
+                f"Gosuslugi received {busiest} calls in one minute, with a limit of {per_minute}"
+            )
+        first = target.write_times[0]
+        last = target.write_times[-1]
+        calls = sum(first <= at <= last for at in times)
+        writing_calls = len(set(target.write_times))
+        return migration, {
+            "per_minute": per_minute,
+            "records": len(target.write_times),
+            "calls": calls,
+            "writing_calls": writing_calls,
+            "records_per_call": len(target.write_times) / calls,
+            "records_per_writing_call": len(target.write_times) / writing_calls,
+            "share_of_limit": calls * 60 / (last - first) / per_minute,
+            "calls_in_busiest_minute": busiest,
+        }
+
+    async def verify(self) -> Figures:
+        """Measure a verification pass over all records, as the extra cost of a `sync` that includes one."""
+        city = self._city
+        system = {}
+        if not isinstance(city.systems[Side.EMIAS], FhirSource):
+            # A file that extends the built-in one does not promise that its lists announce every change.
+            (city.folder / "systems").mkdir(exist_ok=True)
+            (city.folder / "systems" / "clinic.yaml").write_text("system: clinic\nextends: emias\n")
+            system = {"SYSTEMS__EMIAS__SYSTEM": "clinic"}
+
+        async def sync(**settings: object) -> tuple[float, int, int]:
+            source = city.systems[Side.EMIAS]
+            server_seconds = self._server.cpu_seconds()
+            calls = source.calls.total()
+            listed = source.listed
+            with city.configured(**system, **settings):
+                finished = await city.command("sync", codes=(0, 1))
+            cpu = finished.cpu_seconds + self._server.cpu_seconds() - server_seconds
+            return cpu, source.calls.total() - calls, source.listed - listed
+
+        await sync(AUDIT__VERIFY_SHARE=0)  # reads the changes that earlier phases have made
+        without = await sync(AUDIT__VERIFY_SHARE=0)
+        with_pass = await sync(AUDIT__VERIFY_ALL=1)
+        cpu, calls, records = (after - before for before, after in zip(without, with_pass, strict=True))
+        if records <= 0:
+            raise RuntimeError("verification read no records")
+        return {"records": records, "calls": calls, "cpu_ms_per_record": 1000 * cpu / records}
+
     def _check_copies(self) -> None:
         population = self._population
         target = self._city.systems[Side.GOSUSLUGI]
@@ -184,11 +240,15 @@ class Phases:
 
     @asynccontextmanager
     async def serving(self) -> AsyncIterator[None]:
-        """Run the service for the remaining phases, so that their figures exclude the start of a process."""
-        async with self.started():
-            await self.settle()
-            await self._city.command("audit", "--kind", "organization")  # loads the audit's libraries
-            yield
+        """Run the service for the remaining phases, so that their figures exclude the start of a process.
+
+        It neither polls nor verifies on a schedule, because those calls would count for the current phase.
+        """
+        with self._city.configured(POLL__MIN=DAY, POLL__MAX=DAY, AUDIT__VERIFY_SHARE=0):
+            async with self.started():
+                await self.settle()
+                await self._city.command("audit", "--kind", "organization")  # loads the audit's libraries
+                yield
 
     async def _has_checked_new_links(self) -> bool:
         """The service checks each new link once for records to read. That is not idle time either."""

@@ -133,6 +133,8 @@ class System:
         self.side = side
         self.calls: Counter[str] = Counter()
         self.writes: Counter[str] = Counter()
+        self.call_times = array("d")  # the monotonic time of each call
+        self.write_times = array("d")  # the same for each written record
         self.listed = 0
         self.latency_seconds = 0.0  # the response time of a write
         self.read_latency_seconds = 0.0
@@ -168,6 +170,7 @@ class System:
     def _collection(self, request: web.Request) -> Collection:
         collection = self._by_name[request.match_info["collection"]]
         self.calls[collection.kind] += 1
+        self.call_times.append(time.monotonic())
         return collection
 
     def _page(
@@ -232,6 +235,7 @@ class System:
 
     def _put(self, collection: Collection, doc: Doc, ref: str | None) -> Doc:
         self.writes[collection.kind] += 1
+        self.write_times.append(self.call_times[-1])
         self.on_write(collection.kind, doc)
         return collection.put(doc, None if ref is None else int(ref.removeprefix("r")))
 

@@ -140,6 +140,9 @@ def test_city_produces_the_results_that_the_sizing_needs(tmp_path: Path) -> None
         "1000",
         "--idle",
         "0.1",
+        "--per-minute",
+        "1200",
+        "--verify",
         "--json",
         str(file),
     ]
@@ -152,6 +155,8 @@ def test_city_produces_the_results_that_the_sizing_needs(tmp_path: Path) -> None
     assert all(
         results[step]["statements_per_record"] > 0 for step in ("link_import", "renumbering", "erasure")
     )
+    assert results["rate_limit"]["records"] == results["migration"]["writes"]
+    assert results["verification"]["records"] >= 900
     assert sizing("--results", str(file))["first migration, hours"] > 0
 
 
@@ -187,6 +192,31 @@ def test_sizing_follows_the_history_the_horizon_and_the_rate_limit() -> None:
     )
     limited = sizing("--set", "horizon_days=365")
     assert all(limited[name] < default[name] for name in (hours, "state, GB", "nightly audit, process hours"))
+
+
+def test_sizing_names_verification_times_that_just_fit() -> None:
+    load = "verification load (above 1, it is late)"
+    cost = ("--set", "verify_ms_a_record=0.2")
+    default = sizing(*cost)
+    load_of_all = default[load] - sizing(*cost, "--set", "verify_all=1e12")[load]
+    assert load_of_all == pytest.approx(35 / 12, rel=0.03)  # a pass of 35 hours is due every 12
+    names = ("verify_upcoming", "verify_recent", "verify_all")
+    times = [f"--set={name}={default[f'shortest audit.{name}, seconds']}" for name in names]
+    assert sizing(*cost, *times)[load] == 1
+    # 60 calls of 1,000 records a minute are a fifth of what the thread can process.
+    assert sizing(*cost, "--set", "calls_a_minute=600")[load] == pytest.approx(5 * default[load], rel=0.03)
+    assert load not in sizing("--set", "verify_share=0")
+
+
+def test_sizing_uses_the_records_per_call_at_the_rate_limit(tmp_path: Path) -> None:
+    results = orjson.loads((ROOT / "deploy/city.json").read_bytes())
+    hours = []
+    for records in (10, 40):
+        file = tmp_path / f"{records}.json"
+        file.write_bytes(orjson.dumps(results | {"rate_limit": {"records_per_writing_call": records}}))
+        estimates = sizing("--results", str(file), "--set=searched_visits=0", "--set=requests_a_year=0")
+        hours.append(estimates["migration calls at the rate limit, hours"])
+    assert hours[0] == pytest.approx(4 * hours[1], rel=0.05)
 
 
 def run_benchmarks(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> None:

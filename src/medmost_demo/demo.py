@@ -447,12 +447,16 @@ async def _print_welcome(app: App, visit: DemoSetup, options: argparse.Namespace
     if options.channels:
         suggestions += await channels.invite_visitor(app, visit.signer, welcome.PASSWORD)
     else:
-        suggestions += welcome.default_suggestions()
+        if options.emias:
+            suggestions.append(welcome.booking_suggestion(app.config.systems.emias.base_url))
+        elif visit.showcase:
+            suggestions.append(await welcome.change_suggestion(visit.emias_url, visit.showcase))
+        suggestions.append(welcome.tasks_suggestion(app.config.console.url))
     if options.emias:
         emias_line = f"FHIR: {app.config.systems.emias.base_url}"
     else:
         title = localized(_("EMIAS registry"))
-        emias_line = f"{title}, {visit.emias_url}/registry:\n  registrar / Demo-1"
+        emias_line = f"{title}, {visit.emias_url}/registry:\n  {welcome.REGISTRAR}"
     logins = welcome.write_logins(options.folder, visit.portal_url, emias_line, visit.others)
     welcome.print_welcome(app.config.console.url, suggestions, logins, options.command)
 

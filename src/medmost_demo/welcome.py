@@ -16,6 +16,14 @@ PASSWORD: Final = "Demo-pult-1"  # noqa: S105  # printed by the demo
 ROLES: Final = ("operator", "senior", "viewer", "clerk", "link-officer", "admin", "security", "auditor")
 """The demo has a console user for each role, named after it."""
 LOGINS_FILE: Final = "logins.txt"
+REGISTRAR: Final = "registrar / Demo-1"
+_LABELS: Final = {
+    "policies": "Мои полисы",
+    "health": "Моё здоровье",
+    "link": "Подключить ЕМИАС",
+    "add_result": "Внести анализ",
+}
+"""The tabs and buttons of the simulated systems, which are only in Russian."""
 _HEALTH_COLLECTIONS: Final = ("visits", "results", "vaccinations")
 
 
@@ -75,26 +83,46 @@ def link_suggestion(portal_url: str, citizen: Body, *, channels: bool = False) -
             "page, and “Records sent” explains each missing record."
         )
         return localized(message.format(portal_url=portal_url, credentials=credentials(citizen)))
+    message = _(
+        "Link a policy in a citizen's Gosuslugi account.\n{address}\n{credentials}\n"
+        "The page «{health}» is empty. On «{policies}», select «{link}» and give consent. Return to "
+        "«{health}»: it now shows the citizen's records from EMIAS."
+    )
     return localized(
-        _(
-            "Link a policy. Sign in at {portal_url}/cabinet as {credentials}: the health page (second tab) "
-            "is empty. Select the link button on the first tab, and the EMIAS records appear there."
-        ).format(portal_url=portal_url, credentials=credentials(citizen))
+        message.format(address=f"{portal_url}/cabinet", credentials=credentials(citizen), **_LABELS)
     )
 
 
-def default_suggestions() -> list[str]:
-    return [
-        localized(
-            _("Book a visit on the third tab. The console's Systems page shows it being sent to EMIAS.")
-        ),
-        localized(
-            _(
-                "Finish the tasks. A few faults are planted in the data: resolve the "
-                "conflicts, and write to the clinics."
-            )
-        ),
-    ]
+async def change_suggestion(emias_url: str, citizen: Body) -> str:
+    """Return the step in which the visitor changes a record of the linked citizen in the EMIAS registry."""
+    async with aiohttp.ClientSession(emias_url) as emias:
+        policies = await export(emias, "policies")
+    cards = [row["id"] for row in policies if row.get("policyNumber") == citizen["policy_number"]]
+    address = f"{emias_url}/registry" + (f"/policies/{cards[0]}" if cards else "")
+    message = _(
+        "Add a test result to the same citizen's card in EMIAS.\n{address}\n{credentials}\n"
+        "Select «{add_result}», choose a test and enter a value. Reload «{health}» to see the result there."
+    )
+    return localized(message.format(address=address, credentials=REGISTRAR, **_LABELS))
+
+
+def booking_suggestion(fhir_url: str) -> str:
+    """Return the second step for a FHIR server, which has no registry pages."""
+    message = _("Book a visit on «{health}». It appears on the FHIR server.\n{address}")
+    return localized(message.format(address=f"{fhir_url}/Appointment?_sort=-_lastUpdated", **_LABELS))
+
+
+def tasks_suggestion(console_url: str) -> str:
+    message = _(
+        "Finish the tasks in medmost's web console.\n{address}\n{credentials}\n"
+        "The data has a few deliberate faults. Resolve the conflicts, and write to the clinics."
+    )
+    address = _console_address(console_url, "/tasks")
+    return localized(message.format(address=address, credentials=f"operator / {PASSWORD}"))
+
+
+def _console_address(console_url: str, path: str) -> str:
+    return console_url + path + ("?lang=en" if lang() == "en" else "")
 
 
 def write_logins(folder: Path, portal_url: str, emias_line: str, linked: list[Body]) -> Path:
@@ -117,11 +145,12 @@ def print_welcome(console_url: str, suggestions: list[str], logins: Path, comman
         _("The demo is running. All data is fictional."),
         style="bold",
     )
-    address = f"{console_url}/" + ("?lang=en" if lang() == "en" else "")
+    address = _console_address(console_url, "/")
     print_localized(_("\nWeb console: {address}").format(address=address))
     print_localized(_("Sign in:     operator / {password}").format(password=PASSWORD))
     print_localized(_("\nThings to try:"), style="bold")
     for number, suggestion in enumerate(suggestions, 1):
+        out.print()
         print_wrapped(f"  {number}. ", suggestion)
     print_localized(_("\nOther accounts: {logins}").format(logins=logins))
     out.print(localized(_("По-русски: MEDMOST_LANG=ru {command}").format(command=command)))

@@ -16,7 +16,6 @@ from browser.chromium import (
     MonitoredBrowser,
     axe_violations,
     has_no_overflow,
-    save_translated_screenshots,
 )
 from browser.environment import PASSWORD, BrowserEnv
 from support.e2e.processes import (
@@ -96,7 +95,6 @@ async def test_citizen_links_a_policy_and_withdraws_consent(env: Environment) ->
     await page.get_by_role("link", name="Подключить ЕМИАС").click()
     await expect(page.get_by_role("heading", name="Подключение ЕМИАС")).to_be_visible()
     assert (await has_no_overflow(page), await axe_violations(page)) == (True, [])
-    await save_translated_screenshots(page, "link")
     await page.get_by_role("link", name="Войти через Госуслуги").click()
     # The citizen is already signed in, but has not yet granted access to this system.
     await page.get_by_role("button", name="Предоставить").click()
@@ -108,7 +106,6 @@ async def test_citizen_links_a_policy_and_withdraws_consent(env: Environment) ->
     await page.get_by_role("button", name="Согласиться и подключить").click()
     await expect(page.get_by_role("status")).to_contain_text("полис подключён")
     assert (await has_no_overflow(page), await axe_violations(page)) == (True, [])
-    await save_translated_screenshots(page, "link-linked")
     document = await env.analysis(number)
     await until(lambda: env.at_gosuslugi(document), "the analysis at Gosuslugi", TIMEOUT_SECONDS)
     await page.get_by_role("link", name="Что передано").click()

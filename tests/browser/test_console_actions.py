@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import expect
 
-from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow, save_translated_screenshots
+from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow
 from browser.environment import WITHIN, BrowserEnv, browser_env
 from support.e2e.processes import run_operation, try_operation, until
 
@@ -32,14 +32,12 @@ async def test_operator_decision_reaches_both_systems(env: BrowserEnv) -> None:
     id_ = await env.create_conflict(citizen, "Сорокина", "Сорокин")
     page = await env.sign_in("anna")
     await env.open_task(page, "Конфликт в поле «Фамилия»")
-    await save_translated_screenshots(page, "console-conflicts")
     await page.locator(f"[data-conflict='{id_}'] a").first.click()
     displayed = [
         await page.locator(f".card-grid [data-side={side}]").inner_text() for side in ("gosuslugi", "emias")
     ]
     assert tuple(displayed) == await env.names(number) == ("Сорокина", "Сорокин")
     assert await page.locator(".card-grid [data-side=gosuslugi] mark").all_inner_texts() == ["а"]
-    await save_translated_screenshots(page, "console-conflict")
     second_page = await env.sign_in("boris", f"/conflicts/{id_}")
     await page.get_by_label("Оставить значение Госуслуг").check()
     await page.get_by_label("Основание").fill("по паспорту")
@@ -145,7 +143,6 @@ async def test_clerk_reviews_a_double_entry_difference(env: BrowserEnv) -> None:
     await env.open_page(page, "Двойной ввод")
     entry = page.locator(f"[data-entry='{id_}']")
     await expect(entry.locator("mark").first).to_be_visible()
-    await save_translated_screenshots(page, "console-entries")
     await entry.get_by_role("button", name="неверно введено на Госуслугах").click()
     await expect(entry.get_by_role("status")).to_have_text("неверно введено на Госуслугах")
     await page.get_by_role("link", name="К исправлению").click()
@@ -171,5 +168,4 @@ async def test_policy_number_never_appears_in_urls(env: BrowserEnv) -> None:
     await expect(page.get_by_role("heading", name="История изменений")).to_be_visible()
     assert not [url for url in urls if number in url]
     assert number not in env.running.logged()
-    await save_translated_screenshots(page, "console-card", scroll_to=".timeline")
     assert env.pop_errors() == []

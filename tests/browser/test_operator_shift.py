@@ -8,7 +8,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import expect
 
-from browser.chromium import MARKS, MonitoredBrowser, save_translated_screenshots
+from browser.chromium import MARKS, MonitoredBrowser
 from browser.effort import Counter, counted
 from medmost.auth.sessions import IDLE_TIMEOUT_SECONDS
 from medmost.store.history import events
@@ -97,7 +97,6 @@ async def test_operator_completes_a_shift_with_few_actions(
     await page.evaluate("window.print = () => { document.body.dataset.printed = 'yes' }")
     await page.get_by_role("button", name="Напечатать").click()
     await expect(page.locator("body[data-printed=yes]")).to_be_visible()
-    await save_translated_screenshots(page, "console-shift")
     await page.emulate_media(media="print")
     await expect(page.locator("#menu")).to_be_hidden()
     await expect(page.locator("main")).to_contain_text("Конфликт разрешён")

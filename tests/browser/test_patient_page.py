@@ -8,7 +8,7 @@ from pathlib import Path
 from playwright.async_api import Page, expect
 from yarl import URL
 
-from browser.chromium import MARKS, MonitoredBrowser, accessibility_problems, save_translated_screenshots
+from browser.chromium import MARKS, MonitoredBrowser, accessibility_problems
 from medmost.dispatch import run
 from medmost.features.stages.schemas import SetPause
 from medmost_demo.channels import SIMULATOR_FLAGS
@@ -76,7 +76,6 @@ async def test_first_page_after_a_search_names_the_cause(tmp_path: Path, browser
         await page.get_by_role("button", name="Read from EMIAS now").click()
         await expect(page.locator("tr", has_text="had not been polled")).to_contain_text("Натрий")
         await expect(page.locator("[data-visible=yes]")).to_contain_text("Ферритин")
-        await save_translated_screenshots(page, "console-patient")
         await check_accessibility(page, "patient")
         await page.goto(env.url)
         await expect(page.locator("[data-figure=visible]")).to_contain_text("1 of 4")
@@ -84,7 +83,6 @@ async def test_first_page_after_a_search_names_the_cause(tmp_path: Path, browser
         await expect(page.locator("[data-invisible=refused] a")).to_have_attribute(
             "href", "/tasks?cause=refused"
         )
-        await save_translated_screenshots(page, "console")
         await page.goto(f"{env.url}/?lang=en")
         await clinic.edit(card, policy_number=THIRD)
         await clinic.edit(card, first_name="Евстигнея")

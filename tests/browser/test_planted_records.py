@@ -14,7 +14,6 @@ from browser.chromium import (
     MonitoredBrowser,
     accessibility_problems,
     english_accessibility_problems,
-    save_translated_screenshots,
 )
 from browser.effort import counted
 from medmost.domain.values.moscow_time import MOSCOW
@@ -73,7 +72,6 @@ async def test_operator_resolves_or_hands_over_everything_in_40_actions(
         paths = set[str]()
         examples = dict[str, str]()
         await page.goto(f"{env.url}/tasks")
-        await save_translated_screenshots(page, "console-tasks")
         page.on("framenavigated", lambda frame: paths.update(URL(frame.url).parts[1:2]))
         async with page.expect_navigation():
             await page.locator("[data-task] a").first.click()

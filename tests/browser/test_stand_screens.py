@@ -45,10 +45,8 @@ async def test_citizen_booking_and_cancellation_reach_emias(env: ScreensEnv) -> 
     await page.locator("ul.list a").first.click()
     await page.get_by_label("Сообщение врачу").fill("Прошу позвонить накануне")
     assert await has_no_overflow(page)
-    await save_screenshot(page, "stand-booking")
     await page.locator("ul.choice button").last.click()
     await expect(page.get_by_role("status")).to_contain_text("Вы записаны")
-    await save_screenshot(page, "stand-health")
     visit_fields = {"Номер полиса": citizen["policy_number"], "Комментарий": "Прошу позвонить накануне"}
     visit = await env.wait_for_record("gosuslugi", "visits", **visit_fields)
     emias_visit = await env.wait_for_record(
@@ -76,7 +74,6 @@ async def test_clerk_enters_a_result_and_the_citizen_reads_it(env: ScreensEnv) -
     await clerk.get_by_label("Номер полиса или начало фамилии").fill(str(citizen["policy_number"]))
     await clerk.get_by_role("button", name="Найти").click()
     await clerk.locator("ul.list a").first.click()
-    await save_screenshot(clerk, "stand-registry")
     await clerk.get_by_role("link", name="Внести анализ").click()
     await clerk.get_by_label("Анализ или исследование").select_option(index=0)
     await clerk.get_by_role("button", name="Дальше").click()
@@ -84,7 +81,6 @@ async def test_clerk_enters_a_result_and_the_citizen_reads_it(env: ScreensEnv) -
     await values.nth(0).fill("999,5")
     await values.nth(1).fill("1")
     await clerk.get_by_label("Заключение").fill("Внесено с экрана регистратуры")
-    await save_screenshot(clerk, "stand-result")
     await clerk.get_by_role("button", name="Внести").click()
     await expect(clerk.get_by_role("status")).to_contain_text("Внесено:")
     created = await env.wait_for_record("emias", "results", conclusion="Внесено с экрана регистратуры")

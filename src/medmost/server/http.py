@@ -72,6 +72,43 @@ def with_length_check(app: Any) -> Any:
     return middleware
 
 
+def with_ending_streams(app: Any, closing: asyncio.Event) -> Any:
+    """Wrap `app` to end its event streams when `closing` is set.
+
+    A stream never finishes by itself, so the server would cancel it after `GRACE` and log an error.
+    """
+
+    async def middleware(scope: Any, receive: Any, send: Any) -> None:
+        is_streaming = False
+
+        async def tracking_send(message: Any) -> None:
+            nonlocal is_streaming
+            if message["type"] == "http.response.start":
+                content_type = dict(message.get("headers", ())).get(b"content-type", b"")
+                is_streaming = content_type.startswith(b"text/event-stream")
+            elif not message.get("more_body"):
+                is_streaming = False
+            await send(message)
+
+        async def receive_until_closing() -> Any:
+            if not is_streaming:
+                return await receive()
+            received = asyncio.ensure_future(receive())
+            closed = asyncio.create_task(closing.wait())
+            try:
+                await asyncio.wait({received, closed}, return_when=asyncio.FIRST_COMPLETED)
+                return received.result() if received.done() else {"type": "http.disconnect"}
+            finally:
+                received.cancel()
+                closed.cancel()
+
+        await app(scope, receive_until_closing, tracking_send)
+        if is_streaming and closing.is_set():
+            await send({"type": "http.response.body", "body": b""})
+
+    return middleware
+
+
 async def serve(
     app: Any,
     host: str,
@@ -89,8 +126,9 @@ async def serve(
     """
     listener = _listen(host, port)
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
+    closing = asyncio.Event()
     config = uvicorn.Config(
-        with_length_check(with_head_support(app)),
+        with_ending_streams(with_length_check(with_head_support(app)), closing),
         log_config=None,
         access_log=False,  # request URLs must not be logged
         server_header=False,
@@ -105,6 +143,7 @@ async def serve(
     try:
         await asyncio.wait({serving, stopping}, return_when=asyncio.FIRST_COMPLETED)
     finally:
+        closing.set()
         server.should_exit = True
         stopping.cancel()
         await serving

@@ -46,9 +46,11 @@ async def test_showcase_citizen_sees_records_only_after_linking(tmp_path: Path) 
         output = await until(read_banner, "the start screen", STARTUP_TIMEOUT_SECONDS)
         assert f"Web console: http://127.0.0.1:{ports[0]}/" in output
         assert re.findall(r"^  (\d)\. ", output, re.MULTILINE) == ["1", "2", "3"]
-        assert re.findall(".*[А-я].*", output) == ["По-русски: MEDMOST_LANG=ru medmost demo"]
-        staff, showcase = re.findall(r"(\S+) / Demo-", output)
-        assert staff == "operator"
+        assert re.findall(".*[А-я].*", re.sub(r"«[^»]*»", "", output)) == [
+            "По-русски: MEDMOST_LANG=ru medmost demo"
+        ]
+        staff, showcase, *others = re.findall(r"(\S+) / Demo-", output)
+        assert (staff, others) == ("operator", ["registrar", "operator"])
         linked = re.findall(r"(moskvich\d+) /", (tmp_path / "demo" / "logins.txt").read_text())[0]
         await portal_page(ports[1], linked, "/cabinet", containing="ЕМИАС подключён")
         await portal_page(ports[1], showcase, "/cabinet", containing="Подключить ЕМИАС")

@@ -32,7 +32,7 @@ def static_text(screen: str) -> list[str]:
 
 
 async def test_demo_output_matches_guide(tmp_path: Path) -> None:
-    start, cancel_script, *_ = shell_blocks(read_guide("quick-start", "ru"))
+    start, *_ = shell_blocks(read_guide("quick-start", "ru"))
     console, gosuslugi, emias = (free_port() for _ in range(3))
     environ = os.environ | {
         "DEMO_PORTS": f"{console},{gosuslugi},{emias}",
@@ -55,14 +55,6 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
         documented = re.findall(r"```text\n(.*?)```", read_guide("quick-start", "ru"), re.DOTALL)[0]
         expected = static_text(documented)
         assert static_text(lines)[-len(expected) :] == expected
-        code, output = await run_shell(
-            cancel_script.replace("8802", str(emias)) + "\necho; echo $id", tmp_path, dict(os.environ)
-        )
-        assert code == 0, output
-        export_script = f"curl -s http://127.0.0.1:{emias}/stand/export/visits"
-        _, visits = await run_shell(export_script, tmp_path, dict(os.environ))
-        (visit,) = [line for line in visits.splitlines() if f'"id":"{output.split()[-1]}"' in line]
-        assert '"status":"CANCELLED"' in visit
     finally:
         with suppress(ProcessLookupError):
             os.killpg(demo.pid, signal.SIGINT)

@@ -45,7 +45,7 @@ class RangeVerifier:
         classifier: Classifier,
         part: Slice,
         *,
-        covers_all: bool,
+        covers_all: bool = False,
     ) -> None:
         """Initialize the checker. `covers_all` specifies that the audit reads both lists completely."""
         self._context = context

@@ -108,6 +108,11 @@ def as_text(value: Any) -> str:
     return value if isinstance(value, str) else orjson.dumps(value, option=orjson.OPT_INDENT_2).decode()
 
 
+def record_label(person: str, about: list[str], lang: Lang) -> str:
+    """Join a patient's name and the title and date of a record."""
+    return " · ".join(filter(None, (person, ", ".join(format_value(text, {}, lang) for text in about))))
+
+
 def format_value(value: Any, codes: Mapping[str, str], lang: Lang) -> str:
     """Format a canonical value for display. Codes become labels, and dates are localized.
 

@@ -11,6 +11,7 @@ import pytest
 
 from medmost.auth.roles import RIGHTS, Right, Role
 from medmost.i18n.journal_entries import action_name, actor_name, format_entry
+from medmost.store.records import clinics
 from support.console.server import ConsoleEnv, console_env, policy
 from support.documents.waiting import waiting_document
 from support.paths import ROOT
@@ -112,12 +113,17 @@ async def test_urls_of_the_removed_lists_redirect_to_filters(env: ConsoleEnv) ->
 
 async def test_conflict_task_has_its_values_and_actions_return_to_it(env: ConsoleEnv) -> None:
     await env.create_conflicts(2)
+    oid = "1.2.643.5.1.13.13.12.2.77.1"
+    await env.backend.database.write(lambda tx: clinics.save(tx, [(1, oid)]))
     path = f"/tasks/{(await env.operate('tasks.list'))[1][0]['id']}"
     (page,) = await pages(env, "operator", path)
     assert ("Ежова" in re.sub("<[^>]+>", "", page), "Чижова" in page) == (True, True)
     assert "Ежова" not in re.sub("<[^>]+>", "", (await pages(env, "viewer", path))[0])
     async with env.browser("operator") as client:
         _, letter = await client.request("POST", f"{path}/letter", data={"recipient": "emias"})
+        (to_support,) = re.findall(r"(?s)readonly rows.*?</textarea>", letter.decode())
+        assert ("Фамилия" in to_support, "жова" in to_support) == (True, False)
+        _, letter = await client.request("POST", f"{path}/letter", data={"recipient": oid})
         assert "Фамилия. Госуслуги: Чижова; ЕМИАС: Ежова" in letter.decode()
         for action in dict.fromkeys(re.findall(r'action="(/conflicts/\d+\?[^"]*)"', page)):
             form = {"answer": "emias", "_csrf": client.csrf_token}

@@ -125,7 +125,7 @@ async def test_security_officer_follows_an_incident_to_its_record_and_report(tmp
         assert (await read_page(client, "/journal?act=incidents")).count('href="/pairs/') == 2
 
 
-async def test_letter_has_every_error_of_one_clinic_and_no_personal_values(tmp_path: Path) -> None:
+async def test_letter_has_every_error_of_one_clinic_and_no_other_records(tmp_path: Path) -> None:
     async with console_env(tmp_path) as env, env.browser("operator") as client:
         clinic = Clinic(env.backend, ManualClock())
         oid = "1.2.643.5.1.13.13.12.2.77.1"
@@ -144,9 +144,9 @@ async def test_letter_has_every_error_of_one_clinic_and_no_personal_values(tmp_p
         (action,) = re.findall(r'action="(/tasks/\w+/letter)"', task)
         _, page = await client.request("POST", action, data={"recipient": oid})
         (letter,) = re.findall(r"(?s)readonly rows.*?</textarea>", html.unescape(page.decode()))
-    assert re.search(r': one-error\n.*"ODD"; allowed: FINAL', letter)
-    assert re.search(r': two-errors\n.*"EVEN".*\nIssued', letter)
-    assert not [text for text in ("elsewhere", "вчера", FIRST) if text in letter]
+    assert re.search(r'Ольхова А.*no. one-error\n.*"ODD"; allowed: FINAL.*\n.*: one-error\n', letter)
+    assert re.search(r'no. two-errors\n.*"EVEN".*\nIssued.*"вчера".*\n.*: two-errors\n', letter)
+    assert not [text for text in ("elsewhere", FIRST) if text in letter]
 
 
 async def test_search_does_not_choose_between_two_patients(tmp_path: Path) -> None:

@@ -48,6 +48,7 @@ class Clinic:
     def __init__(self, env: MemoryEnv, clock: ManualClock) -> None:
         self.env = env
         self.clock = clock
+        self.postgresql_address = ""  # empty with SQLite
         self.cards = dict[str, dict[str, Any]]()
         run_until_idle = env.engine.run_until_idle
         env.engine.run_until_idle = lambda *_: run_until_idle(0.0)  # the manual clock never ends a wait

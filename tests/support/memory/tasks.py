@@ -10,24 +10,34 @@ import pytest
 
 from medmost.dispatch import run
 from medmost.features.citizen.schemas import DecideReport
+from medmost.features.tasks.schemas import RefGroup, ShowLetter, ShowTask, WriteLetter
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels import citizen_reports
 from medmost.store.records import pairs
 from support.console.server import app_of
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
+from support.memory.patients import result
 
 NEXT_WEEK = "2026-11-25"
+NORTH = "1.2.643.5.1.13.13.12.2.77.1"
+SOUTH = "1.2.643.5.1.13.13.12.2.77.2"
+BAD_TIME = {"issuedAt": "вчера"}
+BAD_CODE = {"status": "ODD"}
+both_databases = pytest.mark.parametrize("clinic", ["sqlite", "postgresql"], indirect=True)
 
 
 @pytest.fixture
 async def clinic(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Clinic]:
     clock = ManualClock()
     database = None
+    address = ""
     if getattr(request, "param", "") == "postgresql":
-        database = await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open()
+        address = request.getfixturevalue("fresh_postgresql")()
+        database = await PostgresqlDatabase(address).open()
     async with memory_env(tmp_path, clock=clock, patient_keys=True, database=database) as env:
         clinic = Clinic(env, clock)
+        clinic.postgresql_address = address
         clinic.app = app_of(env, tmp_path)
         for number, person in ((FIRST, ANNA), (SECOND, ZOYA)):
             await clinic.register(number, person)
@@ -39,6 +49,23 @@ async def edit_result(clinic: Clinic, ref: str, **changes: Any) -> None:
     clinic.clock.at += 60
     clinic.env.emias.edit("result", ref, **changes)
     await clinic.sync()
+
+
+async def hold(clinic: Clinic, ref: str, oid: str, error: dict[str, str], number: str = FIRST) -> None:
+    clinic.clock.at += 60
+    clinic.env.emias.put("result", result(number, ref, title=f"Проба {ref}") | {"lpuOid": oid} | error, ref)
+    await clinic.sync()
+
+
+async def deliver(clinic: Clinic, ref: str, oid: str, number: str = FIRST) -> None:
+    await hold(clinic, ref, oid, {}, number)
+    assert clinic.has_sent(ref)
+
+
+async def letter(clinic: Clinic, task: str, recipient: str = "") -> list[RefGroup]:
+    recipient = recipient or (await run(clinic.app, ShowTask(task))).recipients[0].id
+    await run(clinic.app, WriteLetter(task, recipient))
+    return await run(clinic.app, ShowLetter(task, recipient, "en"))
 
 
 async def confirm_report(clinic: Clinic, topic: str, text: str = "") -> None:

@@ -16,6 +16,7 @@ from medmost.app import App
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import Side
 from medmost.features.bulk.schemas import (
+    MAX_RECORDS,
     ApproveBulk,
     Bulk,
     BulkPreview,
@@ -54,7 +55,6 @@ TWO_USER_ACTIONS: Final = ("conflicts.resolve", "dead.drop", safety_stops.RELEAS
 """Actions that permanently discard a value or a record, so their author cannot approve them."""
 MAX_WITHOUT_APPROVAL: Final = 100
 """The maximum number of similar conflicts that one user can resolve without approval."""
-MAX_RECORDS: Final = 5000
 BATCH_SIZE: Final = 50
 """The number of items per transaction. Synchronization can run between the transactions."""
 PAGE_SIZE: Final = 50
@@ -308,7 +308,7 @@ def _eligible_items(tx: Transaction, app: App, request: ProposeBulk, kinds: list
 
     The result maps each ID to its kind, or to its kind and field for a conflict.
     """
-    record_filter = build_record_filter(tx, app, request.clinic, request.assigned_to, request.older)
+    record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
     if request.act == "conflicts.resolve":
         conflict_filter = conflicts.ConflictFilter(
             state="open", kinds=kinds, field=request.field, record_filter=record_filter

@@ -10,6 +10,7 @@ from litestar.response import Redirect
 from medmost.auth.roles import RECORDS, WORK, Right
 from medmost.domain.record import Side
 from medmost.features.bulk.schemas import (
+    MAX_RECORDS,
     ApproveBulk,
     ListBulks,
     ProposeBulk,
@@ -19,10 +20,12 @@ from medmost.features.bulk.schemas import (
 )
 from medmost.features.common.views import record_names
 from medmost.features.conflicts.views import bulk_undo_offer, conflict_context
+from medmost.features.tasks.schemas import ShowTask
 from medmost.i18n.labels import Choices, Label
 from medmost.web.filters import list_query, to_operation_fields, valid_filters
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user
+from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
 BULK_ACTION_LABELS: Final = Choices(
@@ -81,7 +84,23 @@ async def propose(request: WebRequest, ports: Ports) -> Redirect:
         if action.startswith("dead.")
         else [int(id_) for id_ in ids if id_.isascii() and id_.isdigit()]
     )
+    if form.get("scope") == "all" and (task := str(form.get("task", ""))):
+        operation.ids = await _pairs_of_task(ports, task, operation.clinic)
+        if not operation.ids:
+            return Redirect("/bulk?said=bulk_none", status_code=303)
     return Redirect(f"/bulk/{(await ports.run(operation)).id}", status_code=303)
+
+
+async def _pairs_of_task(ports: ConsolePorts, task: str, clinic: str | None) -> list[int | str]:
+    """Return as many of a task's records as one proposal can contain."""
+    ids: list[int | str] = []
+    after = None
+    while len(ids) < MAX_RECORDS:
+        details = await ports.run(ShowTask(task, clinic, after, limit=1000, by_urgency=True))
+        ids += [record.pair for record in details.records]
+        if (after := details.more) is None:
+            break
+    return ids[:MAX_RECORDS]
 
 
 @get("/bulk/{id_:int}", include_in_schema=False, opt=RECORDS)

@@ -30,13 +30,16 @@ from medmost.features.citizen.schemas import (
 from medmost.features.common.service import deliver
 from medmost.store.channels import citizen_reports
 from medmost.store.channels.citizen_reports import Report, ReportContents, ReportState, Topic
+from medmost.store.controls import task_items
 from medmost.store.database import Database
+from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.recovery_files import DisputeEntry
 from medmost.store.transaction import Transaction, is_shared, lock_exclusive
 from medmost.sync.commit import finish
 from medmost.sync.identity import releases
 from medmost.sync.pairs import lost_reports
+from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -133,6 +136,7 @@ def submit(
         author=author,
         at=now,
     )
+    index_clinics(tx, [row])  # the report's task writes to the record's own clinic
     work = UnitOfWork(tx, context, f"report.{topic}")
     if topic is Topic.NOT_MINE:
         work.emit_event("disputed", "", row.pair.kind, NOT_MINE)
@@ -245,6 +249,8 @@ async def decide_report(app: App, request: DecideReport) -> CitizenReport:
         citizen_reports.decide(
             tx, context.cipher, report, state=state, reply=reply, by=request.actor, at=context.clock.now()
         )
+        task_items.end_waits(tx, [report.pair])
+        index_clinics(tx, pairs.by_ids(tx, context.cipher, [report.pair]).values())  # it may have changed
         work = UnitOfWork(tx, context, f"report.{state}")
         _update_block(work, report.pair)
         finish(work, actor=request.actor, report=report.id)

@@ -51,14 +51,12 @@ def _kind_by_title(app: App, title: str) -> str | None:
 
 
 def build_record_filter(
-    tx: Transaction, app: App, clinic: str | None, assigned_to: str | None, older: float | None = None
+    app: App, clinic: str | None, assigned_to: str | None, older: float | None = None
 ) -> RecordFilter:
     """Build a filter for a list. `older` is the minimum time that a row has been waiting, in hours."""
     now = app.context.clock.now()
     cutoff = None if older is None else now - older * 3600
-    return with_owned_tasks(
-        tx, RecordFilter(clinic=clinic or "", assigned_to=assigned_to, older=cutoff, now=now)
-    )
+    return with_owned_tasks(RecordFilter(clinic=clinic or "", assigned_to=assigned_to, older=cutoff, now=now))
 
 
 async def deliver(app: App) -> None:

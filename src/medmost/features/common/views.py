@@ -12,7 +12,7 @@ from medmost.auth.roles import Right
 from medmost.features.pairs.schemas import NamePairs
 from medmost.features.stages.schemas import SetPause, ShowStages
 from medmost.features.status.schemas import ShowMark
-from medmost.i18n.formatting import format_value
+from medmost.i18n.formatting import record_label
 from medmost.web.filters import MAX_DIGITS
 from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.ports import ConsolePorts
@@ -28,14 +28,8 @@ async def record_names(request: WebRequest, ports: ConsolePorts, pairs: Iterable
     lang = page_language(request)
     if user is None or not user.may(Right.VALUES) or not ids:
         return {}
-    return {
-        name.pair: " · ".join(
-            part
-            for part in (name.person, ", ".join(format_value(text, {}, lang) for text in name.about))
-            if part
-        )
-        for name in await ports.run(NamePairs(ids))
-    }
+    names = await ports.run(NamePairs(ids))
+    return {name.pair: record_label(name.person, name.about, lang) for name in names}
 
 
 async def fingerprint_of(ports: ConsolePorts, of: str, pair: int | str = "") -> str:

@@ -44,6 +44,7 @@ from medmost.features.conflicts.schemas import (
     Undone,
 )
 from medmost.i18n.choices import RESOLUTION_LABELS
+from medmost.store.controls import task_items
 from medmost.store.records import conflicts, pairs
 from medmost.store.records.conflicts import StoredConflict
 from medmost.store.records.pairs import PairRow
@@ -67,7 +68,7 @@ async def list_conflicts(app: App, request: ListConflicts) -> list[ConflictRow]:
             state=request.state,
             kinds=resolve_kinds(app, request.kind) if request.kind else (),
             field=request.field or "",
-            record_filter=build_record_filter(tx, app, request.clinic, None, request.older),
+            record_filter=build_record_filter(app, request.clinic, None, request.older),
         )
         stored = conflicts.page(tx, app.context.cipher, conflict_filter, None, request.limit)
         return stored, pairs.by_ids(tx, app.context.cipher, {conflict.pair for conflict in stored})
@@ -107,7 +108,7 @@ async def list_conflict_page(app: App, request: ListConflictPage) -> ConflictPag
             kinds=kinds,
             field=request.field or "",
             order=request.order,
-            record_filter=build_record_filter(tx, app, request.clinic, request.assigned_to, request.older),
+            record_filter=build_record_filter(app, request.clinic, request.assigned_to, request.older),
         )
         page = conflicts.page(tx, app.context.cipher, conflict_filter, request.after, size + 1)
         rows = pairs.by_ids(tx, app.context.cipher, [conflict.pair for conflict in page])
@@ -255,6 +256,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     replan(work, row)
     if not work.open_conflicts.get(conflict.pair):
         assignments.end(tx, [conflict.pair])
+        task_items.end_waits(tx, [conflict.pair])
     entry = {"conflict": request.id, "actor": request.actor, "field": conflict.field, "how": how}
     finish(work, **entry, **({"bulk": bulk} if bulk else {}))
 

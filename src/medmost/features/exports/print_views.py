@@ -81,7 +81,9 @@ def _conflict_cells(row: ConflictLine, lang: Lang) -> list[str]:
 
 async def _waiting(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:
     if task := filters.get("task"):
-        rows = (await ports.run(ShowTask(task, filters.get("clinic"), limit=MAX_ROWS + 1))).records
+        rows = (
+            await ports.run(ShowTask(task, filters.get("clinic"), limit=MAX_ROWS + 1, by_urgency=True))
+        ).records
     else:
         rows = await ports.run(ListPairs(**filters, limit=MAX_ROWS + 1))
     return [PrintRow(row.pair, row.kind, row.key, _pair_cells(row, page_language(request))) for row in rows]
@@ -134,7 +136,7 @@ SHEETS: Final[dict[str, tuple[Label, tuple[Label, ...], Reader]]] = {
         (Label("Field"), Label("Gosuslugi"), Label("EMIAS"), Label("Since")),
         _conflicts,
     ),
-    "waiting": (Label("Needs review"), (Label("State"), Label("Reason")), _waiting),
+    "waiting": (Label("Held records"), (Label("State"), Label("Reason")), _waiting),
     "dead": (
         Label("Failed deliveries"),
         (Label("Target"), Label("Since"), Label("Reason")),
@@ -182,11 +184,14 @@ async def print_sheet(request: WebRequest, ports: Ports, sheet: FromPath[str]) -
         [f"{names.get(row.pair) or row.key or f'№ {row.pair}'} · {kinds[row.kind]}", *row.cells]
         for row in rows
     ]
+    heading = title.text(lang)
+    if "task" in supported:
+        heading = (await ports.run(ShowTask(query["task"], query.get("clinic"), limit=0))).task.title[lang]
     headers = [column.text(lang) for column in (Label("Record"), *columns)]
     return render_screen(
         request,
         "printout.html",
-        title=title.text(lang),
+        title=heading,
         columns=headers,
         is_truncated=len(matches) > MAX_ROWS,
         now=time.time(),

@@ -37,7 +37,7 @@ async def list_failed_deliveries(app: App, request: ListFailedDeliveries) -> lis
     kinds = resolve_kinds(app, request.kind) if request.kind else []
 
     def read(tx: Transaction) -> list[FailedDelivery]:
-        record_filter = build_record_filter(tx, app, request.clinic, request.assigned_to, request.older)
+        record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
         # Fetch one extra row, because a pair can have a failed delivery for each side.
         fetch_limit = request.limit + 1 if request.limit else None
         rows = deliveries.list_failed(tx, request.after or 0, fetch_limit, kinds, record_filter)
@@ -67,7 +67,7 @@ async def count_failed_deliveries(app: App, request: CountFailedDeliveries) -> i
     kinds = resolve_kinds(app, request.kind or None)
 
     def read(tx: Transaction) -> int:
-        record_filter = build_record_filter(tx, app, request.clinic, request.assigned_to, request.older)
+        record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
         return deliveries.count_failed(tx, kinds, record_filter)
 
     return await app.database.read(read)

@@ -27,6 +27,7 @@ from medmost.features.links.schemas import (
 )
 from medmost.features.pairs.search import patients_with_snils
 from medmost.logging import mask_user_text
+from medmost.store.controls import task_items
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import compare_policies
@@ -143,9 +144,14 @@ async def follow_link(app: App, request: FollowLink) -> Followed:
     """
     pair = request.pair
     same = request.same
-    if not await app.database.write(
-        lambda tx: record_holder_decision(tx, app.context, pair, same=same, actor=request.actor)
-    ):
+
+    def decide(tx: Transaction) -> bool:
+        is_recorded = record_holder_decision(tx, app.context, pair, same=same, actor=request.actor)
+        if is_recorded:
+            task_items.end_waits(tx, [pair])
+        return is_recorded
+
+    if not await app.database.write(decide):
         raise Fatal("MM-CLI-NOTHELD", _("pair {pair} is not awaiting an identity check").format(pair=pair))
     if same and not app.engine.running:
         await app.engine.poll_once([])  # read the backlog for the new number
@@ -170,6 +176,8 @@ async def confirm_link(app: App, request: ConfirmLink) -> Link:
         after = links.by_id(tx, context.cipher, request.id) or before
         if (cause := after.suspension) is not None and before.suspension != Suspension.DECEASED:
             raise Fatal(link_review.SUSPENDED, _("the link cannot be resumed: {cause}").format(cause=cause))
+        if before.policy_pair is not None:
+            task_items.end_waits(tx, [before.policy_pair])
         compare_policies(tx, context, dropped)
         compare_linked(tx, context, links.patient_index(context.cipher, after.policy_number))
         return _line(after)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any, Final
 
 from medmost.app import App
@@ -30,14 +30,21 @@ async def name_pairs(app: App, request: NamePairs) -> list[RecordName]:
 
     def read(tx: Transaction) -> list[RecordName]:
         rows = pairs.by_ids(tx, app.context.cipher, request.pairs)
-        patient_names = _patient_labels(tx, app, list(rows.values()), _short_name)
-        names = [
-            RecordName(id_, patient_names.get(id_, ""), _summary(app, row, request.study_date))
-            for id_, row in rows.items()
-        ]
-        return [name for name in names if name.person or name.about]
+        return name_rows(tx, app, rows.values(), study_date=request.study_date)
 
     return await app.database.read(read)
+
+
+def name_rows(
+    tx: Transaction, app: App, rows: Collection[PairRow], *, study_date: bool = False
+) -> list[RecordName]:
+    """Return the labels that are not empty."""
+    patient_names = _patient_labels(tx, app, list(rows), _short_name)
+    names = [
+        RecordName(row.pair.id, patient_names.get(row.pair.id, ""), _summary(app, row, study_date))
+        for row in rows
+    ]
+    return [name for name in names if name.person or name.about]
 
 
 async def describe_pairs(app: App, request: DescribePairs) -> list[MaskedRecord]:

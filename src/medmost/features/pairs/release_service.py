@@ -30,6 +30,7 @@ from medmost.features.pairs.schemas import (
     ShowIdentity,
 )
 from medmost.features.pairs.service import resolve_pairs
+from medmost.store.controls import task_items
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -88,6 +89,8 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
         for row in held:
             replan(work, row)
         assignments.end(tx, [row.pair.id for row in held])
+        if not request.check_only:
+            task_items.end_waits(tx, [row.pair.id for row in held])
         is_decision = not (request.check_only or request.withdrawn)
         finish(work, actor=request.actor, **({"accepted": True} if is_decision else {}))
         updated = pairs.by_ids(tx, app.context.cipher, [row.pair.id for row in held])

@@ -69,7 +69,7 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
     states = [request.state] if request.state else list(MANUAL_REVIEW_STATES)
 
     def read(tx: Transaction) -> list[PairSummary]:
-        record_filter = build_record_filter(tx, app, request.clinic, request.assigned_to)
+        record_filter = build_record_filter(app, request.clinic, request.assigned_to)
         limit = request.limit or DEFAULT_PAGE_SIZE
         after = request.after or 0
         if request.state == INSURANCE:

@@ -109,7 +109,9 @@ def _describe_scope(safety_stop: SafetyStop) -> str:
     if not safety_stop.clinics:
         return localized(_("Only the suspect changes are held, in all clinics"))
     message = _("Only the suspect changes are held, in these clinics: {clinics}")
-    return localized(message.format(clinics=", ".join(safety_stop.clinics)))
+    names = safety_stop.clinic_names
+    clinics = [f"{names[oid]} ({oid})" if oid in names else oid for oid in safety_stop.clinics]
+    return localized(message.format(clinics=", ".join(clinics)))
 
 
 def print_held_changes(safety_stop: HeldChanges) -> None:

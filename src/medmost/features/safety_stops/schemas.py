@@ -16,6 +16,7 @@ class SafetyStop(Struct, kw_only=True):
     Attributes:
         holds: The writes that are held: all, or only those caused by deletes or changes in `system`.
         clinics: The OIDs of the clinics whose writes are held. An empty list means all clinics.
+        clinic_names: The known names of those clinics, by OID.
     """
 
     id: int
@@ -26,6 +27,7 @@ class SafetyStop(Struct, kw_only=True):
     since: str
     holds: str = "all"
     clinics: list[str] = []
+    clinic_names: dict[str, str] = {}
 
 
 @operation("brakes.list", Right.STATE)

@@ -26,6 +26,7 @@ from medmost.features.common.service import (
     masked_key,
     resolve_kinds,
 )
+from medmost.features.pairs.clinics_service import clinic_names
 from medmost.features.safety_stops.schemas import (
     HeldChange,
     HeldChanges,
@@ -65,7 +66,16 @@ MAX_PAGE_SIZE: Final = 500
 
 async def list_safety_stops(app: App, _: ListSafetyStops) -> list[SafetyStop]:
     """Return the active safety stops."""
-    return await app.database.read(safety_stops_status)
+    return await app.database.read(lambda tx: _with_clinic_names(tx, app))
+
+
+def _with_clinic_names(tx: Transaction, app: App) -> list[SafetyStop]:
+    return [
+        structs.replace(active, clinic_names=clinic_names(tx, app, active.clinics))
+        if active.clinics
+        else active
+        for active in safety_stops_status(tx)
+    ]
 
 
 async def show_safety_stop(app: App, request: ShowSafetyStop) -> HeldChanges:
@@ -85,7 +95,7 @@ async def show_safety_stop(app: App, request: ShowSafetyStop) -> HeldChanges:
         pair_ids = list(dict.fromkeys(delivery.pair for delivery in held))
         rows = pairs.by_ids(tx, app.context.cipher, pair_ids[:size])
         work = WorkingSet(tx, app.context)
-        (summary,) = [active for active in safety_stops_status(tx) if active.id == safety_stop.id]
+        (summary,) = [active for active in _with_clinic_names(tx, app) if active.id == safety_stop.id]
         return HeldChanges(
             **structs.asdict(summary),
             count=held_changes.count(tx, all_held),

@@ -20,8 +20,7 @@ from medmost.features.status.schemas import (
     SystemTraffic,
     Traffic,
 )
-from medmost.features.tasks import grouping, snapshot
-from medmost.features.tasks.causes import is_for
+from medmost.features.tasks import snapshot
 from medmost.store.channels import documents
 from medmost.store.controls import bulk_proposals, comparisons, mapping_versions, safety_stops, trials
 from medmost.store.history import activity, incidents, journal, throughput
@@ -51,16 +50,13 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
     open_incidents = await app.notifier.open_incidents()
 
     def query(tx: Transaction) -> dict[str, int]:
-        tasks = snapshot.recent(tx, app.engine).tasks
+        latest = snapshot.recent(tx, app.engine)
         open_items = Counter[str]()
-        for group in (group for task in tasks for group in task.groups):
+        for group in (group for task in latest.tasks for group in task.groups):
             open_items[group.problem.cause] += group.size - group.waiting
         role = Role(request.role or Role.VIEWER)
         return {
-            "tasks": sum(
-                task.waiting_until is None and is_for(role, task.parties)
-                for task in map(grouping.summarize, tasks)
-            ),
+            "tasks": latest.counts.open_by_role[role],
             "drift": open_items["drift"],
             "links": open_items["link"],
             "notices": sum(not incident["acknowledged"] for incident in open_incidents),

@@ -120,8 +120,12 @@ def build_overview(
     *,
     titles: Titles = MappingProxyType({}),
     coverage: Coverage = _NOT_MEASURED,
+    role: str = "",
 ) -> View:
-    """Build the overview from a status, the items that need attention and the readiness failures."""
+    """Build the overview from a status, the items that need attention and the readiness failures.
+
+    With a `role`, the number of open tasks is the same as in that role's menu.
+    """
     running = status.healthy and not reasons
     tasks = status.tasks
     current_concerns = concerns(status, attention, lang, titles)
@@ -131,7 +135,7 @@ def build_overview(
         health=health,
         health_label=HEALTH_LABELS[lang][health],
         figures=_queue_figures(status, lang),
-        mission=_mission_figures(status, coverage, lang),
+        mission=_mission_figures(status, coverage, role, lang),
         invisible=coverage.causes,
         waiting=_text(waiting, lang, tasks=tasks.waiting, citizens=tasks.waiting_citizens)
         if tasks.waiting
@@ -202,9 +206,11 @@ def _queue_figures(status: Status, lang: Lang) -> list[Figure]:
     ]
 
 
-def _mission_figures(status: Status, coverage: Coverage, lang: Lang) -> list[Figure]:
+def _mission_figures(status: Status, coverage: Coverage, role: str, lang: Lang) -> list[Figure]:
     """Return the share of records that citizens can see, the outdated copies and the open tasks."""
     tasks = status.tasks
+    open_count = tasks.open_by_role.get(role, tasks.open)
+    urgent_count = tasks.urgent_by_role.get(role, tasks.urgent)
     note = (
         Label("{count} of {total} records in a sample")
         if coverage.is_sample
@@ -221,16 +227,16 @@ def _mission_figures(status: Status, coverage: Coverage, lang: Lang) -> list[Fig
             "outdated",
             Label("Outdated copies on display").text(lang),
             format_number(tasks.outdated_copies, lang),
-            Label("wrong or superseded, and not yet withdrawn").text(lang),
+            Label("not yet corrected or withdrawn").text(lang),
             "bad" if tasks.outdated_copies else "",
             "/tasks" if tasks.outdated_copies else "",
         ),
         Figure(
             "review",
             Label("Open tasks").text(lang),
-            format_number(tasks.open, lang),
-            _text(Label("of which urgent: {count}"), lang, count=tasks.urgent),
-            "bad" if tasks.urgent else "busy" if tasks.open else "",
+            format_number(open_count, lang),
+            _text(Label("of which urgent: {count}"), lang, count=urgent_count),
+            "bad" if urgent_count else "busy" if open_count else "",
             "/tasks",
         ),
     ]

@@ -68,7 +68,10 @@ async def overview(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> 
     coverage = await maybe_await(ports.coverage())
     items = filter_for_user(attention, me)
     now = datetime.now(UTC)
-    return build_overview(status, items, reasons, now, lang, titles=ports.titles, coverage=coverage)
+    role = me.role if me else ""
+    return build_overview(
+        status, items, reasons, now, lang, titles=ports.titles, coverage=coverage, role=role
+    )
 
 
 async def _banners(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> list[Banner]:

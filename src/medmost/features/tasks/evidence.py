@@ -153,6 +153,7 @@ async def of_task(
         "links": details.links,
         "reports": reports,
         "next_cursor": details.more,
+        "total": task.count,
     }
     if "correction_held" in task.causes or (task.cause == "invalid" and Party.SHIFT_LEAD in task.parties):
         errors = {

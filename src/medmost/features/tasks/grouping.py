@@ -5,14 +5,25 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable
 from hashlib import sha256
+from itertools import product
 from typing import Final, NamedTuple
 
 from msgspec import structs
 
+from medmost.auth.roles import Role
 from medmost.domain.consent import Suspension
 from medmost.domain.record import POLICY, Side
 from medmost.features.tasks import store
-from medmost.features.tasks.causes import CAUSES, CRITICAL, MINOR, SERIOUS, SEVERITIES, Party, is_group_visit
+from medmost.features.tasks.causes import (
+    CAUSES,
+    CRITICAL,
+    MINOR,
+    SERIOUS,
+    SEVERITIES,
+    Party,
+    is_for,
+    is_group_visit,
+)
 from medmost.features.tasks.schemas import CauseCount, Task, TaskCounts
 from medmost.features.tasks.store import Group, Problem, Selection
 from medmost.store.controls import drift
@@ -36,11 +47,21 @@ _IDENTITY_STEPS: Final = {
     Problem("link", POLICY, Suspension.OTHER_PERSON.value),
 }
 _ACROSS_KINDS: Final = {"report": "report", "disputed": "report", "dead": "dead", "foreign": "foreign"}
+_WITH_SEVERAL_CAUSES: Final = (Party.CLINIC, Party.PORTAL, "report")
 _ORDER: Final = {cause: position for position, cause in enumerate(CAUSES)}
 
 
-def task_id(key: Problem) -> str:
-    return "t" + sha256(" ".join(key).encode()).hexdigest()[:9]
+class TaskFilter(NamedTuple):
+    """The part of a task that a filtered list selects. An empty value matches everything."""
+
+    kind: str = ""
+    cause: str = ""
+    clinic: str = ""
+
+
+def task_id(key: Problem, part: TaskFilter | None = None) -> str:
+    words = (*key, *part) if part and any(part) else key
+    return "t" + sha256(" ".join(words).encode()).hexdigest()[:9]
 
 
 class TaskGroups(NamedTuple):
@@ -49,12 +70,17 @@ class TaskGroups(NamedTuple):
     key: Problem
     groups: dict[Group, Party]
     clinic: str | None
-    owner: str
     now: float
+    part: TaskFilter = TaskFilter()
 
     @property
     def id(self) -> str:
-        return task_id(self.key)
+        return task_id(self.key, self.part)
+
+    @property
+    def owner(self) -> str:
+        """The owner of the most urgent records that have one."""
+        return next((group.owner for group in self.groups if group.owner), "")
 
     @property
     def problems(self) -> list[Problem]:
@@ -64,21 +90,57 @@ class TaskGroups(NamedTuple):
     def selection(self) -> Selection:
         return Selection(self.problems, self.now, self.clinic)
 
-    @property
-    def ids(self) -> list[str]:
-        """The task's ID, and the IDs that its problems have as separate tasks. Notes may be under any."""
-        return list(dict.fromkeys([self.id, *map(task_id, self.problems)]))
+    def at_clinic(self, clinic: str) -> TaskGroups:
+        """Return the task with only one clinic's groups, under the same ID. It may have no groups."""
+        groups = {group: party for group, party in self.groups.items() if group.clinic == clinic}
+        return self._replace(groups=groups, clinic=clinic)
 
-    def only(self, *, clinic: str | None, kind: str | None = None, cause: str | None = None) -> TaskGroups:
-        """Return the part of the task that matches the filters. It may have no groups."""
+    def filtered(self, chosen: TaskFilter) -> TaskGroups:
+        """Return the part that matches a filter. It may have no groups.
+
+        The part has its own ID if the filter can ever exclude a record of the task.
+        """
+        task = self.at_clinic(chosen.clinic) if chosen.clinic else self
         groups = {
             group: party
-            for group, party in self.groups.items()
-            if clinic in (None, group.clinic)
-            and kind in (None, group.problem.kind or kind)
-            and cause in (None, group.problem.cause)
+            for group, party in task.groups.items()
+            if chosen.kind in ("", group.problem.kind or chosen.kind)
+            and chosen.cause in ("", group.problem.cause)
         }
-        return self._replace(groups=groups, clinic=self.clinic if clinic is None else clinic)
+        has_one_kind = bool(self.key.kind) or self.key in self.problems
+        has_one_cause = self.key != IDENTITY_REVIEW and self.key.cause not in _WITH_SEVERAL_CAUSES
+        part = TaskFilter(
+            kind="" if has_one_kind else chosen.kind,
+            cause="" if has_one_cause else chosen.cause,
+            clinic="" if self.key.cause == Party.CLINIC else chosen.clinic,
+        )
+        return task._replace(groups=groups, part=part)
+
+
+def find(tasks: Collection[TaskGroups], id_: str) -> TaskGroups | None:
+    """Return the groups that an ID selects: a task, a filtered part of one, or a problem at all clinics.
+
+    Release 0.4.0 had one task for each problem, and programs may have stored those IDs.
+    """
+    for task in tasks:
+        if task.id == id_:
+            return task
+    for task in tasks:
+        for problem in task.problems:
+            if task_id(problem) == id_:
+                members = (member for other in tasks for member in other.groups.items())
+                groups = {group: party for group, party in members if group.problem == problem}
+                return TaskGroups(problem, groups, None, task.now)
+    for task in tasks:
+        filters = {
+            TaskFilter(*values)
+            for group in task.groups
+            for values in product(("", group.problem.kind), ("", group.problem.cause), ("", group.clinic))
+        }
+        for chosen in filters:
+            if task_id(task.key, chosen) == id_:
+                return task.filtered(chosen)
+    return None
 
 
 def current(tx: Transaction, kinds: Collection[str] | None, now: float) -> list[TaskGroups]:
@@ -92,11 +154,9 @@ def current(tx: Transaction, kinds: Collection[str] | None, now: float) -> list[
         field = (group.problem.kind, group.problem.detail.rpartition(" ")[0])
         party = _party(group.problem, clinic_counts[group.problem] >= MANY_CLINICS or field in changed_fields)
         tasks.setdefault(_key(group, party), {})[group] = party
-    owners = store.owners(tx)
     return [
-        TaskGroups(key, members, key.detail if key.cause == Party.CLINIC else None, owner, now)
+        TaskGroups(key, members, key.detail if key.cause == Party.CLINIC else None, now)
         for key, members in tasks.items()
-        for owner in [_owner(key, members, owners)]
     ]
 
 
@@ -124,13 +184,6 @@ def _key(group: Group, party: Party) -> Problem:
     return group.problem
 
 
-def _owner(key: Problem, groups: Iterable[Group], owners: dict[str, str]) -> str:
-    """Return the stored owner. A task inherits it from a problem that was a separate task before."""
-    if task_id(key) in owners:
-        return owners[task_id(key)]
-    return next((owner for group in groups if (owner := owners.get(task_id(group.problem)))), "")
-
-
 def letter_side(problem: Problem) -> Side | None:
     """Return the system whose staff can act on a problem, or None if a letter is of no use."""
     party = _party(problem, is_widespread=False)
@@ -151,6 +204,7 @@ def summarize(task: TaskGroups) -> Task:
     severities = {CAUSES[group.problem.cause].severity for group in open_groups or groups}
     return Task(
         id=task.id,
+        part_of=task_id(task.key) if any(task.part) else "",
         cause=first.cause,
         kind=first.kind if all(group.problem.kind == first.kind for group in groups) else "",
         detail=first.detail if len(task.problems) == 1 else "",
@@ -159,6 +213,7 @@ def summarize(task: TaskGroups) -> Task:
         exposed=exposed,
         since=min((group.since for group in groups if group.since is not None), default=None),
         owner=task.owner or next((group.reserved_by for group in groups if group.reserved_by), ""),
+        unassigned=sum(group.unassigned for group in groups),
         waiting_until=None if open_groups else min(group.waiting_until or 0 for group in groups),
         waiting=sum(group.waiting for group in groups),
         parties=[party.value for party in dict.fromkeys(task.groups.values())],
@@ -188,14 +243,15 @@ def with_citizens(tx: Transaction, task: TaskGroups, personal_kinds: Collection[
     return summary
 
 
-def rank(task: Task) -> tuple[bool, int, int, int, float, str]:
+def rank(task: Task) -> tuple[bool, int, int, int, int, float, str]:
     """Sort wrong copies first, then urgent causes, then by the number of citizens who miss a record."""
     order = _ORDER[task.cause]
     first, second = (order, -task.missing) if task.severity == CRITICAL else (-task.missing, order)
-    return not task.exposed, SEVERITIES.index(task.severity), first, second, task.since or 0, task.id
+    severity = SEVERITIES.index(task.severity)
+    return not task.exposed, severity, first, -task.exposed, second, task.since or 0, task.id
 
 
-def counts(tx: Transaction, tasks: Collection[TaskGroups], now: float) -> TaskCounts:
+def counts(tx: Transaction, tasks: Collection[TaskGroups], now: float, outdated_copies: int) -> TaskCounts:
     """Return the counts that the menu, the overview and `medmost status` display."""
     causes: dict[tuple[str, str], CauseCount] = {}
     groups = [group for task in tasks for group in task.groups]
@@ -205,13 +261,18 @@ def counts(tx: Transaction, tasks: Collection[TaskGroups], now: float) -> TaskCo
             total.count += group.size if group.exposed else group.size - group.waiting
             total.exposed += group.exposed
     open_tasks = [task for task in map(summarize, tasks) if task.waiting_until is None]
+    by_role = {role: [task for task in open_tasks if is_for(role, task.parties)] for role in Role}
     waiting = Selection({group.problem for group in groups if group.waiting}, now)
     return TaskCounts(
         open=len(open_tasks),
         urgent=sum(task.severity == CRITICAL for task in open_tasks),
         waiting=len(tasks) - len(open_tasks),
         waiting_citizens=store.waiting_citizens(tx, waiting, MAX_COUNTED_RECORDS) if waiting.problems else 0,
-        outdated_copies=sum(group.exposed for group in groups),
+        outdated_copies=outdated_copies,
+        open_by_role={role.value: len(own) for role, own in by_role.items()},
+        urgent_by_role={
+            role.value: sum(task.severity == CRITICAL for task in own) for role, own in by_role.items()
+        },
         causes=list(causes.values()),
     )
 
@@ -224,10 +285,8 @@ def ids_of_held(tx: Transaction, tasks: Iterable[TaskGroups], held: Collection[P
     return {pair: ids[key] for pair, key in keys.items() if key in ids}
 
 
-def with_owned_tasks(tx: Transaction, chosen: RecordFilter) -> RecordFilter:
-    """Complete a filter by assignee, because the records of a task are assigned to its owner."""
+def with_owned_tasks(chosen: RecordFilter) -> RecordFilter:
+    """Complete a filter by assignee, because a task's owner is the assignee of the records that it covers."""
     if chosen.assigned_to is None:
         return chosen
-    tasks = current(tx, None, chosen.now)
-    owned = [task.selection for task in tasks if task.owner and chosen.assigned_to in ("", task.owner)]
-    return structs.replace(chosen, owned=store.pairs_query(owned)) if owned else chosen
+    return structs.replace(chosen, owned=store.owned_pairs_query(chosen.assigned_to, chosen.now))

@@ -1,7 +1,11 @@
-"""Letters to clinics and to the systems' support. Writing a letter starts the wait for its records."""
+"""Letters to clinics and to the systems' support. Writing a letter starts the wait for its records.
+
+Only a letter to the records' own clinic names patients and values.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from msgspec import UNSET, structs
@@ -9,28 +13,33 @@ from msgspec import UNSET, structs
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.merge import WHOLE_RECORD
+from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
 from medmost.features.common.service import available_fields, coded_value_labels, field_title
+from medmost.features.links.evidence import differing_attributes
+from medmost.features.pairs.choices import ATTRIBUTE_LABELS
+from medmost.features.pairs.labels_service import name_rows
+from medmost.features.pairs.schemas import InvalidField
 from medmost.features.pairs.service import pair_line
 from medmost.features.tasks import store
+from medmost.features.tasks.causes import CAUSES
 from medmost.features.tasks.grouping import TaskGroups, letter_side
-from medmost.features.tasks.schemas import Recipient, RefGroup
+from medmost.features.tasks.schemas import LetterLine, Recipient, RefGroup
 from medmost.features.tasks.store import ItemRefs, Problem, Selection
 from medmost.i18n.choices import INSURANCE_LABELS, PRESENCE_LABELS
-from medmost.i18n.formatting import format_value
+from medmost.i18n.formatting import format_value, record_label
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, system_name
 from medmost.logging import mask
 from medmost.store.channels import citizen_reports, policy_checks
-from medmost.store.records import causes, conflicts, pairs
+from medmost.store.records import causes, conflicts, links, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
 REPORT_CAUSES: Final = ("report", "disputed", "confirmed_error", "disowned")
-_WITH_REMARKS: Final = ("conflict", "unsigned", "insurance", *REPORT_CAUSES)
-"""The causes for which the recipient needs a fact about each record."""
+_DOCUMENT_NUMBER: Final = "document_id"
 
 
 def recipients(tx: Transaction, task: TaskGroups) -> list[Recipient]:
@@ -38,12 +47,13 @@ def recipients(tx: Transaction, task: TaskGroups) -> list[Recipient]:
     found: dict[str, Recipient] = {}
     for side in Side:
         selection = _for_side(task, side)
-        for clinic, open_count, waiting in (
+        for clinic, open_count, urgent, waiting in (
             store.counts_by_clinic(tx, selection) if selection.problems else ()
         ):
             id_ = clinic if side is Side.EMIAS and clinic else side.value
             recipient = found.setdefault(id_, Recipient(id_))
             recipient.open += open_count
+            recipient.urgent += urgent
             recipient.waiting += waiting
     return list(found.values())
 
@@ -62,7 +72,7 @@ def addressed_to(task: TaskGroups, recipient: str) -> Selection:
     if recipient == Side.GOSUSLUGI:
         selection = _for_side(task, Side.GOSUSLUGI)
     else:
-        selection = _for_side(task.only(clinic="" if recipient == Side.EMIAS else recipient), Side.EMIAS)
+        selection = _for_side(task.at_clinic("" if recipient == Side.EMIAS else recipient), Side.EMIAS)
     if not selection.problems:
         raise nothing_to_write()
     return selection
@@ -72,45 +82,104 @@ def nothing_to_write() -> Fatal:
     return Fatal("MM-TASK-INPUT", _("the task has no open records on which this recipient can act"))
 
 
-def ref_groups(tx: Transaction, app: App, items: list[ItemRefs], lang: Lang | None) -> list[RefGroup]:
-    """Group the IDs of records that need the same action. One record per group is decrypted.
+def ref_groups(tx: Transaction, app: App, items: list[ItemRefs]) -> list[RefGroup]:
+    """Group the IDs of records that need the same action. One record per group is decrypted."""
+    return [group for group, __ in _grouped(tx, app, items, {})]
 
-    If `lang` is set, the groups also have remarks, which contain values and need every record.
-    """
-    cipher = app.context.cipher
-    remarked = pairs.by_ids(
-        tx, cipher, {item.pair for item in items if lang and item.problem.cause in _WITH_REMARKS}
+
+def contents(tx: Transaction, app: App, items: list[ItemRefs], recipient: str, lang: Lang) -> list[RefGroup]:
+    """Return the records of a letter, the most urgent first."""
+    order = list(CAUSES)
+    ordered = sorted(
+        _once_per_request(items), key=lambda item: (item.urgency, order.index(item.problem.cause))
     )
-    groups = dict[tuple[Problem, Side, str, str], RefGroup]()
-    examples = list[tuple[int, RefGroup]]()
+    is_own_clinic = recipient not in tuple(Side)
+    rows = pairs.by_ids(tx, app.context.cipher, {item.pair for item in ordered if is_own_clinic})
+    named = {pair: row for pair, row in rows.items() if Reason.RESTRICTED not in reasons_of(row.pair)}
+    remarks = {
+        item[:2]: _remark(tx, app, item.problem, named[item.pair], lang)
+        if item.pair in named
+        else _impersonal_remark(tx, app, item.problem, item.pair, lang)
+        for item in ordered
+    }
+    names = {
+        name.pair: record_label(name.person, name.about, lang) for name in name_rows(tx, app, named.values())
+    }
+    groups = _grouped(tx, app, ordered, remarks)
+    for group, members in groups:
+        group.reply_by = members[0].waiting_until
+        for item, ref in zip(members, group.refs, strict=True) if is_own_clinic else ():
+            row = rows[item.pair]
+            line = LetterLine(ref=ref, number=str(available_fields(app, row).get(_DOCUMENT_NUMBER) or ""))
+            if item.pair in named:
+                line.name = names.get(item.pair, "")
+                line.problems = _invalid_fields(app, row, group.side)
+            group.lines.append(line)
+    return [group for group, __ in groups]
+
+
+def _once_per_request(items: Iterable[ItemRefs]) -> list[ItemRefs]:
+    """Omit a suspended link if the letter makes the same request for its policy already."""
+    listed = list(items)
+    asked = {
+        (item.pair, CAUSES[item.problem.cause].request) for item in listed if item.problem.cause != "link"
+    }
+    request = CAUSES["link"].request
+    return [item for item in listed if item.problem.cause != "link" or (item.pair, request) not in asked]
+
+
+def _grouped(
+    tx: Transaction, app: App, items: list[ItemRefs], remarks: Mapping[tuple[int, Problem], str]
+) -> list[tuple[RefGroup, list[ItemRefs]]]:
+    """Return the groups with their items. In a letter, which has `remarks`, their reply dates differ too."""
+    groups = dict[tuple[object, ...], tuple[RefGroup, list[ItemRefs]]]()
     for item in items:
         side = letter_side(item.problem) or Side.EMIAS
         side = side if item.refs[side] else side.other
         if not (ref := item.refs[side]):
             continue
-        remark = (
-            _remark(tx, app, item.problem, remarked[item.pair], lang)
-            if lang and item.pair in remarked
-            else ""
+        remark = remarks.get(item[:2], "")
+        deadline = (item.urgency, item.waiting_until) if remarks else None
+        group, members = groups.setdefault(
+            (item.problem, side, item.variant, remark, deadline),
+            (RefGroup(side.value, [], cause=item.problem.cause, kind=item.problem.kind, remark=remark), []),
         )
-        group = groups.setdefault(
-            (item.problem, side, item.variant, remark),
-            RefGroup(side.value, [], cause=item.problem.cause, kind=item.problem.kind, remark=remark),
-        )
-        if not group.refs and item.variant != causes.UNCLASSIFIED:
-            examples.append((item.pair, group))
         group.refs.append(ref)
-    rows = pairs.by_ids(tx, cipher, {pair for pair, __ in examples})
+        members.append(item)
+    examples = [
+        (members[0].pair, group)
+        for group, members in groups.values()
+        if members[0].variant != causes.UNCLASSIFIED
+    ]
+    rows = pairs.by_ids(tx, app.context.cipher, {pair for pair, __ in examples})
     for pair, group in examples:
-        line = pair_line(app, rows[pair], values=True)
         if group.cause in ("refused", "correction_held"):
-            group.refused = mask((line.refused or "").partition(" ")[2])
+            group.refused = mask((pair_line(app, rows[pair]).refused or "").partition(" ")[2])
         group.problems = [
             problem if problem.reason == "unknown_code" else structs.replace(problem, value=UNSET)
-            for problem in line.problems
-            if problem.side == group.side and line.state == PairState.INVALID
+            for problem in _invalid_fields(app, rows[pair], group.side)
         ]
     return list(groups.values())
+
+
+def _invalid_fields(app: App, row: PairRow, side: str) -> list[InvalidField]:
+    problems = pair_line(app, row, values=True).problems if row.state == PairState.INVALID else []
+    return [problem for problem in problems if problem.side == side]
+
+
+def _impersonal_remark(tx: Transaction, app: App, problem: Problem, pair: int, lang: Lang) -> str:
+    """Name the field or the details that are in question, without any value."""
+    if problem.cause == "conflict":
+        return field_title(app, problem.kind, problem.detail)[lang]
+    if problem.cause == "insurance":
+        check = policy_checks.of_pairs(tx, [pair]).get(pair)
+        return INSURANCE_LABELS[lang].get(check.finding, "") if check else ""
+    if CAUSES[problem.cause].request != CAUSES["link"].request:
+        return ""
+    suspended = (links.by_id(tx, app.context.cipher, id_) for id_ in store.suspended_links(tx, [pair]))
+    names = [name for link in suspended if link for name in differing_attributes(tx, app.context, link)]
+    labels = ", ".join(ATTRIBUTE_LABELS[lang][name] for name in dict.fromkeys(names))
+    return f"{Label('These details differ').text(lang)}: {labels}" if labels else ""
 
 
 def _remark(tx: Transaction, app: App, problem: Problem, row: PairRow, lang: Lang) -> str:
@@ -121,9 +190,8 @@ def _remark(tx: Transaction, app: App, problem: Problem, row: PairRow, lang: Lan
         parts = (fields.get(f"doctor_{name}") for name in ("last_name", "first_name", "patronymic"))
         doctor = " ".join(str(part) for part in parts if part) or fields.get("doctor_name")
         return f"{Label('Doctor').text(lang)}: {doctor}" if doctor else ""
-    if problem.cause == "insurance":
-        check = policy_checks.of_pairs(tx, [row.pair.id]).get(row.pair.id)
-        return INSURANCE_LABELS[lang].get(check.finding, "") if check else ""
+    if problem.cause not in REPORT_CAUSES:
+        return _impersonal_remark(tx, app, problem, row.pair.id, lang)
     texts = [
         report.contents.text
         for report in citizen_reports.of_pair(tx, app.context.cipher, row.pair.id)

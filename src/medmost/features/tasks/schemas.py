@@ -12,12 +12,17 @@ from medmost.operations.rights import Right
 
 MAX_NOTE_LENGTH: Final = 2000
 LETTER_WAIT_DAYS: Final = 7
+URGENT_WAIT_DAYS: Final = 1
 
 
 class Task(Struct, kw_only=True):
     """The items on which one party must act. Times are Unix timestamps.
 
     Attributes:
+        id: In a filtered list, it selects only the records that match the filter.
+        part_of: The ID of the complete task, if `id` selects a part of it.
+        count: The number of items. For a safety stop, it is the number of changes that are held.
+        unassigned: The number of open items without an owner, such as those that are newer than `owner`.
         cause: The most urgent of `causes`.
         kind: Empty if the task has several `kinds`.
         exposed: The number of wrong or outdated copies that Gosuslugi still displays.
@@ -35,7 +40,9 @@ class Task(Struct, kw_only=True):
     count: int
     exposed: int
     since: float | None
+    part_of: str = ""
     owner: str = ""
+    unassigned: int = 0
     waiting_until: float | None = None
     waiting: int = 0
     citizens: int = 0
@@ -60,7 +67,8 @@ class CauseCount(Struct):
 class TaskCounts(Struct, kw_only=True):
     """The number of tasks. `open` includes `urgent`, but not the tasks that are `waiting` for a clinic.
 
-    `waiting_citizens` counts the citizens of up to 1,000 waiting records.
+    `waiting_citizens` counts the citizens of up to 1,000 waiting records. The counts by role include only the
+    tasks on which that role can act.
     """
 
     open: int = 0
@@ -69,12 +77,17 @@ class TaskCounts(Struct, kw_only=True):
     waiting_citizens: int = 0
     outdated_copies: int = 0
     causes: list[CauseCount] = []
+    open_by_role: dict[str, int] = {}
+    urgent_by_role: dict[str, int] = {}
 
 
 class TaskNote(Struct):
+    """A user's note, or the entry for a letter. The latter also has its text by language in `letter`."""
+
     at: float
     author: str
     text: str
+    letter: LocalizedText = {}
 
 
 class TaskItem(Struct):
@@ -103,6 +116,7 @@ class Recipient(Struct):
     name: LocalizedText = {}
     open: int = 0
     waiting: int = 0
+    urgent: int = 0  # among the open records
 
 
 class TaskDetails(Struct):
@@ -116,13 +130,24 @@ class TaskDetails(Struct):
     items: list[TaskItem] = []
     links: dict[int, SuspendedLink] = {}  # by the pair of the policy
     recipients: list[Recipient] = []
+    safety_stops: list[int] = []
+
+
+class LetterLine(Struct, kw_only=True):
+    """A record as its clinic's staff can look it up. A restricted record has only `ref` and `number`."""
+
+    ref: str
+    number: str = ""
+    name: str = ""  # the patient, the title and the date
+    problems: list[InvalidField] = []
 
 
 class RefGroup(Struct):
     """The IDs of records that need the same corrections in one system.
 
     `problems` contains no values except unknown codes. `refused` is the response to the first record. Only a
-    letter has a `remark`, such as the values of a conflict or the doctor who must sign.
+    letter has `reply_by` and a `remark`, such as the values of a conflict or the doctor who must sign.
+    Personal data, including `lines`, appears only in a letter to the records' own clinic.
     """
 
     side: str
@@ -132,6 +157,8 @@ class RefGroup(Struct):
     cause: str = ""
     kind: str = ""
     remark: str = ""
+    reply_by: float | None = None
+    lines: list[LetterLine] = []
 
 
 class AcceptedRecord(Struct):
@@ -163,6 +190,7 @@ class ShowTask(Request[TaskDetails]):
     after: int | None = None
     values: bool = False
     limit: Annotated[int, Meta(ge=0, le=1000)] = 50
+    by_urgency: bool = False  # `after` and `more` are then positions in that order instead of pair IDs
 
 
 @operation("tasks.refs", Right.RECORDS)
@@ -178,8 +206,8 @@ class UpdateTask(WriteOperation[Task]):
     """Assign a task, add a note or wait for the clinic
 
     `waiting_until` is the day (YYYY-MM-DD, Moscow time) on which the records that the task has now reopen.
-    `clinic` limits the wait to one clinic's records. An empty `owner` or `waiting_until` clears the value,
-    and None leaves it unchanged.
+    The owner and the note also cover only those records. `clinic` limits the wait to one clinic's records. An
+    empty `owner` or `waiting_until` clears the value, and None leaves it unchanged.
     """
 
     task: Short
@@ -193,12 +221,14 @@ class UpdateTask(WriteOperation[Task]):
 class WriteLetter(WriteOperation[Task]):
     """Hand a task's open records over to a recipient, and wait for a reply
 
-    The wait lasts a week, or until the day in `waiting_until`.
+    The wait lasts a day for urgent records and a week for the others, or until the day in `waiting_until`.
+    `urgent_until` sets a different day for the urgent records.
     """
 
     task: Short
     recipient: Short
     waiting_until: Short = ""
+    urgent_until: Short = ""
 
 
 @operation("tasks.letter", Right.VALUES)
@@ -216,6 +246,9 @@ class AcceptRecords(WriteOperation[int]):
 
     pairs: list[int]
     reason: Short
+    task: Short | None = None  # accept all records of this task instead, if their number is still `count`
+    clinic: Short | None = None
+    count: int = 0
 
 
 @operation("tasks.reopen", Right.WORK)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
 import orjson
@@ -16,10 +16,11 @@ from medmost.features.links.evidence import differing_attributes
 from medmost.features.pairs.clinics_service import clinic_names
 from medmost.features.pairs.service import pair_line
 from medmost.features.tasks import grouping, letters, snapshot, store, titles
-from medmost.features.tasks.grouping import TaskGroups
+from medmost.features.tasks.grouping import TaskFilter, TaskGroups
 from medmost.features.tasks.schemas import (
     LETTER_WAIT_DAYS,
     MAX_NOTE_LENGTH,
+    URGENT_WAIT_DAYS,
     AcceptedRecord,
     AcceptRecords,
     ListAccepted,
@@ -38,17 +39,22 @@ from medmost.features.tasks.schemas import (
     WriteLetter,
 )
 from medmost.features.tasks.store import Problem, Selection
+from medmost.i18n.formatting import at
+from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
 from medmost.logging import mask
-from medmost.store.controls import task_notes
+from medmost.store.controls import held_changes, safety_stops, task_notes
+from medmost.store.controls.safety_stops import SafetyStopRow
+from medmost.store.controls.task_items import ACCEPTED
 from medmost.store.history import journal
-from medmost.store.records import causes, links, pairs
+from medmost.store.records import causes, links, outdated_copies, pairs
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.rereads.patient_links import personal_kinds
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
 MAX_NOTES: Final = 50
+MAX_ITEMS_PER_RECORD: Final = 20
 DAY: Final = 86_400
 MAX_WAIT_SECONDS: Final = 366 * DAY
 _LANGUAGES: Final[tuple[Lang, ...]] = ("ru", "en")
@@ -56,14 +62,13 @@ _LANGUAGES: Final[tuple[Lang, ...]] = ("ru", "en")
 
 async def list_tasks(app: App, request: ListTasks) -> list[Task]:
     """Return the open and the waiting tasks, each limited to the items that match the filters."""
-    kind = resolve_kinds(app, request.kind)[0] if request.kind else None
+    kind = resolve_kinds(app, request.kind)[0] if request.kind else ""
+    chosen = TaskFilter(kind, request.cause or "", request.clinic or "")
 
     def read(tx: Transaction) -> list[Task]:
-        parts = (
-            task.only(clinic=request.clinic or None, kind=kind, cause=request.cause)
-            for task in snapshot.take(tx, app.engine).tasks
-        )
-        return _describe(tx, app, [task for task in parts if task.groups])
+        current = snapshot.take(tx, app.engine).tasks
+        parts = (task.filtered(chosen) for task in current)
+        return _describe(tx, app, [task for task in parts if task.groups], current)
 
     tasks = await app.database.read(read)
     return sorted((task for task in tasks if request.assigned_to in (None, task.owner)), key=grouping.rank)
@@ -74,30 +79,39 @@ async def show_task(app: App, request: ShowTask) -> TaskDetails:
     cipher = app.context.cipher
 
     def read(tx: Transaction) -> TaskDetails:
-        whole = _get_task(tx, app, request.task)
+        current = snapshot.take(tx, app.engine).tasks
+        whole = _find_task(current, request.task)
         task = _at_clinic(whole, request.clinic)
-        # A record can have several items, and a page must end between records.
-        items = store.items(tx, task.selection, after=request.after or 0, limit=4 * (request.limit + 1))
-        ids = list(dict.fromkeys(item.pair for item in items))
-        page = ids[: request.limit]
+        positions = store.page(
+            tx, task.selection, request.after or 0, request.limit + 1, by_urgency=request.by_urgency
+        )
+        page = list(positions)[: request.limit]
+        rows = pairs.by_ids(tx, cipher, page)
+        listed = store.items(tx, task.selection._replace(pairs=page), limit=MAX_ITEMS_PER_RECORD * len(page))
         recipients = letters.recipients(tx, task)
         names = clinic_names(tx, app, [recipient.id for recipient in recipients])
         for recipient in recipients:
             recipient.name = {lang: titles.recipient_name(recipient.id, names, lang) for lang in _LANGUAGES}
-        notes = task_notes.latest(tx, cipher, whole.ids, MAX_NOTES) if request.values else []
-        listed = [item for item in items if page and item.pair <= page[-1]]
+        note_ids = store.note_ids(tx, whole.selection, MAX_NOTES) if request.values else []
         return TaskDetails(
-            _describe(tx, app, [task])[0],
-            [pair_line(app, row, request.values) for row in pairs.by_ids(tx, cipher, page).values()],
-            page[-1] if page and (len(ids) > len(page) or len(items) == 4 * (request.limit + 1)) else None,
-            [TaskNote(*note) for note in notes],
+            _describe(tx, app, [task], current)[0],
+            [pair_line(app, rows[pair], request.values) for pair in page if pair in rows],
+            positions[page[-1]] if page and len(positions) > len(page) else None,
+            [_note(*note) for note in task_notes.by_ids(tx, cipher, note_ids)],
             sorted({group.clinic for group in whole.groups} - {""}),
             [TaskItem(item.pair, item.cause, item.waiting_until) for item in listed],
             _suspended_links(tx, app, [item.pair for item in listed if item.cause == "link"]),
             recipients,
+            [stop.id for stop in _safety_stops(tx, task)],
         )
 
     return await app.database.read(read)
+
+
+def _note(written_at: float, author: str, texts: Mapping[str, str]) -> TaskNote:
+    return TaskNote(
+        written_at, author, texts["text"], {lang: texts[lang] for lang in _LANGUAGES if lang in texts}
+    )
 
 
 def _suspended_links(tx: Transaction, app: App, policies: list[int]) -> dict[int, SuspendedLink]:
@@ -126,7 +140,7 @@ async def list_task_refs(app: App, request: ListTaskRefs) -> list[RefGroup]:
 
     def read(tx: Transaction) -> list[RefGroup]:
         task = _at_clinic(_get_task(tx, app, request.task), request.clinic)
-        return letters.ref_groups(tx, app, store.refs(tx, task.selection), None)
+        return letters.ref_groups(tx, app, store.refs(tx, task.selection))
 
     return await app.database.read(read)
 
@@ -136,29 +150,64 @@ async def show_letter(app: App, request: ShowLetter) -> list[RefGroup]:
 
     def read(tx: Transaction) -> list[RefGroup]:
         selection = letters.addressed_to(_get_task(tx, app, request.task), request.recipient)
-        return letters.ref_groups(tx, app, store.refs(tx, selection, latest_wait=True), request.lang)
+        items = store.refs(tx, selection, latest_wait=True)
+        return letters.contents(tx, app, items, request.recipient, request.lang)
 
     return await app.database.read(read)
 
 
 async def write_letter(app: App, request: WriteLetter) -> Task:
-    """Start the wait for the open records of a recipient. `show_letter` then names exactly these records.
+    """Start the wait for the open records of a recipient, and add a note that records the letter.
+
+    `show_letter` then names exactly these records.
 
     Raises:
         Fatal: MM-TASK-INPUT if the date is invalid, or if the recipient has no open records.
     """
-    until = _end_of_wait(app, request.waiting_until) or app.context.clock.now() + LETTER_WAIT_DAYS * DAY
+    now = app.context.clock.now()
+    entered = _end_of_wait(app, request.waiting_until)
+    routine_until = entered or now + LETTER_WAIT_DAYS * DAY
+    urgent_until = _end_of_wait(app, request.urgent_until) or entered or now + URGENT_WAIT_DAYS * DAY
 
     def write(tx: Transaction) -> None:
         task = _get_task(tx, app, request.task)
-        selection = letters.addressed_to(task, request.recipient)
-        if not (count := store.start_wait(tx, selection, until, author=request.actor, only_open=True)):
+        items = store.keys(tx, letters.addressed_to(task, request.recipient)._replace(only_open=True))
+        if not items:
             raise letters.nothing_to_write()
-        entry = {"act": "task.letter", "actor": request.actor, "id": task.id, "count": count}
+        waits: dict[float, list[task_notes.ItemKey]] = {}
+        urgent_pairs = {key[0] for key, urgency in items.items() if urgency == store.URGENT}
+        for key in items:
+            waits.setdefault(urgent_until if key[0] in urgent_pairs else routine_until, []).append(key)
+        names = clinic_names(tx, app, [request.recipient])
+        for until, keys in sorted(waits.items(), reverse=True):
+            store.start_wait(tx, keys, task.now, until, author=request.actor)
+            texts = _letter_note(request.recipient, names, len({key[0] for key in keys}), until)
+            task_notes.add(
+                tx,
+                app.context.cipher,
+                task.id,
+                texts,
+                items=keys,
+                patients=[],
+                author=request.actor,
+                at=task.now,
+            )
+        entry = {"act": "task.letter", "actor": request.actor, "id": task.id, "count": len(items)}
         append_journal_entry(tx, app, entry)
 
     await app.database.write(write)
     return (await show_task(app, ShowTask(request.task, limit=0))).task
+
+
+def _letter_note(recipient: str, names: Mapping[str, str], count: int, until: float) -> dict[str, str]:
+    label = Label("Letter to {recipient}. Records: {count}. Reply by {date}.")
+    texts: dict[str, str] = {
+        lang: label.text(lang).format(
+            recipient=titles.recipient_name(recipient, names, lang), count=count, date=at(until, lang)[:10]
+        )
+        for lang in _LANGUAGES
+    }
+    return texts | {"text": texts["ru"]}
 
 
 async def update_task(app: App, request: UpdateTask) -> Task:
@@ -183,14 +232,21 @@ async def update_task(app: App, request: UpdateTask) -> Task:
             if account is None or account.disabled_at is not None:
                 raise Fatal("MM-TASK-INPUT", _("the owner must be an active console user"))
         if note:
-            patients = store.patients(tx, task.selection)
             task_notes.add(
-                tx, app.context.cipher, task.id, note, patients=patients, author=request.actor, at=task.now
+                tx,
+                app.context.cipher,
+                task.id,
+                {"text": note},
+                items=store.keys(tx, task.selection),
+                patients=store.patients(tx, task.selection),
+                author=request.actor,
+                at=task.now,
             )
         if request.owner is not None:
-            store.set_owner(tx, task.id, request.owner, task.selection)
+            store.set_owner(tx, task.selection, request.owner)
         if request.waiting_until is not None:
-            store.start_wait(tx, _at_clinic(task, request.clinic).selection, until or 0, author=request.actor)
+            items = store.keys(tx, _at_clinic(task, request.clinic).selection)
+            store.start_wait(tx, items, task.now, until or 0, author=request.actor)
         append_journal_entry(tx, app, {"act": "task.update", "actor": request.actor, "id": task.id})
 
     await app.database.write(write)
@@ -209,22 +265,27 @@ async def accept_records(app: App, request: AcceptRecords) -> int:
     """Remove records that are not in the source system from their task. The records do not change.
 
     Raises:
-        Fatal: MM-TASK-INPUT if there is no reason or no such record.
+        Fatal: MM-TASK-INPUT if there is no reason or no such record, or if the task has changed.
     """
     if not (reason := mask(request.reason.strip())):
         raise Fatal("MM-TASK-INPUT", _("enter the reason why these records can stay as they are"))
     problems = [Problem("foreign", kind, "") for kind in app.context.mappings]
 
     def write(tx: Transaction) -> int:
-        selection = Selection(problems, app.context.clock.now())
-        ids = set(request.pairs)
-        count = store.start_wait(
-            tx, selection, store.ACCEPTED, author=request.actor, reason=reason, pairs=ids
-        )
-        if not count:
+        now = app.context.clock.now()
+        if request.task:
+            task = _at_clinic(_get_task(tx, app, request.task), request.clinic)
+            items = [key for key in store.keys(tx, task.selection) if Problem(*key[1:]) in problems]
+            if len(items) != request.count:
+                raise Fatal("MM-TASK-INPUT", _("the task's records have changed: review them and try again"))
+        else:
+            ids = set(request.pairs)
+            items = [key for key in store.keys(tx, Selection(problems, now)) if key[0] in ids]
+        if not items:
             raise Fatal("MM-TASK-INPUT", _("select at least one record that is not in the source system"))
-        append_journal_entry(tx, app, {"act": "task.accept", "actor": request.actor, "count": count})
-        return count
+        store.start_wait(tx, items, now, ACCEPTED, author=request.actor, reason=reason)
+        append_journal_entry(tx, app, {"act": "task.accept", "actor": request.actor, "count": len(items)})
+        return len(items)
 
     return await app.database.write(write)
 
@@ -251,16 +312,18 @@ async def list_accepted(app: App, request: ListAccepted) -> list[AcceptedRecord]
 
 
 def _get_task(tx: Transaction, app: App, id_: str) -> TaskGroups:
-    """Return a task by its ID, or by the ID that one of its problems had as a separate task."""
-    tasks = snapshot.take(tx, app.engine).tasks
-    for task in sorted(tasks, key=lambda task: task.id != id_):
-        if id_ in task.ids:
-            return task
-    raise _no_such_task()
+    return _find_task(snapshot.take(tx, app.engine).tasks, id_)
+
+
+def _find_task(current: Collection[TaskGroups], id_: str) -> TaskGroups:
+    task = grouping.find(current, id_)
+    if task is None:
+        raise _no_such_task()
+    return task
 
 
 def _at_clinic(task: TaskGroups, clinic: str | None) -> TaskGroups:
-    part = task.only(clinic=clinic or None)
+    part = task.at_clinic(clinic) if clinic else task
     if not part.groups:
         raise _no_such_task()
     return part
@@ -270,13 +333,40 @@ def _no_such_task() -> Fatal:
     return Fatal("MM-TASK-NONE", _("the task does not exist, or has closed because its cause is gone"))
 
 
-def _describe(tx: Transaction, app: App, tasks: Iterable[TaskGroups]) -> list[Task]:
-    """Add the citizens and the titles, at one statement for each task."""
-    listed = list(tasks)
+def _describe(
+    tx: Transaction, app: App, tasks: Iterable[TaskGroups], current: Collection[TaskGroups]
+) -> list[Task]:
+    """Add the citizens and the titles, at one statement for each task. `current` contains all tasks."""
+    stops = [(task, _safety_stops(tx, task)) for task in tasks]
+    clinics = {task.clinic for task, __ in stops if task.clinic}
+    clinics |= {oid for __, held in stops for stop in held for oid in stop.held_clinics}
+    names = clinic_names(tx, app, clinics)
     personal = personal_kinds(app.context)
-    names = clinic_names(tx, app, {task.clinic for task in listed if task.clinic})
-    described = [grouping.with_citizens(tx, task, personal) for task in listed]
-    for task, summary in zip(listed, described, strict=True):
-        summary.title = {lang: titles.title(app, task, names, lang) for lang in _LANGUAGES}
+    keys = [task.key for task in current]
+    described = []
+    for task, held in stops:
+        summary = grouping.with_citizens(tx, task, personal)
+        if held:
+            _count_held_changes(tx, app, summary, held)
+        held_clinics = [names.get(oid, oid) for stop in held for oid in stop.held_clinics]
+        summary.title = {
+            lang: titles.title(app, task, names, lang, others=keys, held_clinics=held_clinics)
+            for lang in _LANGUAGES
+        }
         summary.description = {lang: titles.description(app, task, lang) for lang in _LANGUAGES}
+        described.append(summary)
     return described
+
+
+def _safety_stops(tx: Transaction, task: TaskGroups) -> list[SafetyStopRow]:
+    if task.key.cause != "brake":
+        return []
+    return [stop for stop in safety_stops.active(tx) if task.key == Problem("brake", stop.kind, stop.code)]
+
+
+def _count_held_changes(tx: Transaction, app: App, task: Task, stops: Iterable[SafetyStopRow]) -> None:
+    """Replace the counts of a task, whose items are safety stops, with those of the held changes."""
+    selections = [held_changes.held_by(stop, app.context.mappings) for stop in stops]
+    task.count = sum(sum(held_changes.count(tx, selection).values()) for selection in selections)
+    task.exposed = sum(outdated_copies.count_held(tx, selection) for selection in selections)
+    task.waiting = task.count if task.waiting_until else 0

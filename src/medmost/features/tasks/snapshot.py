@@ -9,9 +9,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
+from medmost.domain.record import Side
 from medmost.features.tasks import grouping
 from medmost.features.tasks.grouping import TaskGroups
 from medmost.features.tasks.schemas import TaskCounts
+from medmost.store.records import outdated_copies
 from medmost.store.transaction import Transaction
 
 if TYPE_CHECKING:  # `medmost status` starts without importing the engine
@@ -38,9 +40,11 @@ def take(tx: Transaction, engine: Engine) -> TaskSnapshot:
     """Group the tasks now. The task pages call this, so the menu agrees with them after an action."""
     now = engine.context.clock.now()
     tasks = grouping.current(tx, engine.context.mappings, now)
-    item_count = sum(group.size for task in tasks for group in task.groups)
+    personal_kinds = [name for name in engine.context.mappings if engine.context.kind(name).personal]
+    outdated = outdated_copies.count(tx, personal_kinds, now, is_reachable=engine.reachable[Side.GOSUSLUGI])
+    item_count = outdated + sum(group.size for task in tasks for group in task.groups)
     expires_at = now + min(item_count // ITEMS_PER_SECOND, MAX_AGE_SECONDS)
-    snapshot = TaskSnapshot(tasks, grouping.counts(tx, tasks, now), now, expires_at)
+    snapshot = TaskSnapshot(tasks, grouping.counts(tx, tasks, now, outdated), now, expires_at)
     _latest[engine] = snapshot
     return snapshot
 

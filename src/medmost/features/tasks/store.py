@@ -1,6 +1,7 @@
-"""Queries for the items of tasks and for their waits. They read only unencrypted columns.
+"""Queries for the items of tasks and for their waits, owners and notes. They read only unencrypted columns.
 
-An item is one cause of one record. A wait covers an item only if the item existed when the wait started.
+An item is one cause of one record. A wait, an owner or a note covers only the items for which it was entered,
+and ends for an item when that item's cause ends.
 """
 
 from __future__ import annotations
@@ -10,12 +11,15 @@ from typing import Any, Final, NamedTuple
 
 from medmost.domain.insurance import DIFFERENCES
 from medmost.domain.record import Side
+from medmost.features.tasks.causes import CAUSES, CRITICAL, SEVERITIES
 from medmost.store.channels.documents import OVERDUE_AFTER_SECONDS
-from medmost.store.rows import insert_once
+from medmost.store.controls.task_items import ACCEPTED
+from medmost.store.controls.task_notes import ItemKey
 from medmost.store.transaction import Transaction, query_in
 
-ACCEPTED: Final = 1e15
-"""The end of the wait of an item that an operator has accepted permanently."""
+URGENT: Final = SEVERITIES.index(CRITICAL)
+_URGENCY_SPAN: Final = 2**48
+"""Greater than any pair ID, so that one number holds a record's urgency and its ID."""
 _NO_PAIR: Final = "CAST(NULL AS BIGINT)"
 
 
@@ -69,6 +73,23 @@ _TABLES: Final = {
 }
 _CLINIC: Final = "COALESCE((SELECT organization FROM record_clinic WHERE record_clinic.pair = item.pair), '')"
 _REF_COLUMNS: Final = {Side.GOSUSLUGI: "g_ref", Side.EMIAS: "e_ref"}
+_URGENCY: Final = (
+    f"CASE WHEN item.exposed = 1 THEN {URGENT} "
+    + " ".join(
+        f"WHEN item.cause = '{name}' THEN {SEVERITIES.index(cause.severity)}"
+        for name, cause in CAUSES.items()
+    )
+    + " END"
+)
+"""The position of an item's severity in `SEVERITIES`."""
+
+
+def _covers(table: str) -> str:
+    """Return the condition on which a row with the key of an item and a start time applies to that item."""
+    return (
+        f"{table}.pair = COALESCE(item.pair, 0) AND {table}.cause = item.cause AND {table}.kind = item.kind "
+        f"AND {table}.detail = item.detail AND {table}.started >= COALESCE(item.since, 0)"
+    )
 
 
 class Problem(NamedTuple):
@@ -83,7 +104,7 @@ class Group(NamedTuple):
     """The items that have one problem at one clinic. `clinic` is empty if their records name none.
 
     `waiting_until` is the end of the earliest wait. `reserved_by` is a user who has reserved one of the
-    records through the API.
+    records through the API. `unassigned` counts the open items that have neither an owner nor a reservation.
     """
 
     problem: Problem
@@ -94,15 +115,22 @@ class Group(NamedTuple):
     waiting: int
     waiting_until: float | None
     reserved_by: str | None
+    owner: str | None
+    unassigned: int
 
 
 class Selection(NamedTuple):
-    """The items with some problems, optionally at one clinic, and with a record in the system `side`."""
+    """The items with some problems, optionally at one clinic, and with a record in the system `side`.
+
+    `pairs` limits them to one page of records, and `only_open` to those that do not wait.
+    """
 
     problems: Collection[Problem]
     now: float
     clinic: str | None = None
     side: Side | None = None
+    pairs: Sequence[int] | None = None
+    only_open: bool = False
 
     def query(self) -> tuple[str, list[Any]]:
         """Return a subquery with the columns of `_items`, and its parameters."""
@@ -123,6 +151,10 @@ class Selection(NamedTuple):
                 part += f" AND {_CLINIC} = ''"
             if self.side is not None:
                 part += f" AND (SELECT {_REF_COLUMNS[self.side]} FROM pair WHERE id = item.pair) IS NOT NULL"
+            if self.pairs is not None:
+                part += f" AND item.pair IN ({', '.join(f'{pair:d}' for pair in self.pairs) or 'NULL'})"
+            if self.only_open:
+                part += " AND task_wait.until IS NULL"
             parts.append(part)
         return f"({' UNION ALL '.join(parts)}) AS item", values
 
@@ -132,9 +164,7 @@ def _items(table: str, now: float) -> tuple[str, list[float]]:
     query = (
         "SELECT item.cause, item.kind, item.detail, item.pair, item.exposed, item.since, "
         f"task_wait.started, task_wait.until FROM {table} AS item LEFT JOIN task_wait "
-        "ON task_wait.pair = COALESCE(item.pair, 0) AND task_wait.cause = item.cause "
-        "AND task_wait.kind = item.kind AND task_wait.detail = item.detail "
-        "AND task_wait.started >= COALESCE(item.since, 0) AND task_wait.until > ? "
+        f"ON {_covers('task_wait')} AND task_wait.until > ? "
         f"WHERE (task_wait.until IS NULL OR task_wait.until < {ACCEPTED:.0f})"
     )
     if table == _TABLES["unsigned"]:  # its `since` is the time at which a document becomes overdue
@@ -142,15 +172,24 @@ def _items(table: str, now: float) -> tuple[str, list[float]]:
     return query, [now]
 
 
+def _all_items(now: float) -> tuple[str, list[Any]]:
+    """Return a subquery for the items of all tasks, and its parameters."""
+    parts = [_items(table, now) for table in ("pair_cause", *_TABLES.values())]
+    query = f"({' UNION ALL '.join(part for part, _ in parts)}) AS item"
+    return query, [value for _, values in parts for value in values]
+
+
 def groups(tx: Transaction, now: float) -> list[Group]:
     """Return all groups of items in one statement."""
-    parts = [_items(table, now) for table in ("pair_cause", *_TABLES.values())]
+    source, values = _all_items(now)
     query = (
-        f"SELECT cause, kind, detail, {_CLINIC}, COUNT(*), SUM(exposed), MIN(item.since), COUNT(item.until), "
-        f"MIN(item.until), MAX(person) FROM ({' UNION ALL '.join(part for part, _ in parts)}) AS item "
+        f"SELECT item.cause, item.kind, item.detail, {_CLINIC}, COUNT(*), SUM(exposed), MIN(item.since), "
+        "COUNT(item.until), MIN(item.until), MAX(person), MAX(owner), "
+        "COUNT(CASE WHEN item.until IS NULL AND person IS NULL AND owner IS NULL THEN 1 END) "
+        f"FROM {source} LEFT JOIN task_owner ON {_covers('task_owner')} "
         "LEFT JOIN assignment ON assignment.pair = item.pair AND assignment.until > ? GROUP BY 1, 2, 3, 4"
     )
-    rows = tx.execute(query, [*(value for _, values in parts for value in values), now])
+    rows = tx.execute(query, [*values, now])
     return [Group(Problem(*row[:3]), row[3], row[4], int(row[5]), *row[6:]) for row in rows]
 
 
@@ -165,16 +204,32 @@ class Item(NamedTuple):
     is_linked: bool
 
 
-def items(tx: Transaction, selection: Selection, *, after: int = 0, limit: int) -> list[Item]:
-    """Return the first items whose pair ID is greater than `after`."""
+def page(
+    tx: Transaction, selection: Selection, after: int, limit: int, *, by_urgency: bool
+) -> dict[int, int]:
+    """Return the position of each record that follows the position `after`, by pair ID and in order.
+
+    A position is the pair ID itself, unless the records are sorted by urgency first.
+    """
+    source, values = selection.query()
+    position = f"MIN({_URGENCY}) * {_URGENCY_SPAN} + pair" if by_urgency else "pair"
+    query = (
+        f"SELECT pair, place FROM (SELECT pair, {position} AS place FROM {source} GROUP BY pair) AS record "
+        "WHERE place > ? ORDER BY place LIMIT ?"
+    )
+    return dict(tx.execute(query, (*values, after, limit)).fetchall())
+
+
+def items(tx: Transaction, selection: Selection, *, limit: int) -> list[Item]:
+    """Return the first items that have a record."""
     source, values = selection.query()
     query = (
         "SELECT page.pair, page.cause, page.kind, page.until, patient_index, CASE WHEN page.kind = 'policy' "
         "THEN (SELECT COUNT(*) FROM link WHERE policy_index = patient_index AND link.state || '' = 'active') "
-        f"ELSE 0 END FROM (SELECT * FROM {source} WHERE pair > ? ORDER BY pair LIMIT ?) AS page "
+        f"ELSE 0 END FROM (SELECT * FROM {source} WHERE pair > 0 ORDER BY pair LIMIT ?) AS page "
         "JOIN pair ON pair.id = page.pair ORDER BY 1, 2"
     )
-    return [Item(*row) for row in tx.execute(query, (*values, after, limit))]
+    return [Item(*row) for row in tx.execute(query, (*values, limit))]
 
 
 def patients(tx: Transaction, selection: Selection) -> list[bytes]:
@@ -194,10 +249,15 @@ def waiting_citizens(tx: Transaction, selection: Selection, limit: int) -> int:
     return int(tx.execute(query, (*values, limit)).fetchone()[0])
 
 
-def counts_by_clinic(tx: Transaction, selection: Selection) -> list[tuple[str, int, int]]:
-    """Return each clinic with its numbers of open and waiting items."""
+def counts_by_clinic(tx: Transaction, selection: Selection) -> list[tuple[str, int, int, int]]:
+    """Return each clinic with its numbers of open items, open items of urgent records and waiting items."""
     source, values = selection.query()
-    query = f"SELECT {_CLINIC}, COUNT(*) - COUNT(until), COUNT(until) FROM {source} GROUP BY 1 ORDER BY 1"
+    query = (
+        f"SELECT {_CLINIC}, COUNT(*) - COUNT(until), "
+        f"COUNT(CASE WHEN until IS NULL AND urgency = {URGENT} THEN 1 END), COUNT(until) FROM "
+        f"(SELECT pair, until, MIN({_URGENCY}) OVER (PARTITION BY pair, until IS NULL) AS urgency "
+        f"FROM {source}) AS item GROUP BY 1 ORDER BY 1"
+    )
     return list(tx.execute(query, values))
 
 
@@ -206,6 +266,8 @@ class ItemRefs(NamedTuple):
     problem: Problem
     variant: str
     refs: dict[Side, str | None]
+    urgency: int
+    waiting_until: float | None
 
 
 def refs(tx: Transaction, selection: Selection, *, latest_wait: bool = False) -> list[ItemRefs]:
@@ -213,42 +275,40 @@ def refs(tx: Transaction, selection: Selection, *, latest_wait: bool = False) ->
     source, values = selection.query()
     query = (
         "SELECT DISTINCT id, item.cause, item.kind, item.detail, g_ref, e_ref, started, "
-        "COALESCE((SELECT variant FROM pair_cause WHERE pair_cause.pair = pair.id), '') "
+        f"COALESCE((SELECT variant FROM pair_cause WHERE pair_cause.pair = pair.id), ''), {_URGENCY}, until "
         f"FROM {source} JOIN pair ON pair.id = item.pair ORDER BY 1, 2, 4"
     )
     rows = tx.execute(query, values).fetchall()
     latest = max((row[6] or 0 for row in rows), default=0)
     return [
-        ItemRefs(row[0], Problem(*row[1:4]), row[7], {Side.GOSUSLUGI: row[4], Side.EMIAS: row[5]})
+        ItemRefs(row[0], Problem(*row[1:4]), row[7], {Side.GOSUSLUGI: row[4], Side.EMIAS: row[5]}, *row[8:])
         for row in rows
         if not latest_wait or row[6] == latest
     ]
 
 
-def start_wait(
-    tx: Transaction,
-    selection: Selection,
-    until: float,
-    *,
-    author: str,
-    reason: str = "",
-    only_open: bool = False,
-    pairs: Collection[int] | None = None,
-) -> int:
-    """Make items wait until a time, and return their number. A time in the past ends their wait."""
+def keys(tx: Transaction, selection: Selection) -> dict[ItemKey, int]:
+    """Return the urgency of each item, by its key."""
     source, values = selection.query()
-    query = f"SELECT DISTINCT COALESCE(pair, 0), cause, kind, detail FROM {source}"
-    rows = tx.execute(f"{query} WHERE until IS NULL" if only_open else query, values).fetchall()
-    chosen = sorted(tuple(row) for row in rows if pairs is None or row[0] in pairs)
+    query = (
+        f"SELECT COALESCE(pair, 0), cause, kind, detail, MIN({_URGENCY}) FROM {source} "
+        "GROUP BY 1, 2, 3, 4 ORDER BY 1, 2, 3, 4"
+    )
+    return {(row[0], row[1], row[2], row[3]): row[4] for row in tx.execute(query, values)}
+
+
+def start_wait(
+    tx: Transaction, chosen: Iterable[ItemKey], now: float, until: float, *, author: str, reason: str = ""
+) -> None:
+    """Make items wait until a time. A time in the past ends their wait."""
     tx.executemany(
         "INSERT INTO task_wait (pair, cause, kind, detail, started, until, author, reason) "
         "VALUES (?,?,?,?,?,?,?,?) ON CONFLICT (pair, cause, kind, detail) DO UPDATE SET "
         "started = excluded.started, until = excluded.until, author = excluded.author, "
         "reason = excluded.reason",
-        [(*row, selection.now, until, author, reason) for row in chosen],
+        [(*key, now, until, author, reason) for key in chosen],
     )
-    tx.execute("DELETE FROM task_wait WHERE until <= ?", (selection.now,))
-    return len(chosen)
+    tx.execute("DELETE FROM task_wait WHERE until <= ?", (now,))
 
 
 def accepted(tx: Transaction, after: int, limit: int) -> list[tuple[int, float, str, str]]:
@@ -275,23 +335,51 @@ def clinics_of(tx: Transaction, pairs: Sequence[int]) -> dict[int, str]:
     return dict(query_in(tx, "SELECT pair, organization FROM record_clinic WHERE pair IN (?…)", (), pairs))
 
 
-def owners(tx: Transaction) -> dict[str, str]:
-    return dict(tx.execute("SELECT id, owner FROM task"))
+def set_owner(tx: Transaction, selection: Selection, owner: str) -> None:
+    """Store the owner of items, who takes over the records that other users have reserved.
 
-
-def set_owner(tx: Transaction, id_: str, owner: str, selection: Selection) -> None:
-    """Store the owner of a task, who takes over the records that other users have reserved."""
-    insert_once(tx, "task", id=id_, owner="")
-    tx.execute("UPDATE task SET owner = ? WHERE id = ?", (owner, id_))
+    An empty name clears the owner. The owners of causes that have ended are deleted as well.
+    """
+    chosen = keys(tx, selection)
+    owned, owned_values = _owned_items(selection.now)
+    query = (
+        "SELECT pair, cause, kind, detail FROM task_owner EXCEPT "
+        f"SELECT COALESCE(item.pair, 0), item.cause, item.kind, item.detail FROM {owned}"
+    )
+    ended = [tuple(row) for row in tx.execute(query, owned_values)]
+    tx.executemany(
+        "DELETE FROM task_owner WHERE pair = ? AND cause = ? AND kind = ? AND detail = ?",
+        sorted(ended if owner else [*ended, *chosen]),
+    )
+    tx.executemany(
+        "INSERT INTO task_owner (pair, cause, kind, detail, started, owner) VALUES (?,?,?,?,?,?) "
+        "ON CONFLICT (pair, cause, kind, detail) DO UPDATE SET started = excluded.started, "
+        "owner = excluded.owner",
+        [(*key, selection.now, owner) for key in chosen if owner],
+    )
     source, values = selection.query()
     query = f"DELETE FROM assignment WHERE person != ? AND pair IN (SELECT pair FROM {source})"
     tx.execute(query, (owner, *values))
 
 
-def pairs_query(selections: Iterable[Selection]) -> tuple[str, tuple[Any, ...]]:
-    """Return a query for the pair IDs of all these items, and its parameters."""
-    queries = [selection.query() for selection in selections]
-    return (
-        " UNION ALL ".join(f"SELECT pair FROM {source} WHERE pair IS NOT NULL" for source, _ in queries),
-        tuple(value for _, values in queries for value in values),
+def _owned_items(now: float) -> tuple[str, list[Any]]:
+    """Return the FROM clause for all items that have an owner, and its parameters."""
+    source, values = _all_items(now)
+    return f"{source} JOIN task_owner ON {_covers('task_owner')}", values
+
+
+def owned_pairs_query(owner: str, now: float) -> tuple[str, tuple[Any, ...]]:
+    """Return a query for the pairs of an owner, or of any owner if it is empty, and its parameters."""
+    owned, values = _owned_items(now)
+    query = f"SELECT item.pair FROM {owned} WHERE item.pair IS NOT NULL"
+    return (f"{query} AND owner = ?", (*values, owner)) if owner else (query, tuple(values))
+
+
+def note_ids(tx: Transaction, selection: Selection, limit: int) -> list[int]:
+    """Return the latest notes that cover any of these items."""
+    source, values = selection.query()
+    query = (
+        f"SELECT DISTINCT note FROM {source} JOIN task_note_item ON {_covers('task_note_item')} "
+        "ORDER BY note DESC LIMIT ?"
     )
+    return [row[0] for row in tx.execute(query, (*values, limit))]

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
 
 from medmost.app import App
 from medmost.domain.consent import Suspension
@@ -17,6 +18,8 @@ from medmost.i18n.names import Lang, system_name
 from medmost.i18n.safety_stops import REASONS
 from medmost.translation import Message
 
+MAX_NAMED_CLINICS: Final = 2
+
 
 def recipient_name(recipient: str, clinic_names: Mapping[str, str], lang: Lang) -> str:
     """Return the name of a letter's recipient, which is a clinic's OID or a system."""
@@ -27,16 +30,50 @@ def recipient_name(recipient: str, clinic_names: Mapping[str, str], lang: Lang) 
     return clinic_names.get(recipient, recipient)
 
 
-def title(app: App, task: TaskGroups, clinic_names: Mapping[str, str], lang: Lang) -> str:
+def title(
+    app: App,
+    task: TaskGroups,
+    clinic_names: Mapping[str, str],
+    lang: Lang,
+    *,
+    others: Iterable[Problem],
+    held_clinics: Sequence[str],
+) -> str:
+    """Return a title that differs from those of the tasks with the keys `others`.
+
+    `held_clinics` contains the names of the clinics that the task's safety stop holds.
+    """
     if task.key == IDENTITY_REVIEW:
         return Label("A patient's details have changed: confirm that it is the same person").text(lang)
     if task.key.cause not in (Party.CLINIC, Party.PORTAL):
         text = _problem_title(app, task.key, lang)
-        return text[:1].upper() + text[1:]
+        details = [*_distinctions(app, task.key, others, lang), *held_clinics[:MAX_NAMED_CLINICS]]
+        if (more_clinics := len(held_clinics) - MAX_NAMED_CLINICS) > 0:
+            details[-1] += " " + Label("and {count} more").text(lang).format(count=more_clinics)
+        return " · ".join([text[:1].upper() + text[1:], *details])
     recipient = Side.GOSUSLUGI if task.key.cause == Party.PORTAL else task.key.detail
-    first, *others = dict.fromkeys(_problem_title(app, problem, lang) for problem in task.problems)
-    more = Label("and {count} more").text(lang).format(count=len(others))
-    return f"{recipient_name(recipient, clinic_names, lang)}: {first}" + (f" {more}" if others else "")
+    first, *rest = dict.fromkeys(_problem_title(app, problem, lang) for problem in task.problems)
+    more = Label("and {count} more").text(lang).format(count=len(rest))
+    return f"{recipient_name(recipient, clinic_names, lang)}: {first}" + (f" {more}" if rest else "")
+
+
+def _distinctions(app: App, key: Problem, others: Iterable[Problem], lang: Lang) -> list[str]:
+    """Return the data type and the system of a problem, if other tasks have the same title without them."""
+    text = _problem_title(app, key, lang)
+    namesakes = [
+        other
+        for other in others
+        if other.cause == key.cause
+        and other not in (key, IDENTITY_REVIEW)
+        and _problem_title(app, other, lang) == text
+    ]
+    details = []
+    if key.kind and any(other.kind != key.kind for other in namesakes):
+        details.append(kind_title(app, key.kind)[lang])
+    if any(other.kind == key.kind for other in namesakes):
+        is_field_error = key.cause == "invalid" and key.detail
+        details.append(system_name(key.detail.partition(" ")[0], lang) if is_field_error else key.detail)
+    return list(filter(None, details))
 
 
 def _problem_title(app: App, problem: Problem, lang: Lang) -> str:

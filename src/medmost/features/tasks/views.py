@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import datetime
 from typing import Any, Final
 from urllib.parse import urlencode
@@ -22,6 +23,7 @@ from medmost.features.common.views import fingerprint_of, kinds_of
 from medmost.features.conflicts.views import last_decision
 from medmost.features.pairs.choices import ATTRIBUTE_LABELS
 from medmost.features.pairs.schemas import ListClinics
+from medmost.features.safety_stops.schemas import HeldChanges, ShowSafetyStop
 from medmost.features.tasks import evidence
 from medmost.features.tasks.causes import (
     CAUSE_ADVICE,
@@ -38,8 +40,10 @@ from medmost.features.tasks.evidence import RECORD_FILTER_LABELS, RECORD_LISTS
 from medmost.features.tasks.schemas import (
     LETTER_WAIT_DAYS,
     MAX_NOTE_LENGTH,
+    URGENT_WAIT_DAYS,
     AcceptRecords,
     ListTasks,
+    Recipient,
     ReopenRecord,
     ShowLetter,
     ShowTask,
@@ -48,9 +52,11 @@ from medmost.features.tasks.schemas import (
     WriteLetter,
 )
 from medmost.i18n.names import Lang
+from medmost.i18n.safety_stops import REASONS
 from medmost.web.filters import (
     MAX_DIGITS,
     TASK_FILTERS,
+    integer_filter,
     parse_filters,
     task_address,
     to_operation_fields,
@@ -90,7 +96,7 @@ async def task_list(request: WebRequest, ports: Ports) -> Response[str] | Redire
     candidates = [
         task
         for task in _own(user, tasks[start:] + tasks[: max(start - 1, 0)])
-        if task.waiting_until is None and task.owner in ("", user.name)
+        if task.waiting_until is None and (task.owner in ("", user.name) or task.unassigned)
     ]
     return Redirect(f"/tasks/{candidates[0].id}" if candidates else "/tasks", status_code=303)
 
@@ -169,7 +175,9 @@ async def _task_page(
     list_name = {"conflict": "conflicts", "dead": "dead"}.get(task.cause, "waiting")
     live = await _live_updates(ports, list_name)
     limit = LIST_PAGE_SIZE if list_name == "waiting" else 0
-    details = await ports.run(ShowTask(id_, filters.get("clinic"), filters.get("after"), show_values, limit))
+    details = await ports.run(
+        ShowTask(id_, filters.get("clinic"), filters.get("after"), show_values, limit, by_urgency=True)
+    )
     filters |= {"task": task.id} | (
         {"kind": task.kind, "field": task.detail} if task.cause == "conflict" else {}
     )
@@ -183,7 +191,9 @@ async def _task_page(
         details=details,
         error=error,
         stored=stored,
-        entered={"until": _day(time.time() + LETTER_WAIT_DAYS * 86_400), **stored, **entered},
+        entered={**_proposed_dates(details.recipients), **stored, **entered},
+        safety_stops=await _safety_stops(ports, details.safety_stops),
+        reasons=REASONS,
         filters=filters,
         clinics=[clinic for clinic in clinics if clinic.oid in details.clinics],
         advice=_advice(task, page_language(request)),
@@ -197,6 +207,25 @@ async def _task_page(
         **live,
         **_SHARED,
     )
+
+
+def _proposed_dates(recipients: list[Recipient]) -> dict[str, str]:
+    """Return the reply dates of the letter form. It has two only if it has both kinds of records."""
+    soon = _day(time.time() + URGENT_WAIT_DAYS * 86_400)
+    later = _day(time.time() + LETTER_WAIT_DAYS * 86_400)
+    if not any(recipient.urgent for recipient in recipients):
+        return {"until": later}
+    if all(recipient.urgent == recipient.open for recipient in recipients):
+        return {"until": soon}
+    return {"until": later, "urgent_until": soon}
+
+
+async def _safety_stops(ports: ConsolePorts, ids: list[int]) -> list[HeldChanges]:
+    stops = []
+    for id_ in ids:
+        with suppress(Fatal):  # the stop was released in the meantime
+            stops.append(await ports.run(ShowSafetyStop(id_, limit=1)))
+    return stops
 
 
 def _advice(task: Task, lang: Lang) -> list[str]:
@@ -241,24 +270,30 @@ async def update(request: WebRequest, ports: Ports, task: FromPath[str]) -> Resp
 async def write_letter(request: WebRequest, ports: Ports, task: FromPath[str]) -> Response[str] | Redirect:
     form = await request.form()
     recipient = str(form.get("recipient", ""))
-    until = str(form.get("until", ""))
+    dates = {name: str(form[name]) for name in ("until", "urgent_until") if name in form}
     try:
-        saved = await ports.run(WriteLetter(task, recipient, until))
+        saved = await ports.run(
+            WriteLetter(task, recipient, dates.get("until", ""), dates.get("urgent_until", ""))
+        )
     except Fatal as error:
-        return await _task_page(request, ports, task, error, {"until": until})
+        return await _task_page(request, ports, task, error, dates)
     address = task_address(_filters(request) | {"task": saved.id}, said="letter_written", letter=recipient)
     return Redirect(address, status_code=303)
 
 
 @post("/pairs/accept", include_in_schema=False, opt=WORK, status_code=200)
 async def accept(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
-    """Accept the selected records that are not in the source system."""
+    """Accept the selected records that are not in the source system, or all of the task's records."""
     form = await request.form()
     texts = [str(id_) for id_ in form.getall("id", [])]
     reason = str(form.get("reason", ""))
     ids = [int(text) for text in texts if text.isascii() and text.isdigit() and len(text) < MAX_DIGITS]
+    operation = AcceptRecords(ids, reason)
+    if count := integer_filter({"all": form.get("all", "")}, "all"):
+        filters = _filters(request)
+        operation = AcceptRecords([], reason, filters.get("task"), filters.get("clinic"), count)
     try:
-        await ports.run(AcceptRecords(ids, reason))
+        await ports.run(operation)
     except Fatal as error:
         return await _page_with_error(request, ports, error, reason=reason)
     return Redirect(task_address(_filters(request), said="accepted"), status_code=303)

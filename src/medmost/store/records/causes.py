@@ -24,7 +24,8 @@ class PairCause(NamedTuple):
     Attributes:
         detail: `SIDE FIELD REASON` for an invalid value, or `SIDE CODE` for a rejection.
         variant: A keyed digest that invalid records share if all their errors are the same.
-        exposed: 1 if Gosuslugi still displays a wrong or outdated copy.
+        exposed: 1 if Gosuslugi still displays a copy that must be withdrawn.
+        outdated: 1 if it displays such a copy, or one that is missing a held change.
     """
 
     pair: int
@@ -35,15 +36,16 @@ class PairCause(NamedTuple):
     variant: str
     exposed: int
     since: float | None
+    outdated: int = 0
 
 
 def save(tx: Transaction, rows: Sequence[PairCause]) -> None:
     """Insert or update rows. An unchanged cause retains its start time."""
     tx.executemany(
-        f"INSERT INTO pair_cause ({', '.join(PairCause._fields)}) VALUES (?,?,?,?,?,?,?,?) "
+        f"INSERT INTO pair_cause ({', '.join(PairCause._fields)}) VALUES (?,?,?,?,?,?,?,?,?) "
         "ON CONFLICT (pair) DO UPDATE SET state = excluded.state, cause = excluded.cause, "
         "detail = excluded.detail, variant = excluded.variant, exposed = excluded.exposed, "
-        "since = CASE WHEN excluded.since IS NULL "
+        "outdated = excluded.outdated, since = CASE WHEN excluded.since IS NULL "
         "OR (pair_cause.cause = excluded.cause AND pair_cause.detail = excluded.detail) "
         "THEN pair_cause.since ELSE excluded.since END",
         rows,

@@ -13,6 +13,7 @@ import msgspec
 from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, URGENT_RANK, Lane, history_rank
+from medmost.domain.wait_reasons import WaitReason
 from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.transaction import MAX_IN_VALUES, Deferred, Rows, Transaction, is_shared, query_in
@@ -44,15 +45,16 @@ class Delivery(msgspec.Struct):
     let_through: str = ""  # IDs of the safety stops that this delivery may bypass
     triggers: str = ""  # see `sync.pairs.delivery_labels`
     clinic: str = ""
+    replaces_copy: int = 0  # 1 if Gosuslugi displays an earlier copy of this personal record
 
 
 COLUMNS = (
     "pair, side, kind, rank, state, token, attempts, first_at, not_before, lease_until, reason, "
-    "correlation, let_through, triggers, clinic"
+    "correlation, let_through, triggers, clinic, replaces_copy"
 )
 _ASSIGNMENTS = ", ".join(f"{name} = excluded.{name}" for name in COLUMNS.split(", ")[2:])
 _SAVE = (
-    f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) "
+    f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) "
     f"ON CONFLICT (pair, side) DO UPDATE SET {_ASSIGNMENTS}, "
     # Only a due row stays marked as published. A claim can postpone a row without saving it as in flight.
     "relayed_until = CASE excluded.state WHEN 'due' THEN delivery.relayed_until END"
@@ -139,6 +141,7 @@ def save(tx: Transaction, rows: Iterable[Delivery]) -> None:
                 row.let_through,
                 row.triggers,
                 row.clinic,
+                row.replaces_copy,
             )
             for row in rows
         ],
@@ -310,10 +313,14 @@ def pending(tx: Transaction) -> dict[str, int]:
 
 
 def next_wake(tx: Transaction) -> float | None:
-    """Return the earliest time at which a wait or a lease expires, or None."""
+    """Return the earliest time at which a wait or a lease expires, or None.
+
+    Deliveries that a safety stop holds are ignored, because only an operator can release them.
+    """
     times = tx.execute(
         "SELECT MIN(lease_until) FROM delivery WHERE state = 'in_flight' "
-        f"UNION ALL SELECT MIN(not_before) FROM delivery WHERE {_IS_WAITING}"
+        f"UNION ALL SELECT MIN(not_before) FROM delivery WHERE {_IS_WAITING} AND reason != ?",
+        (WaitReason.STOP.value,),
     )
     return min((float(at) for (at,) in times if at is not None), default=None)
 

@@ -205,6 +205,7 @@ delivery = Table(
     Column("let_through", String, nullable=False, server_default=""),  # see store.controls.held_changes
     Column("triggers", String, nullable=False, server_default=""),  # see sync.pairs.delivery_labels
     Column("clinic", String, nullable=False, server_default=""),  # set only if there are triggers
+    Column("replaces_copy", INT64, nullable=False, server_default="0"),
     PrimaryKeyConstraint("pair", "side"),
     Index("delivery_first", "first_at"),  # finds the oldest delivery
     # A claim selects a few rows from a backlog of any size, so it must not scan the table.
@@ -212,6 +213,7 @@ delivery = Table(
     Index("delivery_wait", "state", "not_before", **where("state IN ('waiting', 'awaiting_answer')")),
     Index("delivery_relayed", "side", "relayed_until", **where("relayed_until is not null")),
     Index("delivery_let_through", "side", "state", "kind", "rank", "pair", **where("let_through != ''")),
+    Index("delivery_replaces_copy", "kind", "pair", **where("replaces_copy = 1")),
 )
 
 unknown_key = Table(

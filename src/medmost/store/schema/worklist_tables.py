@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sqlalchemy import Column, Float, Index, LargeBinary, PrimaryKeyConstraint, String, Table
 
-from medmost.store.schema.columns import INT64, metadata
+from medmost.store.schema.columns import INT64, metadata, where
 
 assignment = Table(
     "assignment",  # the user that a record is assigned to
@@ -46,17 +46,19 @@ pair_cause = Table(
     Column("variant", String, nullable=False),
     Column("exposed", INT64, nullable=False),
     Column("since", Float),
+    Column("outdated", INT64, nullable=False, server_default="0"),
+    Index("pair_cause_outdated", "kind", "pair", **where("outdated = 1")),
     Index("pair_cause_task", "cause", "kind", "detail", "pair", "exposed", "since"),
     Index("pair_cause_state", "state", "kind", "pair"),
     Index("pair_cause_variant", "variant", "kind", "state", "pair"),
 )
 
 task = Table(
-    "task",  # only what users add: the tasks themselves are derived
+    "task",  # only for a rollback: see `task_owner` and `task_wait`
     metadata,
     Column("id", String, primary_key=True),
     Column("owner", String, nullable=False),
-    Column("waiting_since", Float),  # these two are only for a rollback: waits are in `task_wait`
+    Column("waiting_since", Float),
     Column("waiting_until", Float),
 )
 
@@ -72,6 +74,29 @@ task_wait = Table(
     Column("author", String, nullable=False),
     Column("reason", String, nullable=False),  # masked
     Index("task_wait_until", "until", "pair"),
+)
+
+task_owner = Table(
+    "task_owner",  # the owners of items, with the same key as `task_wait`
+    metadata,
+    Column("pair", INT64, primary_key=True, autoincrement=False),
+    Column("cause", String, primary_key=True),
+    Column("kind", String, primary_key=True),
+    Column("detail", String, primary_key=True),
+    Column("started", Float, nullable=False),
+    Column("owner", String, nullable=False),
+)
+
+task_note_item = Table(
+    "task_note_item",  # the items for which a note was entered
+    metadata,
+    Column("pair", INT64, primary_key=True, autoincrement=False),
+    Column("cause", String, primary_key=True),
+    Column("kind", String, primary_key=True),
+    Column("detail", String, primary_key=True),
+    Column("note", INT64, primary_key=True, autoincrement=False),
+    Column("started", Float, nullable=False),
+    Index("task_note_item_note", "note"),
 )
 
 task_note = Table(

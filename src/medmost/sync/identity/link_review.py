@@ -24,6 +24,7 @@ from medmost.domain.identity import (
 )
 from medmost.domain.record import POLICY, Side
 from medmost.domain.states import Hold, Presence
+from medmost.store.controls import task_items
 from medmost.store.records import links, pairs, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
@@ -92,6 +93,15 @@ class LinkReview:
         for old, new in changed:
             if new.suspension != old.suspension:
                 new.suspended_at = work.now if new.suspension else None
+                if old.suspension and new.suspension and new.policy_pair is not None:
+                    task_items.follow_suspension(
+                        work.tx,
+                        new.policy_pair,
+                        old.suspension,
+                        new.suspension,
+                        suspended_at=old.suspended_at,
+                        now=work.now,
+                    )
         links.save(work.tx, work.context.cipher, [new for _, new in changed])
         for id_ in sorted(self._ended):
             links.revoke(work.tx, id_, work.now)

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from medmost.domain.reasons import review_reason
 from medmost.domain.record import BOTH, Pair
 from medmost.domain.states import PairState
-from medmost.domain.visibility import shows_wrong_copy
+from medmost.domain.visibility import shows_outdated_copy, shows_wrong_copy
 from medmost.i18n.field_errors import error_code
 from medmost.logging import mask
 from medmost.mapping.invalid_values import unknown_code, without_row_numbers
@@ -37,7 +37,11 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
             cause = review_reason(pair) or (state if state in causes.STATES else "withdrawing")
             detail = _detail(pair) if cause in ("invalid", "refused", "correction_held") else ""
             variant = _variant(context, pair) if state == PairState.INVALID else ""
-            listed.append(PairCause(pair.id, pair.kind, state, cause, detail, variant, int(exposed), now))
+            kind = context.kind(pair.kind)
+            outdated = kind.personal and shows_outdated_copy(pair, kind, row.state, row.behind)
+            listed.append(
+                PairCause(pair.id, pair.kind, state, cause, detail, variant, int(exposed), now, int(outdated))
+            )
         elif row.was_exposed or (row.stored is not None and row.stored.state in causes.STATES):
             ended.append(pair.id)
         row.was_exposed = exposed

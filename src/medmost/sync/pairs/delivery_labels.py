@@ -12,6 +12,7 @@ from medmost.domain.reasons import FORBIDDING, Reason
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.safety_stops import Suspect
 from medmost.domain.states import DeliveryState, Hold, Presence
+from medmost.domain.visibility import is_on_display
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.clinics import clinic_of
@@ -21,13 +22,18 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
 def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
-    """Update the rank, the triggers and the clinic of each delivery of a pair."""
+    """Update the rank, the triggers, the clinic and `replaces_copy` of each delivery of a pair."""
     pair = row.pair
     for side in BOTH:
         if (delivery := work.delivery(pair.id, side)) is None:
             continue
         work.promote_delivery(delivery, rank_of(work.context, pair, side, work.now, retracts=plan.retracts))
-        triggers = " ".join(_triggers(pair, work.context.kind(pair.kind), side, plan))
+        kind = work.context.kind(pair.kind)
+        replaces_copy = int(side is Side.GOSUSLUGI and kind.personal and is_on_display(pair))
+        if replaces_copy != delivery.replaces_copy:
+            delivery.replaces_copy = replaces_copy
+            work.save_delivery(delivery)
+        triggers = " ".join(_triggers(pair, kind, side, plan))
         clinic = (clinic_of(row) or delivery.clinic) if triggers else ""
         if (triggers, clinic) != (delivery.triggers, delivery.clinic):
             delivery.triggers = triggers

@@ -12,13 +12,15 @@ import pytest
 from medmost.dispatch import run
 from medmost.domain.record import Side
 from medmost.domain.safety_stops import Limit
+from medmost.domain.wait_reasons import WaitReason
 from medmost.features.safety_stops.schemas import ListSafetyStops, ReleaseSafetyStops, ShowSafetyStop
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import safety_stops
+from medmost.store.records import deliveries
 from support.console.server import app_of
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.backlog import days_ago
-from support.memory.patients import ANNA, BORIS, records, register_patients, result, visit
+from support.memory.patients import ANNA, BORIS, document, records, register_patients, result, visit
 
 ALLOWED = 6
 
@@ -100,6 +102,18 @@ async def test_deleted_day_holds_only_the_deletes_of_its_clinic(city: City) -> N
     assert city.booked(0) == 8
     await run(city.app, ReleaseSafetyStops(ids=[stop.id], from_cli=True))
     assert (city.booked(0), await city.stops()) == (1, [])
+
+
+async def test_commands_do_not_wait_for_held_changes_and_name_the_clinic(city: City) -> None:
+    clinic = document("organization", Side.EMIAS, oid=oid(0), short_name="ГП № 7", parent_oid=None)
+    city.env.emias.put("organization", clinic)
+    await city.env.synchronize()
+    (ill,) = await city.fill(clinics=1, each=9)
+    await city.delete(*ill[:8])
+    assert await city.env.database.read(lambda tx: deliveries.count_waiting_for(tx, WaitReason.STOP)) == 8
+    assert await city.env.database.read(deliveries.next_wake) is None
+    (stop,) = await run(city.app, ListSafetyStops())
+    assert stop.clinic_names == {oid(0): "ГП № 7"}
 
 
 async def test_mass_change_holds_only_the_updates_of_its_clinic(city: City) -> None:

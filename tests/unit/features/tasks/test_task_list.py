@@ -206,6 +206,21 @@ async def test_routine_work_does_not_grow_with_held_records(clinic: Clinic, monk
     assert count * sum("SUM(exposed)" in statement for statement in statements) == 60
 
 
+async def test_patient_page_links_a_record_that_was_held_after_the_last_grouping(
+    clinic: Clinic, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("medmost.features.tasks.snapshot.ITEMS_PER_SECOND", 1)
+    await add_invalid(clinic, 8)
+    known = {task.id for task in await run(clinic.app, ListTasks())}
+    clinic.clock.at += 1  # the grouping is reused for eight seconds
+    clinic.env.emias.put("result", result(FIRST, "late") | {"issuedAt": "вчера"})
+    await clinic.sync()
+    pair = await clinic.env.database.read(lambda tx: tx.execute(LAST_HELD_PAIR).fetchone()[0])
+    records = (await run(clinic.app, ShowPatient(pair=pair))).records
+    (new_id,) = {task.id for task in await run(clinic.app, ListTasks())} - known
+    assert [record.task for record in records if record.record.pair == pair] == [new_id]
+
+
 async def test_task_pages_and_the_status_command_are_always_current(clinic: Clinic, monkeypatch) -> None:
     monkeypatch.setattr("medmost.features.tasks.snapshot.ITEMS_PER_SECOND", 1)
     await add_invalid(clinic, 4)

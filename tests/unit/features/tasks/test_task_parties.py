@@ -12,47 +12,41 @@ from sqlalchemy import create_engine
 
 from medmost.dispatch import run
 from medmost.domain.errors import Fatal
+from medmost.domain.record import Side
 from medmost.features.assignments.schemas import ListAssignments, TakeRecord
 from medmost.features.pairs.schemas import ListPairs, ReleasePair
 from medmost.features.status.collect import status
 from medmost.features.status.schemas import ShowCounts
-from medmost.features.tasks import grouping, store
+from medmost.features.tasks import grouping
 from medmost.features.tasks.schemas import (
     AcceptRecords,
     ListAccepted,
     ListTasks,
     ReopenRecord,
-    ShowLetter,
     ShowTask,
     UpdateTask,
     WriteLetter,
 )
-from medmost.features.tasks.store import Problem
-from medmost.store.controls import task_notes
 from medmost.store.records import pairs
+from medmost.sync.pairs.clinics import index_clinics
 from support.console.users import add_accounts
 from support.memory.clinic import FIRST, SECOND, Clinic
-from support.memory.patients import result
-from support.memory.tasks import NEXT_WEEK, clinic, confirm_report, edit_result
+from support.memory.patients import visit
+from support.memory.tasks import (
+    BAD_CODE,
+    BAD_TIME,
+    NEXT_WEEK,
+    NORTH,
+    SOUTH,
+    both_databases,
+    clinic,
+    confirm_report,
+    edit_result,
+    hold,
+    letter,
+)
 
 __all__ = ["clinic"]
-NORTH = "1.2.643.5.1.13.13.12.2.77.1"
-SOUTH = "1.2.643.5.1.13.13.12.2.77.2"
-BAD_TIME = {"issuedAt": "вчера"}
-BAD_CODE = {"status": "ODD"}
-both_databases = pytest.mark.parametrize("clinic", ["sqlite", "postgresql"], indirect=True)
-
-
-async def hold(clinic: Clinic, ref: str, oid: str, error: dict[str, str], number: str = FIRST) -> None:
-    clinic.clock.at += 60
-    clinic.env.emias.put("result", result(number, ref) | {"lpuOid": oid} | error, ref)
-    await clinic.sync()
-
-
-async def letter(clinic: Clinic, task: str, recipient: str = "") -> list[Any]:
-    recipient = recipient or (await run(clinic.app, ShowTask(task))).recipients[0].id
-    await run(clinic.app, WriteLetter(task, recipient))
-    return await run(clinic.app, ShowLetter(task, recipient, "en"))
 
 
 async def test_clinic_has_one_task_and_an_unknown_code_is_the_shift_leads(clinic: Clinic) -> None:
@@ -103,6 +97,7 @@ async def test_wait_covers_only_the_records_of_the_letter(clinic: Clinic) -> Non
 
 async def test_letter_quotes_a_confirmed_report_and_a_held_correction(clinic: Clinic) -> None:
     assert await clinic.sends(FIRST, "Калий")
+    await edit_result(clinic, clinic.env.emias.refs("result")[0])
     await confirm_report(clinic, "error", "Неверная дата")
     (task,) = await run(clinic.app, ListTasks())
     (group,) = await letter(clinic, task.id)
@@ -120,6 +115,9 @@ async def test_unsigned_document_is_a_task_only_when_overdue_and_names_its_docto
             "INSERT INTO document (uid, pair, kind, edition, version, made_from, state, made_at, changed_at, "
             "body) VALUES ('u', ?, 'result', '186', 1, ?, 'unsigned', ?, 0, ?)",
             (pairs.latest_ids(tx, "result", 1)[0], b"", clinic.clock.at, b""),
+        )
+        index_clinics(
+            tx, pairs.by_ids(tx, clinic.env.context.cipher, pairs.latest_ids(tx, "result", 1)).values()
         )
 
     await edit_result(clinic, clinic.env.emias.refs("result")[0], doctorFio="Врачова Ия Львовна")
@@ -148,6 +146,10 @@ async def test_record_that_is_only_on_gosuslugi_has_no_letter_and_can_be_accepte
     for ids, reason in (([pair], " "), ([pair - 1], "архив")):
         with pytest.raises(Fatal, match="MM-TASK-INPUT"):
             await run(clinic.app, AcceptRecords(ids, reason))
+    with pytest.raises(Fatal, match="have changed"):
+        await run(clinic.app, AcceptRecords([], "архив", task=task.id, count=2))
+    assert await run(clinic.app, AcceptRecords([], "архив", task=task.id, count=1)) == 1
+    await run(clinic.app, ReopenRecord(pair))
     await run(clinic.app, AcceptRecords([pair], "архив портала", actor="anna"))
     clinic.clock.at += 800 * 86_400
     assert await run(clinic.app, ListTasks()) == []
@@ -187,24 +189,6 @@ async def test_owner_of_a_task_is_the_assignee_of_its_records(clinic: Clinic) ->
         assert [row.emias.ref for row in await run(clinic.app, ListPairs(assigned_to=assignee))] == refs
 
 
-async def test_owner_and_notes_of_an_earlier_release_move_to_the_clinics_task(clinic: Clinic) -> None:
-    await hold(clinic, "a", NORTH, BAD_TIME)
-    (task,) = await run(clinic.app, ListTasks())
-    old_id = grouping.task_id(Problem(task.cause, task.kind, task.detail))
-
-    def write(tx: Any) -> None:
-        tx.execute("INSERT INTO task (id, owner) VALUES (?, 'anna')", (old_id,))
-        patients = store.patients(tx, store.Selection([Problem(task.cause, task.kind, task.detail)], 0))
-        task_notes.add(
-            tx, clinic.env.context.cipher, old_id, "Звонили", patients=patients, author="anna", at=1
-        )
-
-    await clinic.env.database.write(write)
-    details = await run(clinic.app, ShowTask(old_id, values=True))
-    assert old_id != task.id == details.task.id
-    assert (details.task.owner, [note.text for note in details.notes]) == ("anna", ["Звонили"])
-
-
 async def test_wait_of_an_earlier_release_covers_the_records_that_it_had(clinic: Clinic, tmp_path) -> None:
     await hold(clinic, "before", NORTH, BAD_CODE)
     (task,) = await run(clinic.app, ListTasks())
@@ -218,3 +202,11 @@ async def test_wait_of_an_earlier_release_covers_the_records_that_it_had(clinic:
     connection.engine.dispose()
     (task,) = await run(clinic.app, ListTasks())
     assert (task.count, task.waiting) == (2, 1)
+
+
+async def test_tasks_with_the_same_problem_in_two_data_types_have_different_titles(clinic: Clinic) -> None:
+    await hold(clinic, "a", NORTH, BAD_CODE)
+    clinic.env.emias.put("visit", visit(Side.EMIAS, FIRST, 9) | BAD_CODE)
+    await clinic.sync()
+    titles = sorted(task.title["en"] for task in await run(clinic.app, ListTasks()))
+    assert titles == ["Unknown code in “Status” · Result", "Unknown code in “Status” · Visit"]

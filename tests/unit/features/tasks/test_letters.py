@@ -1,0 +1,100 @@
+"""Letters put urgent records first, and name patients only to their own clinic."""
+
+from __future__ import annotations
+
+import msgspec
+
+from medmost.dispatch import run
+from medmost.domain.values.moscow_time import start_of_day
+from medmost.features.tasks.schemas import ListTasks, ShowLetter, ShowTask, WriteLetter
+from support.memory.clinic import FIRST, SECOND, Clinic
+from support.memory.patients import result
+from support.memory.tasks import (
+    BAD_TIME,
+    NEXT_WEEK,
+    NORTH,
+    both_databases,
+    clinic,
+    confirm_report,
+    deliver,
+    edit_result,
+    hold,
+    letter,
+)
+
+__all__ = ["clinic"]
+DAY = 86_400
+
+
+async def task_with_a_late_correction(clinic: Clinic) -> str:
+    for ref in ("a", "b"):
+        await hold(clinic, ref, NORTH, BAD_TIME)
+    await deliver(clinic, "urgent", NORTH, SECOND)
+    await edit_result(clinic, "urgent", conclusion="Исправлено", collectedAt="утром")
+    (task,) = await run(clinic.app, ListTasks())
+    return task.id
+
+
+@both_databases
+async def test_urgent_record_leads_the_pages_and_the_api_retains_its_order(clinic: Clinic) -> None:
+    task = await task_with_a_late_correction(clinic)
+    for by_urgency, expected in ((True, ["urgent", "a", "b"]), (False, ["a", "b", "urgent"])):
+        refs = []
+        after = None
+        for _ in expected:
+            page = await run(clinic.app, ShowTask(task, after=after, limit=1, by_urgency=by_urgency))
+            assert [item.pair for item in page.items] == [record.pair for record in page.records]
+            refs += [record.emias.ref for record in page.records]
+            after = page.more
+        assert (refs, after) == (expected, None)
+
+
+@both_databases
+async def test_urgent_record_leads_the_letter_and_waits_one_day(clinic: Clinic) -> None:
+    task = await task_with_a_late_correction(clinic)
+    groups = await letter(clinic, task)
+    assert [(group.refs, group.reply_by - clinic.clock.at) for group in groups] == [
+        (["urgent"], DAY),
+        (["a", "b"], 7 * DAY),
+    ]
+    (line,) = groups[0].lines
+    assert line.name.startswith("Чужова З. · Проба urgent, ")
+    assert (line.number, [problem.value for problem in line.problems]) == ("urgent", ["утром"])
+    notes = (await run(clinic.app, ShowTask(task, values=True))).notes
+    assert [note.letter["en"].partition(". Reply by")[0] for note in notes] == [
+        f"Letter to {NORTH}. Records: 1",
+        f"Letter to {NORTH}. Records: 2",
+    ]
+    clinic.clock.at += DAY + 1
+    (reopened,) = await run(clinic.app, ListTasks())
+    assert (reopened.severity, reopened.waiting, reopened.waiting_until) == ("critical", 2, None)
+
+
+async def test_entered_date_applies_to_urgent_records_too(clinic: Clinic) -> None:
+    task = await task_with_a_late_correction(clinic)
+    await run(clinic.app, WriteLetter(task, NORTH, NEXT_WEEK))
+    groups = await run(clinic.app, ShowLetter(task, NORTH))
+    assert [group.reply_by for group in groups] == [start_of_day(NEXT_WEEK)] * 2
+
+
+async def test_letter_to_support_names_no_patient_or_value(clinic: Clinic) -> None:
+    clinic.env.emias.put("result", result(FIRST, "LAB-1", title="Калий", organization_oid=None))
+    await clinic.sync()
+    await confirm_report(clinic, "error", "Неверная дата")
+    clinic.env.emias.put("result", result(FIRST, "LAB-2", title="Натрий", organization_oid=None) | BAD_TIME)
+    await clinic.sync()
+    (task,) = await run(clinic.app, ListTasks())
+    groups = await letter(clinic, task.id, "emias")
+    assert [group.cause for group in groups] == ["confirmed_error", "invalid"]
+    text = msgspec.json.encode(groups).decode()
+    assert not [word for word in ("Ольхова", "Калий", "Натрий", "LAB-2", "вчера", "Неверная") if word in text]
+
+
+async def test_restricted_record_appears_only_by_its_number(clinic: Clinic) -> None:
+    await deliver(clinic, "LAB-1", NORTH)
+    await confirm_report(clinic, "not_mine", "Я не сдавала")
+    await edit_result(clinic, "LAB-1", confidentialityCode="R")
+    (task,) = await run(clinic.app, ListTasks())
+    (group,) = await letter(clinic, task.id, NORTH)
+    assert [(line.ref, line.number, line.name) for line in group.lines] == [("LAB-1", "LAB-1", "")]
+    assert group.remark == ""

@@ -1,0 +1,115 @@
+"""The patient page and the count of outdated copies agree, and a safety stop's task has its share."""
+
+from __future__ import annotations
+
+import pytest
+
+from medmost.dispatch import run
+from medmost.domain.record import Pair, SideState
+from medmost.domain.states import Presence
+from medmost.domain.visibility import shows_outdated_copy
+from medmost.features.patients.schemas import ShowPatient
+from medmost.features.stages.schemas import SetPause
+from medmost.features.status.collect import status
+from medmost.features.tasks.schemas import ListTasks, ShowTask
+from medmost.store.controls import safety_stops
+from medmost.store.records import pairs
+from support.memory.app import mappings
+from support.memory.clinic import KINDS, Clinic
+from support.memory.tasks import BAD_TIME, NORTH, both_databases, clinic, deliver, edit_result, hold
+
+__all__ = ["clinic"]
+
+
+async def counted(clinic: Clinic) -> int:
+    return (await status(clinic.env.engine)).tasks.outdated_copies
+
+
+async def displayed(clinic: Clinic) -> list[str]:
+    (pair,) = await clinic.env.database.read(lambda tx: pairs.latest_ids(tx, "result", 1))
+    records = (await run(clinic.app, ShowPatient(pair=pair))).records
+    return sorted(record.visible for record in records if record.record.kind == "result")
+
+
+async def read_without_sending(clinic: Clinic) -> None:
+    clinic.env.emias.edit("result", "a", conclusion="Исправлено")
+    await clinic.env.engine.poll_once(KINDS)
+
+
+@both_databases
+@pytest.mark.parametrize("paused", ["result", "gosuslugi"])
+async def test_pause_counts_changed_copies_at_once_but_no_missing_ones(clinic: Clinic, paused: str) -> None:
+    for ref in ("corrected", "canceled", "deleted", "unchanged"):
+        await deliver(clinic, ref, NORTH)
+    await run(clinic.app, SetPause(paused=True, kind=paused))
+    await hold(clinic, "new", NORTH, {})
+    clinic.env.emias.edit("result", "corrected", conclusion="Исправлено")
+    clinic.env.emias.edit("result", "canceled", status="CANCELLED")
+    clinic.env.emias.remove("result", "deleted")
+    await clinic.sync()
+    assert await displayed(clinic) == ["no", "previous", "previous", "previous", "yes"]
+    assert await counted(clinic) == 3
+    clinic.clock.at += 3600
+    assert await counted(clinic) == 3
+    await run(clinic.app, SetPause(paused=False, kind=paused))
+    await clinic.sync()
+    assert await counted(clinic) == 0
+
+
+async def test_unobstructed_correction_is_counted_after_a_minute(clinic: Clinic) -> None:
+    await deliver(clinic, "a", NORTH)
+    await read_without_sending(clinic)
+    clinic.clock.at += 59
+    assert await counted(clinic) == 0
+    clinic.clock.at += 1
+    assert await counted(clinic) == 1
+
+
+async def test_failing_correction_is_counted_at_once(clinic: Clinic) -> None:
+    await deliver(clinic, "a", NORTH)
+    await read_without_sending(clinic)
+    clinic.env.gosuslugi.start_outage()
+    await clinic.env.engine.run_until_idle(0.0)
+    assert await counted(clinic) == 1
+
+
+async def test_held_correction_is_not_counted_after_its_copy_is_withdrawn(clinic: Clinic) -> None:
+    for ref in ("a", "b"):
+        await deliver(clinic, ref, NORTH)
+    await edit_result(clinic, "a", conclusion="Исправлено", **BAD_TIME)
+    assert (await displayed(clinic), await counted(clinic)) == (["no", "yes"], 0)
+
+
+@pytest.mark.parametrize(
+    ("state", "doctor", "is_outdated"),
+    [
+        ("refused", "Иванов", True),
+        ("refused", "Зверев", False),
+        ("conflict", "Иванов", True),
+        ("level", "Зверев", False),
+    ],
+)
+def test_held_record_is_outdated_only_if_the_clinic_has_changed_it(
+    state: str, doctor: str, is_outdated: bool
+) -> None:
+    delivered = {"status": "final", "doctor_name": "Зверев"}
+    copy = SideState(ref="g", presence=Presence.HERE, current=delivered, baseline=delivered)
+    source = SideState(
+        ref="e", presence=Presence.HERE, current=delivered | {"doctor_name": doctor}, baseline=delivered
+    )
+    pair = Pair(id=1, kind="result", gosuslugi=copy, emias=source)
+    assert shows_outdated_copy(pair, mappings()["result"].kind, state, "") is is_outdated
+
+
+@both_databases
+async def test_task_of_a_safety_stop_counts_its_changes_and_outdated_copies(clinic: Clinic) -> None:
+    await deliver(clinic, "a", NORTH)
+    await clinic.env.database.write(
+        lambda tx: safety_stops.hold(tx, "MM-BRAKE-CHANGES", kind="result", at=clinic.clock.at)
+    )
+    await hold(clinic, "new", NORTH, {})
+    await edit_result(clinic, "a", conclusion="Исправлено")
+    (task,) = await run(clinic.app, ListTasks())
+    assert (task.count, task.exposed, await counted(clinic)) == (2, 1, 1)
+    details = await run(clinic.app, ShowTask(task.id, values=True))
+    assert (details.records, details.safety_stops) == ([], [1])

@@ -21,6 +21,8 @@ from medmost.translation import gettext as _
 
 MAX_RETRY_AFTER_SECONDS = 3600.0
 """The maximum delay in seconds that a system can request."""
+THROTTLED_CODES = ("MM-SYS-BUSY", "MM-SYS-LIMIT")
+"""The error codes of a request that exceeded medmost's own rate limit or that of the system."""
 
 
 class RemoteError(msgspec.Struct, frozen=True):

@@ -91,15 +91,18 @@ An operator is notified after about a minute of retries.
 MAX_TEMPORARY_ATTEMPTS = 8
 
 
-def wait(work: UnitOfWork, row: PairRow, delivery: Delivery, until: float, reason: str) -> None:
+def wait(
+    work: UnitOfWork, row: PairRow, delivery: Delivery, until: float, reason: str, *, may_fail: bool = True
+) -> None:
     """Postpone a delivery until the Unix timestamp `until`.
 
-    A delivery that is more than three days old becomes a failed delivery and requires manual review.
+    If `may_fail` is true, a delivery that is more than three days old becomes a failed delivery and requires
+    manual review.
     """
     delivery.state = DeliveryState.WAITING
     delivery.not_before = until
     delivery.reason = reason
-    if work.now - delivery.first_at > FAIL_AFTER_SECONDS:
+    if may_fail and work.now - delivery.first_at > FAIL_AFTER_SECONDS:
         delivery.state = DeliveryState.FAILED
         work.emit_event("dead", delivery.side, delivery.kind, "MM-DELIVERY-DEAD")
     work.save_delivery(delivery)

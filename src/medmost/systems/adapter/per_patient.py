@@ -27,7 +27,7 @@ from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.clock import Clock
 from medmost.systems.contract import Accepted, Cursor, Page, SignedFile, Write
-from medmost.systems.error_mapping import RemoteError, rejection_error
+from medmost.systems.error_mapping import THROTTLED_CODES, RemoteError, rejection_error
 from medmost.systems.http.context_vars import set_temporarily
 from medmost.translation import gettext as _
 
@@ -36,8 +36,7 @@ RATE_LIMIT_SHARE: Final = 0.5
 MAX_CONCURRENT_LISTS: Final = 4
 MAX_ATTEMPTS = 3
 MAX_RETRY_DELAY_SECONDS = 60.0
-_RATE_LIMIT_CODES: Final = ("MM-SYS-BUSY", "MM-SYS-LIMIT")
-_OUTAGE_CODES: Final = (*_RATE_LIMIT_CODES, "MM-SYS-BREAKER", "MM-SYS-CREDENTIALS", "MM-SYS-TOKEN")
+_OUTAGE_CODES: Final = (*THROTTLED_CODES, "MM-SYS-BREAKER", "MM-SYS-CREDENTIALS", "MM-SYS-TOKEN")
 
 
 def cycle_seconds(lists: int, per_minute: int, response_seconds: float) -> float:
@@ -66,7 +65,7 @@ class Pacer:
                     return await read()
                 except MedmostError as error:
                     failure = error
-                if not isinstance(failure, Transient) or failure.code not in _RATE_LIMIT_CODES:
+                if not isinstance(failure, Transient) or failure.code not in THROTTLED_CODES:
                     break
                 await self._clock.sleep(min(failure.retry_after or 1.0, MAX_RETRY_DELAY_SECONDS))
             return failure

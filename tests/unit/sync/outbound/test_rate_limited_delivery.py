@@ -11,6 +11,7 @@ import pytest
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.sync.inbound.poll import Poller
+from medmost.sync.waits.postpone import FAIL_AFTER_SECONDS
 from medmost.systems.contract import Page
 from medmost.systems.http.limits import request_purpose
 from medmost.systems.http.pacing import Caller, calling_as
@@ -201,3 +202,30 @@ def test_only_the_first_read_of_a_list_is_spread(tmp_path: Path, monkeypatch: py
     first, second = simulated(scenario())
     assert first > 9
     assert second < 2
+
+
+@pytest.mark.parametrize(
+    ("is_history", "status", "fails"),
+    [(True, 200, False), (True, 429, False), (True, 503, True), (False, 200, True)],
+)
+def test_history_that_waits_days_for_the_limit_does_not_fail(
+    tmp_path: Path, is_history: bool, status: int, fails: bool
+) -> None:
+    api = LimitedApi(60)
+    api.statuses[20] = status
+
+    async def scenario() -> int:
+        async with limited_env(tmp_path, api) as (env, target):
+            target.has_bulk_api = False
+            if is_history:
+                await add_old_organizations(env, 100)
+            else:
+                add_organizations(env, 200)
+                await env.engine.poll_once()
+            age = "UPDATE delivery SET first_at = first_at - ?"
+            await env.database.write(lambda tx: tx.execute(age, (FAIL_AFTER_SECONDS,)))
+            await asyncio.sleep(40)
+            failed = "SELECT COUNT(*) FROM delivery WHERE state = 'dead'"
+            return int(await env.database.read(lambda tx: tx.execute(failed).fetchone()[0]))
+
+    assert (simulated(scenario()) > 0) == fails

@@ -184,3 +184,12 @@ def test_throttled_history_claims_the_slots_for_one_kind_at_a_time() -> None:
     assert capacity("visit", 9.5) == 52, "a slow kind must not hold up the others"
     assert capacity("slot", 9.5) == 0
     assert capacity("visit", 14.0) == 12
+
+
+def test_request_that_is_canceled_while_it_waits_ends_the_throttling() -> None:
+    bulkheads = Bulkheads(64)
+    bulkheads.start_request("slot", 0.0)
+    bulkheads.restart_request("slot", 0.0, NOT_STARTED, 0.0)
+    assert bulkheads.is_throttled(60.0)
+    bulkheads.finish_request("slot", NOT_STARTED, 60.0)
+    assert not bulkheads.is_throttled(120.0)

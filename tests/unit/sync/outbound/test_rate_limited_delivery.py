@@ -13,12 +13,12 @@ from medmost.domain.record import Side
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.waits.postpone import FAIL_AFTER_SECONDS
 from medmost.systems.contract import Page
-from medmost.systems.http.limits import request_purpose
+from medmost.systems.http.limits import CallLimits, Operation, request_purpose
 from medmost.systems.http.pacing import Caller, calling_as
 from support.memory.app import MemoryEnv
 from support.memory.backlog import add_organizations, days_ago
 from support.memory.patients import ANNA, document, result
-from support.memory.rate_limited import LimitedApi, limited_env, loop_time, simulated
+from support.memory.rate_limited import LimitedApi, LoopClock, limited_env, loop_time, simulated
 
 
 async def add_old_organizations(env: MemoryEnv, count: int) -> float:
@@ -229,3 +229,28 @@ def test_history_that_waits_days_for_the_limit_does_not_fail(
             return int(await env.database.read(lambda tx: tx.execute(failed).fetchone()[0]))
 
     assert (simulated(scenario()) > 0) == fails
+
+
+def test_history_that_is_alone_in_its_batch_takes_one_turn() -> None:
+    api = LimitedApi(60)
+
+    async def scenario() -> None:
+        while loop_time() < 70:
+            with calling_as(Caller(is_history=True)):
+                await api.write("slot")
+
+    simulated(scenario())
+    assert 48 <= len(api.between(10, 70)) <= 50
+
+
+def test_token_for_history_takes_no_turn() -> None:
+    async def seconds_for_ten_calls(operation: Operation) -> float:
+        limits = CallLimits(Side.GOSUSLUGI, LoopClock(), per_minute=60, in_flight=64)
+        start = loop_time()
+        with calling_as(Caller(is_history=True)):
+            for _ in range(10):
+                await limits.acquire(operation, loop_time() + 20)
+        return loop_time() - start
+
+    assert simulated(seconds_for_ten_calls("auth")) < 1
+    assert simulated(seconds_for_ten_calls("read")) > 9

@@ -85,7 +85,7 @@ def with_field(name, **changes):
             {Side.GOSUSLUGI: DONE | {name: AGREED[name] for name in ("comment", "room")}},
         ),
         (OTHER_DOCTOR | ELEVEN, NOON, {Side.GOSUSLUGI: DOCTOR | NOON}),
-        (ELEVEN, {"room": "1"}, {Side.GOSUSLUGI: TEN | {"room": "1"}}),
+        (ELEVEN, {"room": "1"}, {Side.EMIAS: ELEVEN}),
         (ELEVEN, CANCELLED, {Side.GOSUSLUGI: TEN | CANCELLED}),
         (CANCELLED | ELEVEN, NOON, {Side.EMIAS: CANCELLED}),
         (CANCELLED | ELEVEN, CANCELLED, {Side.GOSUSLUGI: TEN}),

@@ -91,10 +91,7 @@ def _merge_records(pair: Pair, kind: Kind, situation: Situation) -> MergeResult:
         differing = [name for name in governed if _differs(pair, kind, name)]
         if action in (Action.CANCEL, Action.SEND):
             _grant(
-                pair,
-                kind,
-                [n for n in differing if action is Action.SEND or kind.describes_status(n)],
-                result,
+                pair, kind, [name for name in differing if _is_requested(pair, kind, name, action)], result
             )
         elif differing:
             _show(pair, kind, differing, result)
@@ -149,6 +146,13 @@ def _differs(pair: Pair, kind: Kind, name: str) -> bool:
     """Return whether the two values differ because at least one has changed (rule: change-per-field)."""
     values = ((pair.side(side).current or {}).get(name) for side in BOTH)
     return not kind.field(name).same(*values) and any(changed(pair.side(side), name) for side in BOTH)
+
+
+def _is_requested(pair: Pair, kind: Kind, name: str, action: Action) -> bool:
+    """Return whether a field is part of the request. A room that only the clinic has changed is not."""
+    if action is Action.CANCEL:
+        return kind.describes_status(name)
+    return name in kind.decisive_fields or changed(pair.gosuslugi, name)
 
 
 def _has_pending_decision(pair: Pair, name: str) -> bool:

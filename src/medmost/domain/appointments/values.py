@@ -20,7 +20,6 @@ from medmost.domain.appointments.table import (
 )
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Kind
-from medmost.domain.merge import changed
 from medmost.domain.record import Fields, Pair, Sent, Side, SideState
 from medmost.domain.states import Presence
 from medmost.domain.summaries import digest_of, is_unconfirmed, summary_of
@@ -145,11 +144,4 @@ def _agreed(pair: Pair, kind: Kind, flow: Flow, clinic: Appointment, portal: App
         # On the first comparison, the portal can be ahead of a booking, but only in the same slot.
         is_same_slot = copy is not None and digest_of(kind, copy) == clinic.slot
         return clinic if is_same_slot and clinic.phase is Phase.BOOKED and flow is Flow.OPEN else portal
-    is_move = portal.stands and portal.slot != clinic.slot
-    if is_move and clinic == at_clinic and flow is Flow.OPEN and _has_new_details(kind, pair.emias):
-        return UNCONFIRMED  # equal to neither side
     return at_clinic
-
-
-def _has_new_details(kind: Kind, state: SideState) -> bool:
-    return any(name in (state.baseline or {}) and changed(state, name) for name in kind.slot_fields)

@@ -78,6 +78,7 @@ from medmost.sync.pairs.availability import prepare_offers
 from medmost.sync.pairs.context import Context, RetentionPeriods
 from medmost.sync.remapping.channel_changes import verify_channels
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
+from medmost.sync.rereads.promises import stated_times
 from medmost.sync.stops.environment import EnvironmentGuard, verify_environment, verify_rules
 from medmost.systems.adapter.record import own_members
 from medmost.systems.channels import EXCHANGE_CHANNELS, ChannelRouter, KindChannel, NoChannel
@@ -206,6 +207,7 @@ def _build_context(
             documents=config.keep.documents,
         ),
         horizons=horizons_of(config.horizon, mappings),
+        stated_times=stated_times(mappings, systems[Side.EMIAS], config.audit),
         ages=AgeLimits(
             config.legal.own_consent_age,
             config.legal.representation_end_age,

@@ -2,8 +2,10 @@
 
 --seconds N   run new seeds for N seconds in two processes (default: 60)
 --seed N      start at this seed (default: the current time)
+--runs N      run N consecutive seeds instead
+--silent      use only the clinic that does not announce its changes
 --story       replay the seed and print every event
---short       with --story, use the shorter plan of test_whole_engine.py
+--short       use the shorter plans of test_whole_engine.py
 --day         check that 24 idle hours cause no writes, and report the polling intervals
 --stepped     the same as without this flag
 --kills       kill medmost at every step, commit and request
@@ -17,11 +19,13 @@ from __future__ import annotations
 
 import argparse
 import gc
+import math
 import os
 import statistics
 import sys
 import time
 from collections import Counter
+from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
 from dataclasses import replace
 from pathlib import Path
@@ -35,6 +39,7 @@ from simulation.runner import (
     campaign_plan,
     random_plan,
     run_plan,
+    silent_plan,
     simulation_class_for,
 )
 
@@ -53,6 +58,8 @@ def main() -> int:
     parser.add_argument("--story", action="store_true")
     parser.add_argument("--short", action="store_true")
     parser.add_argument("--day", action="store_true")
+    parser.add_argument("--silent", action="store_true")
+    parser.add_argument("--runs", type=int, default=None)
     parser.add_argument("--stepped", action="store_true")
     parser.add_argument("--kills", action="store_true")
     parser.add_argument("--progress", type=Path, default=Path("kills.jsonl"))
@@ -68,8 +75,9 @@ def main() -> int:
         from support.documents.scenarios import main as documents
 
         return documents(first_seed, args.documents, report)
+    plan_of = silent_plan if args.silent else random_plan if args.short else campaign_plan
     if args.story:
-        return _replay(random_plan(first_seed) if args.short else campaign_plan(first_seed))
+        return _replay(plan_of(first_seed))
     if args.day:
         return _run_idle_day(first_seed)
     if args.kills:
@@ -79,16 +87,18 @@ def main() -> int:
         if args.only:
             return replay_kill(args.only, report)
         return kills(args.progress, args.seconds if args.seconds != 60.0 else 3600.0, report)
-    return _run_planted(first_seed, args.only) if args.planted else _run_campaign(first_seed, args.seconds)
+    if args.planted:
+        return _run_planted(first_seed, args.only)
+    return _run_campaign(plan_of, first_seed, math.inf if args.runs else args.seconds, args.runs or math.inf)
 
 
-def _run_seed(seed: int) -> RunResult:
+def _run_plan(plan: Plan) -> RunResult:
     gc.set_threshold(100_000, 50, 1000)  # most objects are needed until the run ends
     with memory_directory() as directory:
-        return run_plan(campaign_plan(seed), Path(directory))
+        return run_plan(plan, Path(directory))
 
 
-def _run_campaign(first_seed: int, seconds: float) -> int:
+def _run_campaign(plan_of: Callable[[int], Plan], first_seed: int, seconds: float, max_runs: float) -> int:
     """Run consecutive seeds in two processes, and print each violation with its seed."""
     deadline = time.monotonic() + seconds
     seed = first_seed
@@ -101,8 +111,8 @@ def _run_campaign(first_seed: int, seconds: float) -> int:
     with ProcessPoolExecutor(2) as pool:
         running: set[Future[RunResult]] = set()
         while True:
-            while len(running) < 3 and time.monotonic() < deadline:
-                running.add(pool.submit(_run_seed, seed))
+            while len(running) < 3 and time.monotonic() < deadline and seed - first_seed < max_runs:
+                running.add(pool.submit(_run_plan, plan_of(seed)))
                 seed += 1
             if not running:
                 break

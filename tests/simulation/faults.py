@@ -93,6 +93,9 @@ USER_FAULTS = (
 )
 ON_REQUEST = ("patient corrected", "schedule shortened", "history removed")
 """Faults that are enabled only through `Plan.forced_faults`."""
+SHORT_FAULTS = "silent clinic, short faults"
+LONG_FAULTS = "silent clinic, long faults"
+"""A clinic whose changes only verification finds (`silent_runs`). It is used only if a plan forces it."""
 TOKEN_EXPIRED = "page token expired"
 ROWS_SHIFTED = "rows shift between pages"
 RENAMED_DURING_WRITE = "field renamed during a write"

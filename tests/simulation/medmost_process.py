@@ -12,7 +12,7 @@ import sqlite3
 import tempfile
 import traceback
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from datetime import UTC, datetime
 from functools import cache, partial
@@ -37,6 +37,7 @@ from medmost.domain.appointments.table import UnlinkedBookings
 from medmost.domain.consent import moscow_date
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import BOTH, Side, SideState
+from medmost.domain.rereads import StatedTimes
 from medmost.features.conflicts.schemas import ResolveConflict
 from medmost.features.conflicts.service import resolve_conflict
 from medmost.features.erasure.schemas import ErasePerson
@@ -65,6 +66,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.patient_links import close_link, read_backlog
 from medmost.sync.stops import safety_stops as safety_stop_checks
+from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.connect import connect
 from medmost.systems.contract import System
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
@@ -157,6 +159,10 @@ class SimDatabase(SqliteDatabase):
 class Process:
     """The equivalent of one `medmost run` process, from startup until it exits or is killed."""
 
+    mappings = MAPPINGS
+    files: Mapping[Side, SystemFile] | None = None
+    stated_times = StatedTimes()
+
     def __init__(self, simulation: Simulation, owner: int, path: Path) -> None:
         self.simulation = simulation
         self.owner = owner
@@ -168,13 +174,14 @@ class Process:
         self.tasks: set[asyncio.Task[Any] | None] = set()
         self.database = SimDatabase(path)
         self.context = Context(
-            {name: MAPPINGS[name] for name in simulation.kinds},
+            {name: self.mappings[name] for name in simulation.kinds},
             CIPHER,
             WallClock(simulation),
             Random(simulation.seed * 1000 + owner),
             deadline=simulation.plan.deadline,
             lease=simulation.plan.deadline * LEASE_IN_DEADLINES,
             unlinked_bookings=UnlinkedBookings.DECLINE,
+            stated_times=self.stated_times,
         )
         raise_unexpected_errors()
         self.wakeup = Wakeup()
@@ -228,7 +235,7 @@ class Process:
                 for side in BOTH
             }
             self.ready = True
-            await self.engine.run(self.stop)
+            await self._run_engine()
             # Shut down like the web server: reject new requests and wait for the current ones.
             self.ready = False
             if others := self.tasks - {asyncio.current_task()}:
@@ -238,6 +245,11 @@ class Process:
             simulation.loop.schedule(0.0, simulation.on_process_exit, self, error.code)
             return
         simulation.loop.schedule(0.0, simulation.on_process_exit, self, "")
+
+    async def _run_engine(self) -> None:
+        assert self.engine is not None
+        assert self.stop is not None
+        await self.engine.run(self.stop)
 
     async def _connect_systems(self) -> dict[Side, System]:
         key, certificate = credentials()
@@ -256,7 +268,7 @@ class Process:
             collections=PLURALS,
             **deadlines,
         )
-        emias = EmiasSettings(
+        emias = self.emias_settings = EmiasSettings(
             base_url="http://emias",
             webhook_secret=SECRET,
             client_id="id",
@@ -272,7 +284,7 @@ class Process:
         }
         vault = TokenStore(self.database, CIPHER)
         clock = AdapterClock(self.simulation)
-        return await connect(gosuslugi, emias, vault, clock=clock, transports=transports)
+        return await connect(gosuslugi, emias, vault, clock=clock, transports=transports, files=self.files)
 
     async def _subscribe(self, system: System) -> None:
         collections = [MAPPINGS[name].kind.collection for name in self.simulation.kinds]

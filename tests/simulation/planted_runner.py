@@ -13,7 +13,8 @@ from simulation.database import memory_directory
 from simulation.planted import FAULTS, PlantedFault
 from simulation.runner import Plan, run_plan
 
-import_module("simulation.planted_exchange")  # it registers its faults
+import_module("simulation.planted_exchange")  # these modules register their faults
+import_module("simulation.planted_rereads")
 ALL_FAULTS = tuple(FAULTS)
 
 

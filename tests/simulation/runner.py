@@ -40,10 +40,12 @@ from simulation.effect_log import EffectLog
 from simulation.faults import (
     CARD_EVENTS,
     IDENTITY_EVENTS,
+    LONG_FAULTS,
     ON_REQUEST,
     PROCESS_FAULTS,
     RELEASE,
     RESTORE_EVENTS,
+    SHORT_FAULTS,
     UNTIDY,
     WEBHOOK_FAULTS,
     FaultInjector,
@@ -141,6 +143,8 @@ def campaign_plan(seed: int) -> Plan:
         in_sync_share=0.3,
         forced_faults=("new policy",) if seed % 3 == 0 else (),
     )
+    if seed % 20 in (2, 12):
+        return replace(plan, forced_faults=(SHORT_FAULTS if seed % 20 == 2 else LONG_FAULTS,))
     if seed % 10 in (3, 7):
         return replace(
             plan, forced_faults=rng.choice([RESTORE_EVENTS, *((name,) for name in RESTORE_EVENTS)])
@@ -152,6 +156,11 @@ def campaign_plan(seed: int) -> Plan:
     if seed % 10 == 0:
         return replace(plan, **MASS_DELETION_PLAN)
     return replace(plan, forced_faults=ON_REQUEST) if seed % 3 == 1 else plan
+
+
+def silent_plan(seed: int) -> Plan:
+    """Return a plan with a clinic that does not announce its changes. Odd seeds have long faults."""
+    return replace(random_plan(seed), forced_faults=(LONG_FAULTS if seed % 2 else SHORT_FAULTS,))
 
 
 @dataclass
@@ -189,6 +198,7 @@ class Simulation:
 
     process_class = Process
     log_class = EffectLog
+    clinic_class: type[Emias] = Emias
     stop_when: StopCondition | None = None
 
     def __init__(self, plan: Plan, directory: Path, kill_at: dict[str, int] | None = None) -> None:
@@ -217,7 +227,7 @@ class Simulation:
         self.trace = hashlib.blake2b(digest_size=16)
         self.event_log: list[str] | None = None
         self.systems: dict[str, SystemModel] = {}
-        for cls in (Gosuslugi, Emias):
+        for cls in (Gosuslugi, self.clinic_class):
             system = cls(self.loop.time, self._rules(cls.side), natural_key)
             system.on_effect = self._on_effect
             system.defer = lambda apply_write: self.loop.schedule(
@@ -575,7 +585,7 @@ class Simulation:
         values = {number for number in self.log.identifiers if self.log.current_number(number) in patients}
         for system in self.systems.values():
             for effect in system.effects:
-                for tracked in TRACKED_FIELDS[effect.collection]:
+                for tracked in TRACKED_FIELDS.get(effect.collection, ()):
                     value = get(effect.after or {}, tracked.at(system.side))
                     entry = self.log.tokens.get(normalize_value(tracked.value_type, value) or "")
                     if (
@@ -985,6 +995,10 @@ def sign(id_: str, at: float, body: bytes) -> dict[str, str]:
 
 
 def simulation_class_for(plan: Plan) -> type[Simulation]:
+    if {SHORT_FAULTS, LONG_FAULTS} & set(plan.forced_faults):
+        from simulation.silent_runs import SilentSimulation  # avoids a circular import
+
+        return SilentSimulation
     if set(plan.forced_faults) & set(RESTORE_EVENTS):
         from simulation.restores import RestoreSimulation  # avoids a circular import
 

@@ -76,6 +76,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     skew_ms: int = 0  # the clock skew that medmost has subtracted from `stamp`
     superseded: bool = False  # a tombstone of a record whose content has moved into another record
     may_be_revised: bool = False  # the content can change while the version stays the same
+    inferred: bool = False  # a tombstone whose only evidence is that a read did not find the record
 
     @property
     def modified_ms(self) -> int | None:
@@ -306,6 +307,20 @@ class Filing(msgspec.Struct, frozen=True, array_like=True):
     decided_assignment: int | None = None  # an operator decided that the record belongs to its person
 
 
+class Suspicion(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A read of the clinic's record that changes nothing until a later one repeats it (`domain.rereads`)."""
+
+    version: int
+    digest: bytes
+    read_at: float
+    due_at: float  # when the record is read again
+    opened_at: float  # since when the record has been in doubt, possibly because of another read
+    stated_seconds: float
+    pass_started_at: float  # identifies the count for the safety stops
+    is_counted: bool = False  # as an older version
+    is_listed: bool = False  # it would undo one of medmost's writes, and has a task
+
+
 class Pair(msgspec.Struct, kw_only=True):
     """The two records that represent one object.
 
@@ -339,6 +354,11 @@ class Pair(msgspec.Struct, kw_only=True):
     closed: bool = False
     disputed: bool = False  # the citizen reported that the record is not theirs, so it is not sent or shown
     undo_until: float = 0.0  # no write is sent before this time, so that a decision can be undone
+    suspicion: Suspicion | None = None
+    replaced: tuple[bytes, ...] = ()  # the digests of earlier contents of the clinic's current version
+    written_at: float = 0.0  # the time of a write to the clinic that no read has shown yet
+    # The held fields that may have changed at the clinic, because its record has changed during the hold.
+    unread_fields: tuple[str, ...] = ()
 
     @property
     def is_policy(self) -> bool:

@@ -95,6 +95,12 @@ def digest_of(kind: Kind, fields: Fields) -> bytes:
     return sha256(msgspec.json.encode(present, order="sorted")).digest()[:DIGEST_BYTES]
 
 
+def can_mislead(kind: Kind, name: str) -> bool:
+    """Return whether an old value of a field would mislead: the status, the patient or clinical content."""
+    status = kind.status_field if kind.is_appointment else STATUS
+    return name in (status, kind.patient) or _matters(kind, kind.field(name))
+
+
 def _matters(kind: Kind, field: Field) -> bool:
     """Return whether an old value would mislead: a finding, or an appointment's time, place or doctor."""
     if kind.source is None or kind.is_appointment:

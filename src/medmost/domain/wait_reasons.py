@@ -68,6 +68,10 @@ class WaitReason(DescribedEnum):
         "missing",
         _("the system cannot find a record that it previously returned"),
     )
+    UNVERIFIED = (
+        "unverified",
+        _("the clinic's record is missing or older than before, and must be read again first"),
+    )
     BOUND = (
         "bound",
         _("the created record already belongs to another pair"),

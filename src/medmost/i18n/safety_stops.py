@@ -51,6 +51,13 @@ REASONS: Final[dict[str, SafetyStopExplanation]] = {  # by code
             "then run medmost safety-stops release"
         ),
     ),
+    "MM-BRAKE-IDS": SafetyStopExplanation(
+        _("the system no longer knows the IDs of its records: it was probably loaded again"),
+        _(
+            "Have the previous IDs restored, or run medmost safety-stops release to replace "
+            "the copies of the old records"
+        ),
+    ),
     "MM-BRAKE-ROLLBACK": SafetyStopExplanation(
         _("medmost's database may have lost its latest changes: a failover or a restored copy"),
         _(

@@ -193,8 +193,11 @@ async def test_unannounced_changes_reach_the_portal_without_an_operator(tmp_path
                 results, [("10:00", "1"), ("11:00", "2"), ("13:00", "1")], within=LIMIT_SECONDS + 30
             )
 
+            async def booked_slots_now():
+                return [row["slot"] for row in (await clinic.call("GET", "appointments/"))["results"]]
+
             async def booked_slots():
-                slots = [row["slot"] for row in (await clinic.call("GET", "appointments/"))["results"]]
+                slots = await booked_slots_now()
                 return slots if len(slots) > 2 else None
 
             assert await until(booked_slots, "the booking at the clinic", within=30) == [1, 2, 6]
@@ -207,6 +210,27 @@ async def test_unannounced_changes_reach_the_portal_without_an_operator(tmp_path
             clinic.sql(f"UPDATE clinic_slot SET {later} WHERE id = 1")  # noqa: S608  # constants
             results = {"Глюкоза": results["Глюкоза"], "Калий": ["5,100"]}
             await becomes(results, [("11:00", "2"), ("14:00", "1")], within=LIMIT_SECONDS + 30)
+
+            # The account loses its permissions for longer than the stated time, while a citizen books.
+            clinic.sql("UPDATE auth_user SET last_name = 'no role' WHERE username = 'medmost'")
+            await book(2, 10)
+            visits = [("10:00", "2"), ("11:00", "2"), ("14:00", "1")]
+            for _ in range(2 * LIMIT_SECONDS):
+                assert await portal() == (results, visits)
+                await asyncio.sleep(1)
+            clinic.sql("UPDATE auth_user SET last_name = '' WHERE username = 'medmost'")
+
+            async def has_second_booking():
+                return 5 in await booked_slots_now()
+
+            await until(has_second_booking, "the booking that waited", within=120)
+
+            # A long transaction commits with an earlier timestamp, and files a result to another patient.
+            clinic.sql(
+                "UPDATE clinic_labresult SET patient_id = 2, updated_at = datetime(updated_at, '-1 minute') "
+                "WHERE id = 2"
+            )
+            await becomes({"Глюкоза": results["Глюкоза"]}, visits, within=LIMIT_SECONDS + 30)
             metrics = await service.metrics()
             assert metrics['medmost_unverified_limit_seconds{group="upcoming",kind="visit"}'] == LIMIT_SECONDS
             findings = (await command(systems, "check", "--json", within=120)).json()["findings"]

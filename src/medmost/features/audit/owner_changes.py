@@ -43,6 +43,7 @@ async def ingest_owner_changes(app: App, findings: Sequence[AuditFinding]) -> li
         with request_purpose("audit"), suppress(Transient, Refused):  # the findings remain
             await records.read(sorted(refs))
             await records.finish()
+            await app.verification.confirm_for_command([kind])
         known = await find_pairs()
         for ref in records.ingested & refs.keys():
             owners = [

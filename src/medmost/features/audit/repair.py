@@ -14,6 +14,7 @@ import msgspec
 
 from medmost.domain.record import BOTH, Observation, Side
 from medmost.domain.rollout.stages import Stage
+from medmost.domain.safety_stops import Limit
 from medmost.domain.states import PairState
 from medmost.features.audit.documents import PLANS, resubmit_document
 from medmost.features.audit.known_state import (
@@ -29,8 +30,12 @@ from medmost.store.database import Database
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
 from medmost.sync.inbound.repair import RepairResult, RepairTask, repair_pairs
+from medmost.sync.inbound.suspicions import missing_after_own_write
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads import quarantine
+from medmost.sync.rereads.witnesses import require_witness
+from medmost.sync.stops.safety_stops import PassCount
 from medmost.systems.contract import System
 
 PAGE = 100
@@ -64,6 +69,7 @@ async def repair(
     the field's owner wins or an operator decides. Errors from the systems are propagated.
     """
     totals = RepairSummary()
+    started_at = context.clock.now()
     correlation = context.new_correlation_id()
     double_entry_kinds = await database.read(_double_entry_kinds)
     for finding in findings:
@@ -81,6 +87,7 @@ async def repair(
         for start in range(0, len(kind_findings), PAGE):
             batch = kind_findings[start : start + PAGE]
             records, lost = await _fetch_records(context, database, systems, batch)
+            count = PassCount(started_at, await _witness_deletions(context, database, systems, records))
             work = partial(
                 _repair_batch,
                 context=context,
@@ -88,6 +95,7 @@ async def repair(
                 records=records,
                 lost=lost,
                 correlation=correlation,
+                count=count,
             )
             result = await database.write(work)
             totals.read += len(records)
@@ -145,6 +153,7 @@ async def plan(
         for start in range(0, len(kind_findings), PAGE):
             batch = kind_findings[start : start + PAGE]
             records, lost = await _fetch_records(context, database, systems, batch)
+            await _witness_deletions(context, database, systems, records)
             try:
                 await database.write(
                     partial(_repair_and_roll_back, context=context, batch=batch, records=records, lost=lost)
@@ -183,9 +192,15 @@ def _repair_batch(
     records: Sequence[MappedObservation],
     lost: Sequence[RecordLocation],
     correlation: str,
+    count: PassCount | None = None,
 ) -> _BatchResult:
     kind = batch[0].kind
-    learned = ingest_mapped(tx, context, records, action=REPAIR, correlation=correlation).new_count
+    lost_writes = missing_after_own_write(WorkingSet(tx, context), records)
+    lost = [*lost, *((Side.EMIAS, record.observation.ref) for record in lost_writes)]
+    records = [record for record in records if not any(record is other for other in lost_writes)]
+    learned = ingest_mapped(
+        tx, context, records, action=REPAIR, correlation=correlation, count=count
+    ).new_count
     known = find_known_pairs(tx, kind, _locations(batch))
     tasks = []
     for finding in batch:
@@ -265,6 +280,22 @@ async def _fetch_records(
     return records, [
         location for location, observation in zip(locations, observations, strict=True) if observation is None
     ]
+
+
+async def _witness_deletions(
+    context: Context, database: Database, systems: Mapping[Side, System], records: Sequence[MappedObservation]
+) -> Limit | None:
+    """Let the reads that did not find a record confirm its deletion. The audit has missed it before."""
+    missing = [
+        record for record in records if record.observation.inferred and record.observation.side is Side.EMIAS
+    ]
+    if not missing:
+        return None
+    refs = {record.observation.ref for record in missing}
+    limit = await require_witness(context, database, systems[Side.EMIAS], missing[0].observation.kind, refs)
+    for record in missing:
+        record.confirms_after = 0.0
+    return limit
 
 
 def _locations(findings: Sequence[AuditFinding]) -> list[RecordLocation]:

@@ -16,6 +16,7 @@ from medmost.domain.record import Side
 from medmost.features.checks.findings import FindingsBuilder
 from medmost.features.checks.schemas import CheckFinding
 from medmost.features.checks.unnoticed_service import check_unnoticed
+from medmost.features.common.search_filters import unknown_placeholder_message, unknown_placeholders
 from medmost.i18n.names import kind_label
 from medmost.sync.engine.schedule import FRESHNESS_TARGET_SECONDS
 from medmost.sync.inbound.linked_patients import LinkedPatients
@@ -36,6 +37,7 @@ async def check_clinic_api(app: App) -> list[CheckFinding]:
         findings.add("GUESS", "problem", Message.of(unconfirmed_error(app.context.guesses)))
     await _check_cycle(findings, app)
     await _check_totals(findings, app)
+    _check_searches(findings, app)
     await check_unnoticed(findings, app)
     return findings.findings
 
@@ -66,6 +68,12 @@ async def _first_warning(pages: AsyncIterator[Page], max_pages: int) -> Message 
             if page.warning is not None:
                 return page.warning
     return None
+
+
+def _check_searches(findings: FindingsBuilder, app: App) -> None:
+    for kind, mapping in app.context.mappings.items():
+        if names := unknown_placeholders(app.verification.definitions[kind], mapping, Side.EMIAS):
+            findings.add("SEARCH", "warning", unknown_placeholder_message(names), kind=kind)
 
 
 async def _check_cycle(findings: FindingsBuilder, app: App) -> None:

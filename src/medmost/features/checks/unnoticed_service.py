@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
-from typing import Final
+from typing import Final, get_args
 
 from medmost.app import App
-from medmost.domain.record import Side
 from medmost.features.checks.findings import FindingsBuilder
 from medmost.features.checks.schemas import ShowUnverified, Unverified, UnverifiedGroup
 from medmost.i18n.names import duration, kind_label
 from medmost.mapping.language import KindRule
-from medmost.store.records.pair_queries import count_at_side
-from medmost.sync.rereads.promises import Age
+from medmost.store.transaction import Transaction
+from medmost.sync.rereads.pass_costs import CostEstimate
+from medmost.sync.rereads.promises import Age, Group, Promise, time_for_reading
 from medmost.systems.adapter.definition.capabilities import announces_everything, reports_deletes
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.id_lookups import CACHE_SECONDS
@@ -39,6 +39,7 @@ async def show_unverified(app: App, _request: ShowUnverified) -> Unverified:
 async def check_unnoticed(findings: FindingsBuilder, app: App) -> None:
     """Add a finding for each data type. It is a warning if its time is unlimited or cannot be met."""
     ages = await app.verification.ages()
+    needed = await app.database.read(partial(_pass_seconds, app=app, ages=ages))
     for kind, definition in app.verification.definitions.items():
         if not (groups := [age for age in ages if age.kind == kind]):
             continue
@@ -46,7 +47,7 @@ async def check_unnoticed(findings: FindingsBuilder, app: App) -> None:
             kind_name=kind_label(kind),
             changes=join(", ", _unseen(app.context.mappings[kind].rule, definition)),
         )
-        problems = [*_problems(groups, await _list_seconds(app, kind))]
+        problems = [*_problems(groups, needed)]
         if not reports_deletes(definition) and not definition.python:
             problems.append(
                 _("deletions are never noticed: set `read.gone` if a missing record is a deleted one")
@@ -97,25 +98,39 @@ def _promise(app: App, groups: list[Age], system: SystemFile) -> Message:
     return _("they are noticed within {times}").format(times=join(", ", times))
 
 
-def _problems(groups: list[Age], list_seconds: float) -> Iterator[Message]:
+def _problems(groups: list[Age], needed: Mapping[tuple[str, str], float]) -> Iterator[Message]:
     for age in groups:
-        needed = max(
-            age.pass_seconds, list_seconds if (age.method, age.group) == ("verification", "all") else 0.0
-        )
+        seconds = max(age.pass_seconds, needed.get((age.kind, age.group), 0.0))
         if age.overdue:
             yield _("the oldest record was last verified {time} ago").format(time=_duration(age.seconds))
-        elif age.limit_seconds is not None and 2 * needed > age.limit_seconds:
-            yield _("a pass takes {time}, which is more than half of that time").format(
-                time=_duration(needed)
+        elif age.limit_seconds is not None and seconds > time_for_reading(age.limit_seconds):
+            yield _("a pass takes {time}, but only {available} of that time is available for it").format(
+                time=_duration(seconds), available=_duration(time_for_reading(age.limit_seconds))
             )
 
 
-async def _list_seconds(app: App, kind: str) -> float:
-    """Return the minimum duration of a pass over a kind's list."""
-    count = await app.database.read(partial(count_at_side, side=Side.EMIAS, kind=kind))
+def _pass_seconds(tx: Transaction, app: App, ages: list[Age]) -> dict[tuple[str, str], float]:
+    """Return the expected duration of each pass, by kind and group.
+
+    The passes of a group run in turn, and the groups share the requests, so the others prolong each pass.
+    """
     settings = app.config.systems.emias
-    share = app.config.audit.verify_share
-    return 60 * count / settings.page_size / (settings.per_minute * share) if share else 0.0
+    estimate = CostEstimate(
+        app.context, app.verification.definitions, settings.collections, settings.page_size
+    )
+    per_minute = settings.per_minute * app.config.audit.verify_share
+    verified = [Promise(age.kind, age.group, age.method, age.limit_seconds) for age in ages]
+    alone = {
+        promise: estimate.of(tx, promise).seconds(per_minute)
+        for promise in verified
+        if promise.method == "verification"
+    }
+    load = {promise: 2 * seconds / (promise.seconds or math.inf) for promise, seconds in alone.items()}
+    result = {}
+    for promise, seconds in alone.items():
+        others = sum(share for other, share in load.items() if other != promise)
+        result[promise.kind, str(promise.group)] = seconds / max(1 - others, 1 / len(get_args(Group)))
+    return result
 
 
 def _duration(seconds: float) -> Message:

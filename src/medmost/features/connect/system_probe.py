@@ -15,6 +15,7 @@ from typing import Any, Final
 from medmost.domain.errors import MedmostError, Refused, Stale
 from medmost.domain.record import POLICY, Fields, Observation
 from medmost.features.acceptance.sample_records import CHANGES, TestRecords
+from medmost.features.common.search_filters import unknown_placeholder_message, unknown_placeholders
 from medmost.features.connect.schemas import Step
 from medmost.features.connect.trace import Tracer
 from medmost.features.mappings.coverage import SAMPLE_SIZE, Sample
@@ -142,9 +143,8 @@ class SystemProbe:
 
     def check_required(self, coverage: Coverage) -> None:
         """Report the required fields that no record has, because every record would be held."""
-        required = {
-            field.name for field in self._mapping.rule.fields if field.required and field.empty is None
-        }
+        held = {problem.field for problem in self._mapping.read(self._system.side, {}).problems}
+        required = {field.name for field in self._mapping.rule.fields if field.required} & held
         if names := [
             item.field
             for item in coverage.fields
@@ -332,7 +332,7 @@ class SystemProbe:
             lambda: system.read(self._kind, record.ref),
             lambda current: current is None or (isinstance(current, Observation) and current.gone),
         )
-        promised = self._file is None or reports_deletes(self._file)
+        promised = self._file is None or (reports_deletes(self._file) and not self._file.infers_deletes)
         await self._lists(
             record.ref, _("the list of changes includes the deletion"), gone=True, promised=promised
         )
@@ -458,6 +458,9 @@ class SystemProbe:
             return
         values = {name: self._fields.get(name) for name in self._mapping.kind.key}
         natural = self._mapping.write(self._system.side, values, None)
+        if names := unknown_placeholders(self._file, self._mapping, self._system.side):
+            self._note(_("the search uses its filters"), False, unknown_placeholder_message(names))
+            return
         await self._attempt(
             _("a search for a fictional key finds nothing"),
             lambda: self._system.find(self._kind, natural=natural),

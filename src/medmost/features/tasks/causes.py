@@ -165,6 +165,23 @@ CAUSES: Final = {
         request=_CONFIRM_PATIENT,
         command="link follow",
     ),
+    **_review(
+        "write_not_shown",
+        "MM-WRITE-NOT-SHOWN",
+        Label(
+            "Ask the clinic whether it has the citizen's change. If it was lost, an audit with repair sends "
+            "it again. If the clinic has undone it, release the record with the command."
+        ),
+        party=Party.CLINIC,
+        request=Label("Your system accepted a change to these records but does not show it. Tell us why."),
+        command="records release",
+    ),
+    **_review(
+        "unread_change",
+        "",
+        Label("Correct the mapping of the held field. These records are then read again."),
+        hides=False,
+    ),
     **_review("orphaned", "", _REMOVE),
     **_review("surplus", "MM-DUPLICATE", _REMOVE, request=_DELETE_DUPLICATE),
     **_review("duplicate", "MM-DUPLICATE", _REMOVE, request=_DELETE_DUPLICATE),

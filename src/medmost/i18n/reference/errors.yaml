@@ -913,6 +913,13 @@ linking:
       ru:
         - исправление отправленной записи задержано, поэтому устаревшая копия отзывается
         - устраните причину, указанную на странице записи; исправленная запись будет отправлена автоматически
+    MM-WRITE-NOT-SHOWN:
+      en:
+        - the clinic system accepted a citizen's change, but has returned the previous record or none ever since
+        - ask the clinic; if the change was lost, run `medmost audit --repair`, and if the clinic has undone it, run `medmost records release --pair ID`
+      ru:
+        - система клиники приняла изменение гражданина, но с тех пор возвращает прежнюю запись или не находит её
+        - уточните в клинике; если изменение потеряно, выполните `medmost audit --repair`, а если клиника его отменила — `medmost records release --pair ID`
     MM-NOT-WITHDRAWN:
       en:
         - a system rejected the withdrawal of a wrong or outdated copy
@@ -1845,6 +1852,13 @@ records:
       ru:
         - 'Номера версий записей уменьшились: система восстановлена из резервной копии.'
         - См. [«Сработала защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
+    MM-BRAKE-IDS:
+      en:
+        - The clinic system returns its patients under new IDs and no longer knows the previous ones.
+        - Follow the [procedure for a reloaded system](data-loss.md#the-clinic-system-has-new-ids).
+      ru:
+        - Система клиники возвращает пациентов под новыми идентификаторами и больше не знает прежних.
+        - Выполните [действия при повторной загрузке системы](data-loss.md#в-системе-клиники-изменились-идентификаторы).
     MM-BRAKE-ROLLBACK:
       en:
         - medmost's database may have lost its latest commits.
@@ -2410,6 +2424,13 @@ check:
       ru:
         - Встречается ли каждое сопоставленное поле в выборке записей.
         - Если поле не относится к редким, исправьте путь. Его подскажет `medmost system try`.
+    MM-CHECK-SEARCH:
+      en:
+        - A placeholder in `find.key` names no member of the record, so the search omits that filter.
+        - Use the name of the member that has the value, such as `{patient}` if the record has the member `patient`.
+      ru:
+        - Подстановка в `find.key` не соответствует ни одному полю записи, поэтому поиск выполняется без этого фильтра.
+        - Укажите имя поля, в котором хранится значение, например `{patient}`, если в записи есть поле `patient`.
     MM-CHECK-UNNOTICED:
       en:
         - The changes that polling cannot see in a data type, and how long they can go unnoticed.

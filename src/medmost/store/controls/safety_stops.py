@@ -7,6 +7,7 @@ and kind. A threshold stop holds only the suspect deliveries of its kind. Every 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
 
 import msgspec
 
@@ -15,6 +16,7 @@ from medmost.store.records.deliveries import Delivery
 from medmost.store.rows import defer_rows
 from medmost.store.transaction import Deferred, Transaction
 
+_VERIFICATION: Final = "pass"
 ALL = ""
 """As a kind, this means all kinds. As a system, it means that the stop concerns both systems or neither."""
 
@@ -103,6 +105,17 @@ def add_clinic_counts(
 def clinic_counts(tx: Transaction, counter: tuple[str, str, str]) -> dict[str, int]:
     query = "SELECT clinic, number FROM clinic_count WHERE system = ? AND kind = ? AND suspect = ?"
     return dict(tx.execute(query, counter).fetchall())
+
+
+def pass_counter(started_at: float) -> str:
+    """Return the name that replaces the system in the counter of a verification pass."""
+    return f"{_VERIFICATION}{int(started_at):012d}"
+
+
+def delete_pass_counts(tx: Transaction, kind: str, before: float) -> None:
+    """Delete the counts of the passes that started before a time. An empty `kind` matches all kinds."""
+    query = "DELETE FROM clinic_count WHERE system LIKE ? AND system < ? AND ? IN ('', kind)"
+    tx.execute(query, (f"{_VERIFICATION}%", pass_counter(before), kind))
 
 
 def defer_active(tx: Transaction) -> Deferred[list[SafetyStopRow]]:

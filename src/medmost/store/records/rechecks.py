@@ -18,6 +18,15 @@ def add(tx: Transaction, pair: int, due_at: float, *, read: str = "") -> None:
     tx.execute(query, (pair, read, due_at))
 
 
+def add_with_cause(tx: Transaction, kind: str, cause: str) -> None:
+    """Schedule an immediate new plan for the pairs that are listed with a cause."""
+    query = (
+        "INSERT INTO pair_recheck (pair, side, due_at) SELECT pair, '', 0 FROM pair_cause "
+        "WHERE kind = ? AND cause = ? ON CONFLICT (pair, side) DO UPDATE SET due_at = 0"
+    )
+    tx.execute(query, (kind, str(cause)))
+
+
 def take_due(tx: Transaction, now: float) -> list[tuple[int, str]]:
     """Delete the next batch of due entries, and return the pair ID and the side to read of each."""
     query = "SELECT pair, side FROM pair_recheck WHERE due_at <= ? ORDER BY due_at, pair LIMIT ?"

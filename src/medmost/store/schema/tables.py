@@ -27,6 +27,7 @@ from medmost.store.schema import (
     mapping_tables,
     run_tables,
     user_tables,
+    verification_tables,
     worklist_tables,
 )
 from medmost.store.schema.columns import INT64, metadata, where
@@ -41,6 +42,7 @@ __all__ = [
     "metadata",
     "run_tables",
     "user_tables",
+    "verification_tables",
     "worklist_tables",
 ]
 

@@ -11,13 +11,15 @@ from collections.abc import Sequence
 
 import msgspec
 
+from medmost.domain.reasons import Reason
 from medmost.domain.record import Fields, Side
 from medmost.domain.states import PairState
+from medmost.domain.summaries import can_mislead
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.mapping.language import FieldRule, RowField
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
-from medmost.store.records import pairs
+from medmost.store.records import pairs, rechecks
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
@@ -94,20 +96,26 @@ def _remap_invalid_records(work: UnitOfWork, side_kind: SideKind) -> None:
             replan(work, work.rows[id_])
 
 
-def apply_field_holds(context: Context, mapped: MappedObservation, row: PairRow) -> None:
-    """Restore the held values in an observation of a known pair, and update its blind indexes."""
+def apply_field_holds(context: Context, mapped: MappedObservation, row: PairRow) -> tuple[str, ...]:
+    """Restore the held values in an observation of a known pair, and update its blind indexes.
+
+    Return the held fields whose restored values would mislead the citizen if they have changed.
+    """
     observation = mapped.observation
-    if mapped.reading is None:
-        return
-    adjusted = context.schema_watch.with_held_values(
-        (observation.side, observation.kind), mapped.reading, row
-    )
-    if adjusted is mapped.reading:
-        return
+    reading = mapped.reading
+    side_kind = (observation.side, observation.kind)
+    if (
+        reading is None
+        or (adjusted := context.schema_watch.with_held_values(side_kind, reading, row)) is reading
+    ):
+        return ()
     kind = context.declared_kind(observation.kind)
     mapped.reading = adjusted
     mapped.key_index = context.key_index(kind, adjusted.fields)
     mapped.patient_index = context.patient_index(kind, adjusted.fields) or row.patient_index
+    held = context.schema_watch.held.get(side_kind, frozenset())
+    restored = [name for name in sorted(held) if adjusted.fields.get(name) != reading.fields.get(name)]
+    return tuple(name for name in restored if kind.personal and can_mislead(kind, name))
 
 
 def omitted_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:
@@ -156,10 +164,17 @@ def release_fields(work: UnitOfWork, findings: Sequence[DriftRow], by: str) -> N
         work.add_journal_note(
             "drift-ended", f"{finding.system} {finding.kind} {finding.field or finding.at} {by}"
         )
+    _replan_unread(work, findings)
     for finding in findings:  # use a second loop so that all holds are released first
         if finding.risk == "breaking":
             since = work.now if finding.found_at == work.now else drift.missing_since(work.tx, finding)
             held_releases.start_release(work, Side(finding.system), finding.kind, finding.field, since)
+
+
+def _replan_unread(work: UnitOfWork, findings: Sequence[DriftRow]) -> None:
+    """Schedule a new plan for the records that are listed because they changed during these holds."""
+    for kind in sorted({finding.kind for finding in findings if finding.risk == "breaking"}):
+        rechecks.add_with_cause(work.tx, kind, Reason.UNREAD_CHANGE)
 
 
 def reload_holds(tx: Transaction, context: Context) -> None:
@@ -192,4 +207,5 @@ def restore_holds(work: UnitOfWork) -> None:
             work.emit_event("drift-ok", finding.system, finding.kind, f"MM-DRIFT-{finding.what.upper()}")
             missing_fields.accept_missing(work, (Side(finding.system), finding.kind), finding.field)
     if resolved:
+        _replan_unread(work, resolved)
         finish(work, ended=[f"{finding.system} {finding.kind} {finding.field}" for finding in resolved])

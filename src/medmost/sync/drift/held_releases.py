@@ -112,6 +112,11 @@ def _drop_stale_body(work: UnitOfWork, task: Task, id_: int) -> None:
     if doc is None or state.presence != Presence.HERE:
         return
     reading = work.context.mappings[task.kind].read(task.side, doc)
+    is_invalid = any(
+        problem.field == task.field and problem.reason != "missing" for problem in state.problems
+    )
+    if is_invalid:
+        return  # the document has the field, so a new read would return the same value
     known_value = (state.current or {}).get(task.field)
     doc_value = reading.fields.get(task.field)
     if (

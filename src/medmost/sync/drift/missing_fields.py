@@ -33,6 +33,7 @@ def accept_missing(work: UnitOfWork, side_kind: SideKind, field: str) -> None:
     """Accept that a field is optional, and schedule a read of the records that retained its value."""
     (side, kind) = side_kind
     watch = work.context.schema_watch
+    was_unedited = watch.unedited_paths.pop((side, kind, field), None) is not None
     for ref in sorted(watch.suspect_refs.pop((side, kind, field), ())):
         id_, _ = work.alias(kind, side, ref)
         row = work.rows.get(id_) if id_ is not None else None
@@ -43,7 +44,8 @@ def accept_missing(work: UnitOfWork, side_kind: SideKind, field: str) -> None:
         if state.ref != ref or doc is None or state.current is None or state.sent is not None:
             # The record is deleted or has no consent, or a pending response will return it anyway.
             continue
-        if work.context.mappings[kind].read(side, doc).fields.get(field) is not None:
+        # A loss without a new version leaves the earlier document stored.
+        if not was_unedited and work.context.mappings[kind].read(side, doc).fields.get(field) is not None:
             # The value was always present, under a name that has since been added to the mapping.
             continue
         if field in state.dropped_fields:  # medmost's write lost the value; no user cleared it

@@ -17,6 +17,7 @@ from typing import Any
 from medmost.domain.errors import Transient
 from medmost.domain.record import Doc, Observation
 from medmost.mapping.drift.profile import NULL, typed_paths
+from medmost.systems.adapter.record import ADDED
 from medmost.systems.contract import System
 
 SCHEMA_TTL_SECONDS = 5.0
@@ -99,4 +100,6 @@ def _structure(value: Any) -> Hashable:
 
 
 def _typed_paths(doc: Doc) -> frozenset[TypedPath]:
-    return frozenset((path, type_) for path, type_ in typed_paths(doc).items() if type_ != NULL)
+    """Return the paths of the system's own members. Those that medmost adds are never sent."""
+    own = {name: value for name, value in doc.items() if name != ADDED}
+    return frozenset((path, type_) for path, type_ in typed_paths(own).items() if type_ != NULL)

@@ -39,6 +39,8 @@ def end_first_reason(
         apply_reports(work, pair)
     if reason in (Reason.SURPLUS, Reason.DUPLICATE) or (reason is Reason.ORPHANED and accept):
         pair.holds.discard(Hold(reason))
+    elif reason is Reason.WRITE_NOT_SHOWN and accept:
+        pair.written_at = 0.0  # the next read confirms the clinic's state
     elif reason is Reason.QUARANTINED and (accept or _was_read_again(pair, records)):
         end_quarantine(pair)  # ingesting the records restores it if they are not accepted
     elif reason in (Reason.IDENTITY, Reason.MISPLACED) and accept:

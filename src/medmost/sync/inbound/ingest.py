@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from medmost.domain.pairing import apply_version, has_become_valid
 from medmost.domain.reassignment import end_quarantine
 from medmost.domain.record import BOTH, Fields, ListedVersions, Observation, Reading, Sent, Side, SideState
+from medmost.domain.rereads import Verdict
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.visibility import Consent
@@ -29,10 +30,11 @@ from medmost.sync.double_entry import compare
 from medmost.sync.drift import schema_drift
 from medmost.sync.drift.held_fields import apply_field_holds
 from medmost.sync.identity.filing import file_record
-from medmost.sync.inbound import marking
+from medmost.sync.inbound import marking, suspicions
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
+from medmost.sync.inbound.references import keep_references
 from medmost.sync.inbound.repair import reset_if_content_changed
-from medmost.sync.inbound.revisions import is_renumbered, is_revised
+from medmost.sync.inbound.revisions import is_renumbered
 from medmost.sync.inbound.unstored_versions import lacks_summary, update_summary
 from medmost.sync.matching import old_records, patient, previous_pairs
 from medmost.sync.matching.find_pair import find_or_create_pair, follow_moved_visit
@@ -49,6 +51,8 @@ from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
+from medmost.sync.stops.safety_stops import PassCount
+from medmost.systems.adapter.record import unreadable_references
 
 WEBHOOK = "webhook"
 READ = "read"
@@ -94,13 +98,17 @@ def ingest_mapped(
     *,
     action: str,
     correlation: str = "",
+    count: PassCount | None = None,
 ) -> IngestResult:
     """Ingest the already mapped observations in `records` in one transaction.
 
-    `action` is the action that produced the observations. It is recorded in the journal.
+    `action` is the action that produced the observations. It is recorded in the journal. `count` replaces
+    the polling cycle's count for the safety stops.
     """
     context.refresh_indexes(records)
     work = UnitOfWork(tx, context, action, correlation, may_be_outdated=action in (WEBHOOK, READ, VERIFY))
+    if count is not None:
+        work.pass_started_at, work.max_deletes = count
     return _ingest(work, records, _may_be_new(work, [record.observation for record in records]), len(records))
 
 
@@ -158,7 +166,9 @@ def _ingest(
         by_kind.setdefault(record.observation.kind, []).append(record)
     for kind, page in by_kind.items():
         work.preload(kind, page)
-    schema_drift.check_schema(work, records)
+    for record in records:
+        keep_references(work, record)
+    schema_drift.check_schema(work, _complete(records))
     skipped = {id(record) for kind, page in by_kind.items() for record in old_records.skip(work, kind, page)}
     candidates = [record for record in candidates if id(record) not in skipped]
     _mark_unknown_keys(work, candidates)
@@ -175,6 +185,11 @@ def _ingest(
     work.received = changed
     finish(work, **({"read": read_count, "new": changed_count} if changed_count else {}))
     return IngestResult(changed_count, frozenset(work.due_sides))
+
+
+def _complete(records: Sequence[MappedObservation]) -> list[MappedObservation]:
+    """Omit the reads that lack a referenced record, because they are no evidence of a changed format."""
+    return [record for record in records if not unreadable_references(record.observation.doc)]
 
 
 def _differing_fields(work: UnitOfWork, records: Sequence[MappedObservation]) -> dict[int, list[str]]:
@@ -291,12 +306,20 @@ def _map(
 
 
 def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
-    """Ingest one observed record, and return whether it contained new data.
-
-    The comments in the body state which conditions hold at each step.
-    """
+    """Ingest one observed record, and return whether it contained new data."""
     observation = record.observation
     work.count(observation.side, observation.kind, "detected")
+    verdict = suspicions.admit(work, record, is_repair=work.action == REPAIR)
+    is_idle_read = observation.inferred and observation.side is Side.EMIAS and verdict is Verdict.UNCHANGED
+    if verdict is Verdict.SUSPECTED or is_idle_read:
+        work.count(observation.side, observation.kind, "unchanged")
+        return False
+    return _ingest_admitted(work, record, verdict)
+
+
+def _ingest_admitted(work: UnitOfWork, record: MappedObservation, verdict: Verdict) -> bool:
+    """Ingest a read that is not in doubt. The comments state which conditions hold at each step."""
+    observation = record.observation
     reconcile_history(work, record, repairing=work.action in (REPAIR, FOUND_AGAIN))
     row = find_or_create_pair(work, record)
     # No pair was found or created. The record is an outdated version of a deleted record, a duplicate that
@@ -322,7 +345,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     # This is the pair's current record on this side. Fields that the system has stopped returning retain
     # their stored values.
     schema_drift.check_schema_after_write(work, row, record)
-    apply_field_holds(work.context, record, row)
+    unread_fields = apply_field_holds(work.context, record, row)
     row.pair.requested = row.pair.requested or record.requested
     readable = consent_of(work, record.patient_index or row.patient_index, row.pair) is Consent.GIVEN
     is_newer = observation.version > state.version
@@ -330,7 +353,8 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
         work.context.kind(row.pair.kind), row.pair, record
     ):
         reset_if_content_changed(row.pair, record)
-    revised = is_revised(work, row, record)
+    is_stored_version = observation.version == state.version and state.presence == Presence.HERE
+    revised = is_stored_version and verdict is not Verdict.UNCHANGED and bool(record.requested_at)
     other_patient = patient.refers_to_other_patient(work, row, record)
     if Hold.QUARANTINED in row.pair.holds and work.context.kind(observation.kind).personal:
         patient.record_reread(work, row, record, is_direct=work.action in (READ, REPAIR))
@@ -340,17 +364,9 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     rechecked = state.is_unread and (
         (work.action == REPAIR and was_synchronized(row.pair)) or lacks_summary(work, row, record)
     )
-    if not (is_newer or revised or mixed_up or rechecked) and not _needs_reprocessing(
-        state, record.reading, readable
-    ):
-        if (
-            observation.version < state.version
-            and not work.may_be_outdated
-            and _observed_before_cycle(work, row, observation)
-        ):
-            # The version is older than the one stored before this polling cycle started. The system has been
-            # rolled back, which counts toward the safety stops.
-            work.older_versions[observation.side, observation.kind] += 1
+    is_known = not (is_newer or revised or mixed_up or rechecked)
+    if is_known and not _needs_reprocessing(state, record.reading, readable):
+        _count_older_version(work, row, observation)
         work.count(observation.side, observation.kind, "unchanged")
         return False
     if other_patient and (awaits_holder_review(work, row, record) or defer_until_policy(work, row, record)):
@@ -360,8 +376,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     # unchanged. The record then moves to a pair of the correct patient.
     record.silently_moved = revised and mixed_up
     if other_patient and is_correction(work, row, record):
-        correct_row = reassign_record(work, row, record)
-        if correct_row is None:
+        if (correct_row := _move_to_correct_patient(work, row, record, verdict)) is None:
             return True
         row = correct_row
         is_newer = True
@@ -372,9 +387,23 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
         retracted = verify_mismatch(work, row, record, is_reread=work.action in (READ, REPAIR))
         return patient.quarantine_observed(work, row, record) or retracted
     # The record belongs to this pair, has the correct patient and contains new data.
+    if observation.side is Side.EMIAS and (is_newer or revised) and row.pair.emias.sent is None:
+        row.pair.unread_fields = unread_fields
     if revised:  # a version is applied again if its document is missing
         row.pair.side(observation.side).doc = None
     return _store_version(work, row, record, readable=readable, is_newer=is_newer)
+
+
+def _move_to_correct_patient(
+    work: UnitOfWork, row: PairRow, record: MappedObservation, verdict: Verdict
+) -> PairRow | None:
+    """Return the record's new pair, or None if its patient was erased."""
+    correct_row = reassign_record(work, row, record)
+    if correct_row is not None:
+        correct_row.pair.replaced = row.pair.replaced
+        if verdict is Verdict.CONFIRMED and work.action != REPAIR:
+            suspicions.await_second_read(work, correct_row, record)
+    return correct_row
 
 
 def _store_version(
@@ -433,6 +462,13 @@ def _store_version(
         compare.record_entry(work, row, observation, old_fields, old_presence)
     work.count(observation.side, observation.kind, row.state if changed else "unchanged")
     return changed
+
+
+def _count_older_version(work: UnitOfWork, row: PairRow, observation: Observation) -> None:
+    """Count a listed version that is older than the one stored before the cycle, as after a rollback."""
+    is_older = observation.version < row.pair.side(observation.side).version
+    if is_older and not work.may_be_outdated and _observed_before_cycle(work, row, observation):
+        work.older_versions[observation.side, observation.kind] += 1
 
 
 def _observed_before_cycle(work: UnitOfWork, row: PairRow, observation: Observation) -> bool:

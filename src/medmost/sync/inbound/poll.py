@@ -311,12 +311,13 @@ class Poller:
         first_error = None
         for start in range(0, len(refs), READ_BATCH_SIZE):
             batch = refs[start : start + READ_BATCH_SIZE]
+            requested_at = self.context.clock.now()
             semaphore = asyncio.Semaphore(MAX_CONCURRENT_READS)
             responses = await asyncio.gather(
                 *(self._read(kind, ref, semaphore) for kind, ref in batch), return_exceptions=True
             )
             observations = [response for response in responses if isinstance(response, Observation)]
-            isolated = IsolatedIngest(self._ingest_read)
+            isolated = IsolatedIngest(partial(self._ingest_read, requested_at=requested_at))
             ingested = await isolated.ingest(observations)
             new_count += ingested.new_count
             self.wakeup.notify(*delivery_topics(ingested.due_sides))
@@ -333,8 +334,11 @@ class Poller:
             raise first_error
         return new_count
 
-    async def _ingest_read(self, observations: Sequence[Observation]) -> IngestResult:
+    async def _ingest_read(self, observations: Sequence[Observation], requested_at: float) -> IngestResult:
         records = [self.context.map_observation(observation) for observation in observations]
+        for record in records:
+            if record.observation.may_be_revised or record.observation.inferred:
+                record.requested_at = requested_at
         return await self.database.write(
             partial(ingest_mapped, context=self.context, records=records, action=READ)
         )

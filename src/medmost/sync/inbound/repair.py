@@ -102,7 +102,9 @@ def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
     kind = work.context.kind(row.pair.kind)
     lost = [side for side in task.lost if _can_reset(pair.side(side), work.now)]
     for side in lost:
-        if pair.side(side.other).presence == Presence.HERE:
+        if side is Side.EMIAS and kind.is_appointment and _exists_under_other_id(work, row):
+            _mark_deleted(pair.emias)
+        elif pair.side(side.other).presence == Presence.HERE:
             if (ref := pair.side(side).ref) is not None:  # a restored system can give this ID to a new record
                 work.bind(pair.kind, side, ref, None)
             reset_side(pair, side)
@@ -115,6 +117,22 @@ def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
         discard_baseline(pair, unresolved)
     if unresolved or lost:
         replan(work, row)
+
+
+def _exists_under_other_id(work: UnitOfWork, row: PairRow) -> bool:
+    """Return whether the clinic has a later record of a lost appointment, even a canceled one."""
+    modified_ms = row.pair.emias.modified_ms or 0
+    return any(
+        other.pair.emias.presence == Presence.HERE and (other.pair.emias.modified_ms or 0) > modified_ms
+        for other in work.with_key(row.pair.kind, row.key_index)
+        if other is not row and other.pair.id > row.pair.id
+    )
+
+
+def _mark_deleted(state: SideState) -> None:
+    state.presence = Presence.GONE
+    state.current = state.doc = state.sent = None
+    state.problems = ()
 
 
 def _can_reset(state: SideState, now: float) -> bool:

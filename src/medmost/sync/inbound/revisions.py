@@ -1,50 +1,128 @@
-"""Detect a change that did not get a new version (rule: content-counts).
+"""Compare a read with the stored record, and derive the arguments of `domain.rereads.judge`.
 
-A timestamp does not cover the rows that a record embeds, and some changes bypass a version number too.
+A timestamp does not cover the rows that a record embeds, and some changes bypass a version number too
+(rule: content-counts).
 """
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
+from medmost.domain.record import Reading, Side, SideState
+from medmost.domain.rereads import MISSING, Known, Reread, Verdict, content_digest, judge
+from medmost.domain.restores import compare_times
 from medmost.domain.states import Presence
 from medmost.domain.summaries import summarize
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.working_set import WorkingSet
-from medmost.systems.adapter.record import ADDED
+from medmost.systems.adapter.record import ADDED, unreadable_references
+
+_NOT_COMPARED = b"-"
+"""The digest of a read whose version decides, so that its content is not hashed."""
 
 
-def is_revised(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
-    """Return whether the stored version has other content now.
+class Assessment(NamedTuple):
+    """The verdict about a read, and its arguments. `row` is None unless this is a pair's current record."""
 
-    Only a response that was requested after the pair was stored counts, because an earlier one may be older.
-    """
+    verdict: Verdict
+    read: Reread
+    known: Known
+    row: PairRow | None
+
+    @property
+    def precedes_deletion(self) -> bool:
+        """Whether the record exists, in a version that is not newer than its stored deletion."""
+        is_revival = self.verdict is Verdict.CURRENT and not self.known.exists
+        return is_revival and self.read.version <= self.known.version
+
+
+def assess(work: WorkingSet, record: MappedObservation) -> Assessment:
+    """Judge a read against the stored state of its ID."""
     observation = record.observation
-    reading = record.reading
+    side = observation.side
+    pair_id, gone_version = work.alias(observation.kind, side, observation.ref)
+    row = work.rows.get(pair_id or 0)
+    if row is None or row.pair.side(side).ref != observation.ref:
+        read = reread_of(work, None, record, is_compared=False)
+        known = Known(-1 if gone_version is None else gone_version)
+        return Assessment(judge(read, known) if row is None else Verdict.UNCHANGED, read, known, None)
+    state = row.pair.side(side)
+    # Only verification can confirm a suspicion, and it reads only the clinic's records.
+    is_verified = side is Side.EMIAS and observation.kind in work.context.stated_times.kinds
+    known = Known(state.version, state.presence == Presence.HERE, row.observed_at.get(side.value, 0.0))
+    if side is Side.EMIAS:
+        known = known._replace(replaced=row.pair.replaced, suspicion=row.pair.suspicion)
+    is_timed = bool(record.requested_at or (record.read_at and is_verified))
+    is_comparable = observation.version == state.version or (is_verified and _is_older(state, record))
+    read = reread_of(work, row, record, is_compared=is_timed and is_comparable and known.exists)
+    return Assessment(judge(read, known), read, known, row)
+
+
+def _is_older(state: SideState, record: MappedObservation) -> bool:
+    """Return whether a version is lower. With a later time, it is an edit (rule: restored-system)."""
+    observation = record.observation
+    is_edit = compare_times(state.modified_ms, observation.modified_ms) > 0
+    return observation.version < state.version and not is_edit and not observation.gone
+
+
+def reread_of(
+    work: WorkingSet, row: PairRow | None, record: MappedObservation, *, is_compared: bool = True
+) -> Reread:
+    """Describe a read. A read that is not compared has no time, so only its version can make it count."""
+    observation = record.observation
+    requested_at = record.requested_at or record.read_at
+    confirms_after = record.confirms_after
+    if observation.inferred and observation.side is Side.EMIAS:
+        return Reread(observation.version, MISSING, requested_at or work.now, confirms_after=confirms_after)
+    if not is_compared:
+        return Reread(observation.version, _NOT_COMPARED, 0.0, differs=False, is_deleted=observation.gone)
+    differs = row is None or _differs(work, row, record)
+    is_hashed = differs or row is None or row.pair.suspicion is not None
+    is_verified = observation.side is Side.EMIAS and observation.kind in work.context.stated_times.kinds
+    return Reread(
+        observation.version,
+        content_digest(record.reading) if is_hashed else _NOT_COMPARED,
+        requested_at,
+        differs=differs,
+        is_deleted=observation.gone,
+        is_incomplete=is_verified and bool(unreadable_references(observation.doc)),
+        confirms_after=confirms_after,
+    )
+
+
+def _differs(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a read has other content than the stored record. A pending write hides a revision."""
+    observation = record.observation
     state = row.pair.side(observation.side)
-    if observation.version != state.version or state.presence != Presence.HERE or state.sent is not None:
+    if state.sent is not None and observation.version == state.version:
         return False
-    if not record.requested_at or record.requested_at < row.observed_at.get(observation.side.value, 0.0):
-        return False
-    if reading is None or reading.restricted != state.restricted:
+    if record.reading is None or record.reading.restricted != state.restricted:
         return True
     kind = work.context.declared_kind(observation.kind)
+    reading = work.context.schema_watch.with_held_values((observation.side, kind.name), record.reading, row)
     if state.current is not None:
         changed = {name for name, value in reading.fields.items() if value != state.current.get(name)}
         if kind.patient in changed and is_renumbered(work, row, record):
             changed.remove(kind.patient)
         return bool(changed or reading.problems)
-    if (
-        kind.patient
-        and record.patient_index not in (None, row.patient_index)
-        and not is_renumbered(work, row, record)
-    ):
+    names_other_patient = bool(kind.patient) and record.patient_index not in (None, row.patient_index)
+    if names_other_patient and not is_renumbered(work, row, record):
         return True
     if state.has_doc:
         return state.doc != observation.doc
+    return _differs_from_summary(work, state, record, reading)
+
+
+def _differs_from_summary(
+    work: WorkingSet, state: SideState, record: MappedObservation, reading: Reading
+) -> bool:
+    """Compare a read with a record whose values are not stored, so none can replace an unreadable one."""
     if (stored := state.summary) is None or stored.version != state.version:
         return False
-    summary = summarize(kind, state, state.version, reading)
-    return (summary.digest, summary.is_cancelled) != (stored.digest, stored.is_cancelled)
+    summary = summarize(work.context.declared_kind(record.observation.kind), state, state.version, reading)
+    is_complete = not unreadable_references(record.observation.doc)
+    return summary.is_cancelled != stored.is_cancelled or (is_complete and summary.digest != stored.digest)
 
 
 def is_renumbered(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:

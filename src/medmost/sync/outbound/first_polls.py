@@ -69,6 +69,12 @@ class FirstPolls:
         # A recovery time in the future means that the clock was set back (rule: own-clock-prolongs-nothing).
         return finished_at is None or finished_at < self._recovered_at <= self._work.now
 
+    def predates_recovery(self, row: PairRow) -> bool:
+        """Return whether the clinic's record of a patient was last stored before a recovery."""
+        if self._recovered_at is None or not self._work.context.kind(row.pair.kind).personal:
+            return False
+        return row.observed_at.get(Side.EMIAS.value, 0.0) < self._recovered_at <= self._work.now
+
     @cached_property
     def _finish_times(self) -> dict[tuple[str, str], float | None]:
         return cursors.cycle_finish_times(self._work.tx)

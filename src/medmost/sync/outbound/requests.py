@@ -17,6 +17,7 @@ from medmost.domain.kinds import Kind, Style
 from medmost.domain.merge import MergeResult, is_rejected_record
 from medmost.domain.pairing import record_pending_write
 from medmost.domain.record import Doc, Fields, Pair, Sent, Side
+from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, Presence
 from medmost.domain.wait_reasons import WaitReason
@@ -37,6 +38,7 @@ from medmost.sync.pairs.portal_bookings import may_forward
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.stops.ping_pong import detect_ping_pong
+from medmost.systems.adapter.record import unreadable_references
 
 CHURN = "MM-BRAKE-CHURN"
 FIRST_POLL_RECHECK_SECONDS = 30.0  # seconds; completing the first polling cycle ends the wait early
@@ -122,19 +124,44 @@ def prepare_request(
     if side not in merged.writes:
         claim.finish()
         return None
-    if merged.writes[side].op == "delete" and _revoke_exemption(claim):
-        return None
-    if not plan.retracts and must_wait(work.context, kind.name, side, merged.writes[side].op):
-        claim.postpone(STAGE_RECHECK_SECONDS, WaitReason.HELD_FIELD)
-        return None
-    if polls.may_miss_counterpart(row, merged.writes[side].op):
-        claim.postpone(FIRST_POLL_RECHECK_SECONDS, WaitReason.FIRST_READING)
+    if _defers_write(claim, plan, polls):
         return None
     is_safe_create = merged.writes[side].op == "create" and not search.is_needed(row)
     request = _prepare_retraction(claim, plan) if plan.retracts else _prepare_write(claim, merged)
     if request is not None and is_safe_create and not request.is_retry:
         request.search_first = False
     return request
+
+
+def _defers_write(claim: Claim, plan: Plan, polls: FirstPolls) -> bool:
+    """Return a planned write to the outbox if it must wait, and return whether it does."""
+    op = plan.merged.writes[claim.side].op
+    if op == "delete" and _revoke_exemption(claim):
+        return True
+    if not plan.retracts and must_wait(claim.work.context, claim.row.pair.kind, claim.side, op):
+        claim.postpone(STAGE_RECHECK_SECONDS, WaitReason.HELD_FIELD)
+        return True
+    if polls.may_miss_counterpart(claim.row, op):
+        claim.postpone(FIRST_POLL_RECHECK_SECONDS, WaitReason.FIRST_READING)
+        return True
+    return op == "create" and claim.side is Side.GOSUSLUGI and _defers_copy(claim, polls)
+
+
+def _defers_copy(claim: Claim, polls: FirstPolls) -> bool:
+    """Defer a new copy of a record that must be read again first, and return whether it was deferred.
+
+    After a recovery of medmost's database, the clinic may have changed the record without a new version.
+    """
+    state = claim.row.pair.emias
+    if claim.row.pair.suspicion is not None:
+        claim.postpone(MAX_WAIT_SECONDS, WaitReason.UNVERIFIED)
+        return True
+    if not polls.predates_recovery(claim.row):
+        return False
+    state.doc = state.current = None
+    claim.work.context.schema_watch.to_read.add(Side.EMIAS)
+    claim.finish()
+    return True
 
 
 def _forward_booking(claim: Claim) -> None:
@@ -359,6 +386,7 @@ def _build_request(
         read_first=remote and _must_read_first(work.context, kind, side, state.ref),
         modified_ms=state.modified_ms if remote else None,
         names_other_patient=_patient_check(work, row, side, sent.op) if remote else None,
+        is_revised=_revision_check(work, row, side),
     )
 
 
@@ -388,6 +416,16 @@ def _patient_check(work: UnitOfWork, row: PairRow, side: Side, op: str) -> Calla
     return lambda doc: (
         context.patient_index(mapping.kind, mapping.read_field(name, side, doc).fields) not in numbers
     )
+
+
+def _revision_check(work: UnitOfWork, row: PairRow, side: Side) -> Callable[[Doc], bool] | None:
+    """Return a function that tests for a change without a new version, which a write would overwrite."""
+    if side is not Side.EMIAS or row.pair.kind not in work.context.stated_times.kinds:
+        return None
+    if (stored := row.pair.emias.doc) is None:
+        return None
+    read = partial(work.context.mappings[row.pair.kind].read, side)
+    return lambda doc: not unreadable_references(doc) and read(doc).fields != read(stored).fields
 
 
 def _record_decisions(work: UnitOfWork, row: PairRow, merged: MergeResult, side: Side) -> None:

@@ -53,6 +53,7 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
     read_first: bool = False  # the record must be read before an update or delete
     modified_ms: int | None = None  # the modification time of the expected version
     names_other_patient: Callable[[Doc], bool] | None = None
+    is_revised: Callable[[Doc], bool] | None = None  # tests for other content than the stored version has
     amend: Callable[[Doc], Doc] | None = None  # builds `doc` from the record as the system returns it
 
 
@@ -242,11 +243,13 @@ def _is_unexpected(request: OutboundRequest, current: Observation) -> bool:
     A restored system reuses version numbers, so a conditional write can succeed on a different edit or on
     another patient's record (rule: restored-system).
     """
+    if current.inferred:
+        return True
     order = compare_times(request.modified_ms, current.modified_ms)
     if current.ref != request.ref or current.version != request.expected:
         return current.ref != request.ref or (current.version < request.expected and order > 0)
-    check = request.names_other_patient
-    return order != 0 or (check is not None and current.doc is not None and check(current.doc))
+    checks = filter(None, (request.names_other_patient, request.is_revised))
+    return order != 0 or (current.doc is not None and any(check(current.doc) for check in checks))
 
 
 def _checked_outcome(request: OutboundRequest, result: SendResult, record: Observation | None) -> Outcome:

@@ -19,6 +19,7 @@ from medmost.domain.horizon import Horizon, end_of_life
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS, Kind
 from medmost.domain.placeholders import within_limits
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
+from medmost.domain.rereads import StatedTimes
 from medmost.domain.rollout.double_entry import shared_fields
 from medmost.domain.values.maintenance_windows import Window
 from medmost.mapping.compiler import KindMapping, Reader
@@ -60,6 +61,7 @@ class MappedObservation(msgspec.Struct):
     read_at: float = 0.0
     silently_moved: bool = False  # it names another patient at the stored version (rule: content-counts)
     requested_at: float = 0.0  # the same for any request, if the content of a known version is compared
+    confirms_after: float | None = None  # see `domain.rereads.Reread`
 
 
 class RetentionPeriods(msgspec.Struct, frozen=True):
@@ -128,6 +130,7 @@ class Context:
     limits: Limits = field(default_factory=Limits)
     retention: RetentionPeriods = DEFAULT_RETENTION
     horizons: Mapped[str, Horizon] = field(default_factory=dict)  # a kind without one keeps everything
+    stated_times: StatedTimes = field(default_factory=StatedTimes)
     ages: AgeLimits = field(default_factory=AgeLimits)
     # Learned schemas, and the fields that are held because of schema drift.
     schema_watch: SchemaWatch = field(default_factory=SchemaWatch)

@@ -7,7 +7,7 @@ import msgspec
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Reading, Side
 from medmost.mapping.drift.classify import sections_of
-from medmost.mapping.drift.lost_values import lost_member
+from medmost.mapping.drift.lost_values import ROWS, lost_member
 from medmost.mapping.drift.profile import SchemaLearner
 from medmost.mapping.language import KindRule
 from medmost.store.records.pairs import PairRow
@@ -28,6 +28,8 @@ class SchemaWatch:
         self.missing_refs: dict[tuple[Side, str, str], set[str]] = {}  # consecutive refs without the field
         # Refs that retain the last value of a field that was never missing before.
         self.suspect_refs: dict[tuple[Side, str, str], set[str]] = {}
+        # The path that those records lost without a new version. It can name a member of a row.
+        self.unedited_paths: dict[tuple[Side, str, str], str] = {}
         # Consecutive refs with an invalid value.
         self.invalid_refs: dict[tuple[Side, str, str], set[str]] = {}
         # consecutive refs in which a held field is back
@@ -61,6 +63,11 @@ class SchemaWatch:
         return frozenset(
             key[2] for key, refs in self.suspect_refs.items() if key[:2] == side_kind and ref in refs
         )
+
+    def lost_row_member(self, key: tuple[Side, str, str]) -> str | None:
+        """Return the path of the row member that is in question, or None if it is the entire field."""
+        path = self.unedited_paths.get(key, "")
+        return path if ROWS in path else None
 
     def request_sample(self, side_kind: SideKind, field: str, refs: frozenset[str], now: float) -> None:
         """Schedule reads to determine what happened to a field.

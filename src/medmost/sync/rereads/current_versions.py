@@ -7,56 +7,98 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
+from medmost.domain import rereads
 from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.record import Observation
-from medmost.domain.states import Presence
-from medmost.store.records import refs
+from medmost.domain.rereads import Verdict
+from medmost.domain.safety_stops import Limit
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.failed_records import IsolatedIngest
 from medmost.sync.inbound.ingest import FOUND_AGAIN, VERIFY, IngestResult, delivery_topics, ingest_mapped
 from medmost.sync.inbound.poll import Poller
-from medmost.sync.inbound.revisions import is_revised
+from medmost.sync.inbound.references import keep_references
+from medmost.sync.inbound.revisions import Assessment, assess
+from medmost.sync.inbound.suspicions import stated_seconds, was_just_written
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.working_set import WorkingSet
-from medmost.sync.stops.safety_stops import count_pairs
-from medmost.systems.error_mapping import invalid_response_error
-from medmost.translation import gettext as _
+from medmost.sync.rereads import reloads
+from medmost.sync.rereads.witnesses import require_witness
+from medmost.sync.stops.safety_stops import PassCount, count_pairs
 
 MAX_BATCH: Final = 5_000
 MAX_FAILED_READS: Final = 20
 
 
-class CurrentVersions:
-    """A collector of one kind's differing records.
+class _Selection(NamedTuple):
+    """The records of a page that need a transaction, and the limits of the safety stops."""
 
-    Safety stops count per polling cycle, and these reads can span many cycles. The records are therefore
-    ingested together, either at the end or as soon as there are enough to exceed a limit.
+    records: list[MappedObservation]
+    found_again: list[str]  # the IDs of records that are stored as deleted
+    max_deletes: int
+    max_changes: int
+
+
+class CurrentVersions:
+    """A collector of the records of one kind that differ from their pairs.
+
+    The records are ingested together, at the end or as soon as they exceed a limit. A safety stop can then
+    hold all of them.
     """
 
-    def __init__(self, poller: Poller, kind: str, *, infers_deletes: bool) -> None:
-        """Initialize the collector. With `infers_deletes`, a failed read is the only sign of a deletion."""
+    def __init__(
+        self,
+        poller: Poller,
+        kind: str,
+        *,
+        infers_deletes: bool,
+        started_at: float,
+        confirms: bool = False,
+        for_command: bool = False,
+    ) -> None:
+        """Initialize the collector.
+
+        Args:
+            infers_deletes: A failed read is the only sign of a deletion.
+            started_at: The start of the pass, whose count for the safety stops the records join.
+            confirms: These reads repeat suspicions.
+            for_command: A command has waited a few seconds, which replace the ordinary wait.
+        """
         self._poller = poller
         self._context = poller.context
         self._kind = kind
         self._infers_deletes = infers_deletes
+        self._started_at = started_at
+        self._confirms = confirms
+        self._for_command = for_command
         self._pending: dict[str, MappedObservation] = {}
-        self._reads_work = False
         self._errors: list[MedmostError] = []
         self.ingested: set[str] = set()
+        self.unknown: set[str] = set()  # the IDs that the system neither returns nor reports as deleted
 
     async def add(self, records: Sequence[Observation], requested_at: float) -> None:
-        """Compare listed records with their pairs, and retain those that differ."""
-        for ref in await self._compare(records, requested_at):
+        """Compare records with their pairs, and retain those that differ."""
+        if not records:
+            return
+        selection = await self._poller.database.read(
+            partial(self._select, records=records, requested_at=requested_at)
+        )
+        for ref in selection.found_again:
             await self._restore(ref)
+        if not selection.records:
+            return
+        self._pending |= {record.observation.ref: record for record in selection.records}
+        deletes = sum(record.observation.gone for record in self._pending.values())
+        if deletes > selection.max_deletes or len(self._pending) > min(selection.max_changes, MAX_BATCH):
+            await self.flush()
 
     async def read(self, record_refs: Sequence[str]) -> None:
         """Read records by their IDs. A few failures do not stop the others, and `finish` raises the first."""
         for ref in record_refs:
             requested_at = self._context.clock.now()
             if (record := await self._read(ref)) is not None:
-                await self._compare([record], requested_at)
+                await self.add([record], requested_at)
 
     async def finish(self) -> None:
         await self.flush()
@@ -64,16 +106,22 @@ class CurrentVersions:
             raise self._errors[0]
 
     async def flush(self) -> None:
-        """Ingest the retained records. Deletions are dropped if they cannot be trusted."""
+        """Ingest the retained records. If no witness can be read, omit the missing ones and raise."""
         records = list(self._pending.values())
         self._pending = {}
-        if self._infers_deletes and any(record.observation.gone for record in records):
-            try:
-                await self._check_reads()
-            except MedmostError as error:
-                self._errors.append(error)
-                records = [record for record in records if not record.observation.gone]
-        await self._ingest(records, VERIFY)
+        missing = {record.observation.ref for record in records if record.observation.inferred}
+        try:
+            limit = await self.require_witness(missing) if missing else None
+        except MedmostError:
+            await self._ingest([record for record in records if not record.observation.inferred], VERIFY)
+            raise
+        await self._ingest(records, VERIFY, limit)
+        if self._confirms:  # the first transaction has only counted the older versions
+            await self._ingest([record for record in records if not record.observation.gone], VERIFY)
+
+    async def require_witness(self, missing: set[str]) -> Limit | None:
+        poller = self._poller
+        return await require_witness(self._context, poller.database, poller.system, self._kind, missing)
 
     async def _read(self, ref: str) -> Observation | None:
         try:
@@ -85,84 +133,76 @@ class CurrentVersions:
             if len(self._errors) > MAX_FAILED_READS:
                 raise
             return None
+        if record is None:
+            record = await self._poller.database.read(
+                partial(reloads.tombstone_of_old_id, context=self._context, kind=self._kind, ref=ref)
+            )
+        if record is None:
+            self.unknown.add(ref)
         return record if record is not None and record.ref == ref else None
 
-    async def _check_reads(self) -> None:
-        """Check that a listed record can be read, because a wrong route reports every record as deleted."""
-        system = self._poller.system
-        if self._reads_work:
-            return
-        async for page in system.everything(self._kind):
-            for listed in [record for record in page.observations if not record.gone][:3]:
-                if (record := await system.read(self._kind, listed.ref)) is not None and not record.gone:
-                    self._reads_work = True
-                    return
-            if page.observations:
-                raise invalid_response_error(system.side, _("a listed record does not exist"))
-
-    async def _compare(self, records: Sequence[Observation], requested_at: float) -> list[str]:
-        """Retain the records that differ, and return the IDs of those that are stored as deleted."""
-        if not records:
-            return []
-        differing, deleted, limit = await self._poller.database.read(
-            partial(self._select, records=records, requested_at=requested_at)
-        )
-        self._pending |= {record.observation.ref: record for record in differing}
-        deletes = sum(record.observation.gone for record in self._pending.values()) if differing else 0
-        if deletes > limit[0] or len(self._pending) > min(limit[1], MAX_BATCH):
-            await self.flush()
-        return deleted if self._infers_deletes else []
-
-    def _select(
-        self, tx: Transaction, records: Sequence[Observation], requested_at: float
-    ) -> tuple[list[MappedObservation], list[str], tuple[int, int]]:
-        """Return the differing records, the IDs stored as deleted, and the limits for deletes and changes."""
+    def _select(self, tx: Transaction, records: Sequence[Observation], requested_at: float) -> _Selection:
         context = self._context
-        side = self._poller.side
-        work = WorkingSet(tx, self._context)
-        locations = refs.find(tx, self._kind, side.value, [record.ref for record in records])
-        work.load([pair for pair, __ in locations.values() if pair is not None])
-        differing = []
-        deleted = []
+        work = WorkingSet(tx, context)
+        work.preload_refs(self._kind, self._poller.side, [record.ref for record in records])
+        selected = []
+        found_again = []
         for record in context.map_page([record for record in records if not record.known]):
-            observation = record.observation
             record.requested_at = requested_at
-            pair, gone_version = locations.get(observation.ref, (None, None))
-            row = work.rows.get(pair or 0)
-            state = None if row is None else row.pair.side(side)
-            if state is not None and state.ref != observation.ref:
-                continue
-            stored_version = gone_version if state is None else state.version
-            if state is None and record.reading is None:
-                continue
-            if stored_version is None:
-                assert record.reading is not None
-                is_new = not context.is_past(self._kind, record.reading.fields, work.now)
-            else:
-                is_new = observation.version > stored_version
-            is_gone = stored_version is not None and (state is None or state.presence == Presence.GONE)
-            if (is_new and not (is_gone and observation.gone)) or (row and is_revised(work, row, record)):
-                differing.append(record)
-            elif is_gone and not observation.gone:
-                deleted.append(observation.ref)
+            keep_references(work, record)
+            assessment = assess(work, record)
+            if self._is_found_again(work, assessment):
+                found_again.append(record.observation.ref)
+            elif self._needs_transaction(work, record, assessment):
+                record.confirms_after = self._confirms_after(work, assessment)
+                selected.append(record)
         count = count_pairs(tx, self._kind)
-        return differing, deleted, (context.limits.deletes.of(count), context.limits.changes.of(count))
+        limits = context.limits
+        return _Selection(selected, found_again, limits.deletes.of(count), limits.changes.of(count))
+
+    def _is_found_again(self, work: WorkingSet, assessment: Assessment) -> bool:
+        """Return whether a record that was taken for deleted exists. A replica may lack medmost's delete."""
+        row = assessment.row
+        is_own_delete = row is not None and 0 <= work.now - row.pair.written_at < stated_seconds(work, row)
+        return self._infers_deletes and assessment.precedes_deletion and not is_own_delete
+
+    def _needs_transaction(self, work: WorkingSet, record: MappedObservation, assessment: Assessment) -> bool:
+        """Return whether a read changes a record, or settles a suspicion or one of medmost's writes."""
+        row = assessment.row
+        if assessment.precedes_deletion:
+            return False
+        if row is None:
+            is_past = record.reading and self._context.is_past(self._kind, record.reading.fields, work.now)
+            return assessment.verdict is Verdict.CURRENT and not is_past
+        is_unsettled = assessment.known.exists and (row.pair.suspicion or row.pair.written_at)
+        return assessment.verdict is not Verdict.UNCHANGED or bool(is_unsettled)
+
+    def _confirms_after(self, work: WorkingSet, assessment: Assessment) -> float | None:
+        row = assessment.row
+        if not self._confirms or row is None or row.pair.suspicion is None:
+            return None
+        if self._for_command and not was_just_written(work, row):
+            return 0.0
+        return rereads.confirmation_wait(row.pair.suspicion.stated_seconds)
 
     async def _restore(self, ref: str) -> None:
-        """Ingest a record that was taken for deleted, for example while access to it was denied."""
+        """Ingest a record that was taken for deleted, if a read by its ID also finds it."""
         read_at = self._context.clock.now()
         if (observation := await self._read(ref)) is not None and not observation.gone:
             record = self._context.map_observation(observation)
             record.read_at = read_at
             await self._ingest([record], FOUND_AGAIN)
 
-    async def _ingest(self, records: Sequence[MappedObservation], action: str) -> None:
+    async def _ingest(
+        self, records: Sequence[MappedObservation], action: str, max_deletes: Limit | None = None
+    ) -> None:
         by_ref = {record.observation.ref: record for record in records}
+        count = PassCount(self._started_at, max_deletes)
 
         async def ingest(part: Sequence[Observation]) -> IngestResult:
             mapped = [by_ref[observation.ref] for observation in part]
             return await self._poller.database.write(
-                partial(ingest_mapped, context=self._context, records=mapped, action=action)
+                partial(ingest_mapped, context=self._context, records=mapped, action=action, count=count)
             )
 
         if records:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
+from medmost.mapping.drift.classify import MIN_RUN, SchemaChange
+from medmost.mapping.drift.lost_values import value_at
 from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.drift import missing_fields
+from medmost.sync.drift.held_fields import record_finding
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -42,8 +45,8 @@ async def read_probe_records(context: Context, database: Database, poller: Polle
     await poller.read_records(to_read)
     for probe, refs in probe_refs.items():
         watch.sample_requests.pop(probe, None)
-        if not refs:  # no other record has the field, so assume that a user cleared it
-            await database.write(lambda tx, probe=probe: _accept_cleared_field(tx, context, probe))  # type: ignore[misc]  # as above
+        if not refs:
+            await database.write(lambda tx, probe=probe: _decide_without_sample(tx, context, probe))  # type: ignore[misc]  # as above
     return len(to_read)
 
 
@@ -51,13 +54,15 @@ def find_refs_with_field(tx: Transaction, context: Context, probe: FieldProbe) -
     """Return the IDs of a few records that had the field when last read and are not suspect themselves."""
     side, kind, field = probe
     suspect_refs = context.schema_watch.suspect_refs.get(probe, set())
+    member = context.schema_watch.lost_row_member(probe)
     refs = set[str]()
     after = 0
     for _ in range(MAX_PROBE_SCAN_PAIRS // PROBE_SCAN_BATCH_SIZE):
         ids = pairs.ids_in_states(tx, [kind], [PairState.IN_SYNC], PROBE_SCAN_BATCH_SIZE, after=after)
         for row in pairs.by_ids(tx, context.cipher, ids).values():
             state = row.pair.side(side)
-            if state.ref and state.ref not in suspect_refs and (state.current or {}).get(field) is not None:
+            value = value_at(state.doc, member) if member else (state.current or {}).get(field)
+            if state.ref and state.ref not in suspect_refs and value is not None:
                 refs.add(state.ref)
         if len(refs) >= PROBE_COUNT or len(ids) < PROBE_SCAN_BATCH_SIZE:
             break
@@ -65,9 +70,15 @@ def find_refs_with_field(tx: Transaction, context: Context, probe: FieldProbe) -
     return frozenset(sorted(refs)[:PROBE_COUNT])
 
 
-def _accept_cleared_field(tx: Transaction, context: Context, probe: FieldProbe) -> None:
+def _decide_without_sample(tx: Transaction, context: Context, probe: FieldProbe) -> None:
+    """Decide on a field that no other record has. Unless several lost it unedited, a user cleared it."""
     side, kind, field = probe
+    watch = context.schema_watch
     work = UnitOfWork(tx, context, "drift.believed")
-    context.schema_watch.missing_refs.pop(probe, None)
-    missing_fields.accept_missing(work, (side, kind), field)
+    path = watch.unedited_paths.get(probe)
+    if path and len(watch.suspect_refs.get(probe, ())) >= MIN_RUN:
+        record_finding(work, (side, kind), SchemaChange(what="lost", risk="breaking", field=field, at=path))
+    else:
+        watch.missing_refs.pop(probe, None)
+        missing_fields.accept_missing(work, (side, kind), field)
     finish(work)

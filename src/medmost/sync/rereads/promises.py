@@ -1,11 +1,13 @@
 """The longest time for which a change that polling cannot see goes unnoticed, and the current ages.
 
-Ages are stored for each pass over a group of records. A pass vouches for the time at which it started.
+Ages are stored for each pass over a group of records. A pass vouches for the time at which it started,
+except for a record with an open suspicion that no task lists.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import sys
+from collections.abc import Iterable, Mapping
 from typing import Final, Literal, NamedTuple
 
 import msgspec
@@ -13,8 +15,10 @@ import msgspec
 from medmost.config.settings import AuditSettings
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
+from medmost.domain.rereads import StatedTimes, confirmation_wait
 from medmost.store import settings
 from medmost.store.history import journal
+from medmost.store.records import suspicions
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.capabilities import announces_everything
 from medmost.systems.adapter.definition.language import SystemFile
@@ -40,9 +44,10 @@ class Passes(msgspec.Struct, omit_defaults=True):
     verified_at: float | None = None
     seconds: float = 0.0
     rows_per_page: int = 0
-    oldest_ms: int | None = None  # the earliest modification time of an upcoming appointment
+    is_indexed: bool = False  # the index of upcoming appointments contains those of earlier releases
     started_at: float | None = None
     resume_ms: int = 0
+    counted_since: float | None = None  # the start of the first attempt at the pass in progress
 
 
 def promises_for(kind: Kind, system: SystemFile, audit: AuditSettings) -> list[Promise]:
@@ -62,6 +67,25 @@ def promises_for(kind: Kind, system: SystemFile, audit: AuditSettings) -> list[P
     limits = {group: seconds for group, seconds in limits.items() if seconds < audit.verify_all}
     limits["all"] = audit.verify_all
     return [Promise(kind.name, group, "verification", seconds) for group, seconds in limits.items()]
+
+
+def time_for_reading(stated_seconds: float) -> float:
+    """Return the part of a stated time that remains after the interval between passes and a confirmation."""
+    return stated_seconds / 2 - confirmation_wait(stated_seconds)
+
+
+def stated_times(kinds: Iterable[str], system: SystemFile, audit: AuditSettings) -> StatedTimes:
+    """Return the configured times, with the kinds whose list does not announce every change."""
+    definitions = {kind: system.for_kind(kind) for kind in kinds}
+    return StatedTimes(
+        kinds=frozenset(
+            kind for kind, each in definitions.items() if not (each.python or announces_everything(each))
+        ),
+        upcoming=audit.verify_upcoming,
+        recent=audit.verify_recent,
+        any_record=audit.verify_all,
+        recent_days=audit.recent_days,
+    )
 
 
 def load(tx: Transaction, kind: str, group: Group) -> Passes:
@@ -106,7 +130,8 @@ def ages(tx: Transaction, promises: Mapping[str, list[Promise]], now: float) -> 
     tracked_seconds = now - float(settings.setting(tx, TRACKED_SINCE) or now)
     result = []
     for promise in (promise for of_kind in promises.values() for promise in of_kind):
-        seconds = max(0.0, now - verified_at(tx, promise, now))
+        doubted_at = suspicions.oldest_unlisted(tx, promise.kind, promise.seconds or sys.float_info.max)
+        seconds = max(0.0, now - min(verified_at(tx, promise, now), doubted_at or now))
         overdue = promise.seconds is not None and min(seconds, tracked_seconds) > promise.seconds
         pass_seconds = load(tx, promise.kind, promise.group).seconds
         result.append(

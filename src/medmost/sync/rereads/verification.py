@@ -1,12 +1,13 @@
 """Read the clinic's records again, to find the changes that its lists do not announce (rule: bounded-error).
 
 A pass reads a range of the list as an audit does, and then the stored records that the list omitted. It
-starts when half of the promised time has passed, which leaves the other half for reading.
+starts when half of the promised time has passed, which leaves the rest for reading and confirming.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+import asyncio
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -15,24 +16,24 @@ import structlog
 
 from medmost.config.settings import AuditSettings
 from medmost.domain.errors import MedmostError, Transient, Unusable
-from medmost.domain.horizon import starts_at
-from medmost.domain.record import Observation, Side
+from medmost.domain.record import POLICY, Observation, Side
 from medmost.domain.rollout.stages import Stage
 from medmost.store import settings
-from medmost.store.controls import stages
+from medmost.store.controls import safety_stops, stages
 from medmost.store.history import events
-from medmost.store.records import cursors, pair_queries
+from medmost.store.records import cursors, pair_queries, suspicions, upcoming
+from medmost.store.records.suspicions import Entry
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.poll import Poller
-from medmost.sync.rereads import promises
+from medmost.sync.rereads import confirmation, promises, reloads
 from medmost.sync.rereads.current_versions import CurrentVersions
 from medmost.sync.rereads.list_ranges import read_range
 from medmost.sync.rereads.promises import DAY, Age, Group, Passes, Promise
-from medmost.sync.stops.safety_stops import count_pairs
-from medmost.systems.adapter.definition.capabilities import is_sorted, reports_deletes
+from medmost.sync.stops.safety_stops import RELOAD_ACCEPTED_AT, count_pairs
+from medmost.systems.adapter.definition.capabilities import is_sorted
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.id_lookups import FRESH_SINCE
-from medmost.systems.clock import MachineClock
+from medmost.systems.clock import Clock, MachineClock
 from medmost.systems.contract import Cursor
 from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.limits import VERIFY_SHARE, request_purpose
@@ -44,8 +45,10 @@ SIDE: Final = Side.EMIAS
 UNVERIFIED: Final = "MM-UNVERIFIED"
 RANGE_RECORDS: Final = 50_000
 """The size of the parts of a sorted list, after each of which an interrupted pass can resume."""
-BOOKING_DAYS: Final = 90
-"""The age of the appointments among which upcoming ones are sought, unless an older one is known."""
+INDEX_BATCH_SIZE: Final = 500
+COMMAND_WAIT_SECONDS = 3.0
+"""The wait after which a command confirms its suspicions, so that it finishes its work in one call."""
+COUNT_RETENTION_SECONDS: Final = 31 * DAY
 MAX_RETRY_SECONDS: Final = 300.0
 MAX_SMALL_KIND_PAIRS: Final = 1_000
 END_MS: Final = 2**62
@@ -63,8 +66,15 @@ class Verification:
     """The passes over the kinds whose changes the clinic system may not announce."""
 
     def __init__(
-        self, poller: Poller, system: SystemFile, connection: EmiasSettings, audit: AuditSettings
+        self,
+        poller: Poller,
+        system: SystemFile,
+        connection: EmiasSettings,
+        audit: AuditSettings,
+        clock: Clock | None = None,
     ) -> None:
+        """Initialize the passes. `clock` must be that of the system's client."""
+        self._monotonic = (clock or MachineClock()).monotonic
         self._poller = poller
         self._context = poller.context
         self._database = poller.database
@@ -75,25 +85,69 @@ class Verification:
             name: promises.promises_for(self._context.kind(name), definition, audit)
             for name, definition in self.definitions.items()
         }
-        self._retry_at: dict[Promise, float] = {}
+        self._retry_at: dict[Promise | str, float] = {}
         self._overdue: dict[str, bool] = {}
 
     def of_group(self, group: Group) -> list[Promise]:
         every = (promise for of_kind in self.promises.values() for promise in of_kind)
         return [promise for promise in every if (promise.method, promise.group) == ("verification", group)]
 
-    def collector(self, kind: str) -> CurrentVersions:
-        return CurrentVersions(self._poller, kind, infers_deletes=self.definitions[kind].infers_deletes)
+    def collector(
+        self, kind: str, started_at: float | None = None, *, confirms: bool = False, for_command: bool = False
+    ) -> CurrentVersions:
+        return CurrentVersions(
+            self._poller,
+            kind,
+            infers_deletes=self.definitions[kind].infers_deletes,
+            started_at=started_at or self._context.clock.now(),
+            confirms=confirms,
+            for_command=for_command,
+        )
 
     async def run_due(self, group: Group) -> None:
         """Run the due passes of a group within the configured share of the rate limit."""
         for promise in self.of_group(group):
-            now = self._context.clock.now()
-            if now < self._retry_at.get(promise, 0.0) <= now + MAX_RETRY_SECONDS:
-                continue
-            if await self._database.read(partial(self._is_due, promise=promise)):
+            if self._may_retry(promise) and await self._database.read(partial(self._is_due, promise=promise)):
                 with request_purpose("verify"), set_temporarily(VERIFY_SHARE, self._audit.verify_share):
-                    await self._attempt(promise)
+                    await self._run_pass(promise)
+
+    async def confirm_due(self) -> None:
+        """Repeat the reads whose wait is over, and check whether the system has new IDs.
+
+        These few reads decide what the citizen sees, so they do not wait for the share of the passes.
+        """
+        due = await self._database.read(partial(suspicions.due, now=self._context.clock.now()))
+        with request_purpose("audit"):
+            for kind, entries in due.items():
+                if kind in self.definitions and self._may_retry(kind):
+                    await self._confirm(kind, entries, for_command=False)
+            await self._check_for_reload()
+
+    async def confirm_for_command(self, kinds: Collection[str]) -> dict[str, MedmostError]:
+        """Repeat the reads of all open suspicions after a short wait, and return the error of each kind."""
+        errors = {}
+        for _round in range(2):  # a record that moves to another patient needs a second confirmation
+            due = await self._database.read(partial(suspicions.due, now=None))
+            if not (names := [kind for kind in due if kind in kinds and kind not in errors]):
+                break
+            await asyncio.sleep(COMMAND_WAIT_SECONDS)
+            for kind in names:
+                with request_purpose("audit"):
+                    if error := await self._confirm(kind, due[kind], for_command=True):
+                        errors[kind] = error
+        return errors
+
+    async def _confirm(
+        self, kind: str, entries: Sequence[Entry], *, for_command: bool
+    ) -> MedmostError | None:
+        collector = partial(self.collector, kind, confirms=True, for_command=for_command)
+        confirm = partial(confirmation.confirm, self._poller, entries, collector)
+        return await self._attempt(confirm, kind, self._audit.verify_upcoming)
+
+    async def _check_for_reload(self) -> None:
+        if POLICY in self._context.stated_times.kinds and self._may_retry(RELOAD_ACCEPTED_AT):
+            check = partial(reloads.check_for_reload, self._poller)
+            await self._attempt(check, RELOAD_ACCEPTED_AT, self._audit.verify_all)
 
     async def run_for_command(self, kinds: Collection[str], *, in_service: bool) -> dict[str, MedmostError]:
         """Run the passes that belong to `medmost sync`, and return the error of each kind that failed.
@@ -102,15 +156,17 @@ class Verification:
         deletions nothing else reveals.
         """
         errors = {}
+        with request_purpose("audit"):
+            await self._check_for_reload()
         for kind in kinds:
             for promise in reversed(self.promises[kind]):
                 is_due = partial(self._is_due, promise=promise, if_small=True, if_old=not in_service)
                 if promise.method == "verification" and await self._database.read(is_due):
                     with request_purpose("audit"):
-                        if error := await self._attempt(promise):
+                        if error := await self._run_pass(promise):
                             errors[kind] = error
                     break
-        return errors
+        return errors | await self.confirm_for_command([kind for kind in kinds if kind not in errors])
 
     def _is_due(
         self, tx: Transaction, promise: Promise, *, if_small: bool = False, if_old: bool = True
@@ -126,32 +182,46 @@ class Verification:
             and count_pairs(tx, kind) <= MAX_SMALL_KIND_PAIRS
         ):
             return True
-        age = now - promises.verified_at(tx, promise, now)
+        verified_at = promises.verified_at(tx, promise, now)
+        if (
+            verified_at < float(settings.setting(tx, RELOAD_ACCEPTED_AT) or 0) <= now
+            and promise.group == "all"
+        ):
+            return True
+        age = now - verified_at
         return if_old and (age < 0 or age >= (promise.seconds or 0.0) / 2)
 
-    async def _attempt(self, promise: Promise) -> MedmostError | None:
+    def _may_retry(self, work: Promise | str) -> bool:
+        now = self._context.clock.now()
+        return not now < self._retry_at.get(work, 0.0) <= now + MAX_RETRY_SECONDS
+
+    async def _attempt(
+        self, reads: Callable[[], Awaitable[None]], work: Promise | str, stated_seconds: float
+    ) -> MedmostError | None:
+        """Run reads that use no cached references. After an error, delay the next attempt at `work`."""
         try:
-            with set_temporarily(FRESH_SINCE, MachineClock().monotonic()):
-                await self._verify(promise)
+            with set_temporarily(FRESH_SINCE, self._monotonic()):
+                await reads()
         except Unusable:
             raise
         except MedmostError as error:
-            log.warning(
-                "verification failed, will retry", kind=promise.kind, group=promise.group, code=error.code
-            )
-            delay = min(MAX_RETRY_SECONDS, (promise.seconds or 0.0) / 8)
-            self._retry_at[promise] = self._context.clock.now() + delay
+            details = {"kind": work} if isinstance(work, str) else {"kind": work.kind, "group": work.group}
+            log.warning("verification failed, will retry", code=error.code, **details)
+            self._retry_at[work] = self._context.clock.now() + min(MAX_RETRY_SECONDS, stated_seconds / 8)
             return error
         return None
 
     # ------------------------------------------------------------ one pass
+    async def _run_pass(self, promise: Promise) -> MedmostError | None:
+        return await self._attempt(partial(self._verify, promise), promise, promise.seconds or 0.0)
+
     async def _verify(self, promise: Promise) -> None:
         kind = promise.kind
         group = promise.group
         clock = self._context.clock
-        passes = await self._database.read(partial(promises.load, kind=kind, group=group))
-        started_at = passes.started_at = passes.started_at or clock.now()
-        records = self.collector(kind)
+        passes = await self._database.write(partial(self._start, promise=promise))
+        started_at = passes.started_at or clock.now()
+        records = self.collector(kind, passes.counted_since)
         try:
             if group == "upcoming":
                 await self._verify_upcoming(kind, passes, records)
@@ -164,8 +234,19 @@ class Verification:
             await records.flush()
             raise
         await records.finish()
-        done = Passes(started_at, clock.now() - started_at, passes.rows_per_page, passes.oldest_ms)
+        done = Passes(started_at, clock.now() - started_at, passes.rows_per_page, passes.is_indexed)
         await self._database.write(partial(promises.save, kind=kind, group=group, passes=done))
+
+    def _start(self, tx: Transaction, promise: Promise) -> Passes:
+        """Start or resume a pass. An attempt after an error continues the count for the safety stops."""
+        now = self._context.clock.now()
+        passes = promises.load(tx, promise.kind, promise.group)
+        passes.counted_since = passes.counted_since or now
+        passes.started_at = passes.started_at if passes.resume_ms else now
+        promises.save(tx, promise.kind, promise.group, passes)
+        safety_stops.delete_pass_counts(tx, promise.kind, before=now - COUNT_RETENTION_SECONDS)
+        upcoming.purge(tx, now)
+        return passes
 
     async def _verify_all(self, kind: str, passes: Passes, records: CurrentVersions) -> None:
         while is_sorted(self.definitions[kind]):
@@ -180,46 +261,48 @@ class Verification:
             passes.resume_ms = end_ms
             await self._database.write(partial(promises.save, kind=kind, group="all", passes=passes))
         await self._read(_Range(kind, passes.resume_ms), passes, records)
-        if self._context.kind(kind).is_appointment:
-            passes.oldest_ms = min((await self._upcoming(kind, 0)).values(), default=None)
 
     async def _verify_upcoming(self, kind: str, passes: Passes, records: CurrentVersions) -> None:
         """Read the upcoming appointments by their IDs, or in a list if that takes fewer requests."""
-        of_all = await self._database.read(partial(promises.load, kind=kind, group="all"))
-        since_ms = self._context.system_time_ms(SIDE, self._context.clock.now() - BOOKING_DAYS * DAY)
-        known_ms = [time for time in (passes.oldest_ms, of_all.oldest_ms) if time is not None]
-        is_first = passes.verified_at is None and of_all.verified_at is None
-        upcoming = await self._upcoming(kind, 0 if is_first else min([since_ms, *known_ms]))
-        passes.oldest_ms = min(upcoming.values(), default=None)
-        if passes.oldest_ms is None:
+        if not passes.is_indexed:
+            await self._index_upcoming(kind)
+            passes.is_indexed = True
+        now = self._context.clock.now()
+        existing, deleted = await self._database.read(partial(upcoming.of_kind, kind=kind, now=now))
+        if self.definitions[kind].infers_deletes:
+            await records.read(deleted)
+        if not existing:
             return
-        listed_ms = passes.oldest_ms if self.definitions[kind].lists_changes else 0
+        oldest_ms = min(existing.values())
+        listed_ms = oldest_ms if self.definitions[kind].lists_changes else 0
+        of_all = await self._database.read(partial(promises.load, kind=kind, group="all"))
+        rows_per_page = max(passes.rows_per_page, of_all.rows_per_page) or self._settings.page_size
         count = await self._database.read(
             partial(pair_queries.count_since, kind=kind, side=SIDE, since_ms=listed_ms)
         )
-        rows_per_page = max(passes.rows_per_page, of_all.rows_per_page) or self._settings.page_size
-        if len(upcoming) <= count / rows_per_page:
-            await records.read(sorted(upcoming))
+        if len(existing) <= count / rows_per_page:
+            await records.read(sorted(existing))
         else:
-            await self._read(_Range(kind, passes.oldest_ms), passes, records)
+            await self._read(_Range(kind, oldest_ms), passes, records, only=existing.keys())
 
-    async def _upcoming(self, kind: str, since_ms: int) -> dict[str, int]:
-        """Return the modification time of each upcoming appointment that has changed since a time, by ID."""
-        definition = self._context.kind(kind)
-        now = self._context.clock.now()
-        ids = await self._database.read(partial(pair_queries.ids_with_copies, kind=kind, since_ms=since_ms))
-        upcoming = {}
-        for start in range(0, len(ids), 500):
-            rows = await self._database.read(partial(self._context.load_pairs, ids=ids[start : start + 500]))
-            for row in rows.values():
-                state = row.pair.emias
-                times = [starts_at(definition, side.current or {}) for side in (state, row.pair.gosuslugi)]
-                times.append(state.summary.booked_until if state.summary else None)
-                if state.ref and any(time is not None and time > now for time in times):
-                    upcoming[state.ref] = state.modified_ms or 0
-        return upcoming
+    async def _index_upcoming(self, kind: str) -> None:
+        """Index the upcoming appointments that an earlier release or another system file has stored."""
 
-    async def _read(self, part: _Range, passes: Passes, records: CurrentVersions) -> None:
+        def index_batch(tx: Transaction, after: int) -> list[int]:
+            ids = pair_queries.ids_with_copies(tx, kind, after, INDEX_BATCH_SIZE)
+            rows = self._context.load_pairs(tx, ids).values()
+            now = self._context.clock.now()
+            upcoming.index(tx, self._context.declared_kind(kind), (row.pair for row in rows), now)
+            return ids
+
+        after = 0
+        while ids := await self._database.write(partial(index_batch, after=after)):
+            after = ids[-1]
+
+    async def _read(
+        self, part: _Range, passes: Passes, records: CurrentVersions, only: Collection[str] | None = None
+    ) -> None:
+        """Read a range of the list, and then the stored records that it omitted. `only` limits both."""
         clock = self._context.clock
         requested_at = clock.now()
 
@@ -228,12 +311,12 @@ class Verification:
             if self._context.in_maintenance(SIDE):
                 raise Transient("MM-SYS-WAIT", _("the system is in a maintenance window"))
             passes.rows_per_page = max(passes.rows_per_page, len(page))
-            await records.add(page, requested_at)
+            await records.add([record for record in page if only is None or record.ref in only], requested_at)
             requested_at = clock.now()
 
         def stored_refs(tx: Transaction) -> set[str]:
-            if not reports_deletes(self.definitions[part.kind]):  # a read could not confirm a deletion
-                return set()
+            if only is not None:
+                return set(only)
             return pair_queries.refs_to_verify(tx, part.kind, part.since_ms, part.until_ms or END_MS)
 
         unlisted = await read_range(

@@ -1,4 +1,4 @@
-"""Safety stops for polling cycles with too many changes (rule: stops-count-others).
+"""Safety stops for polling cycles and verification passes with too many changes (rule: stops-count-others).
 
 `domain.safety_stops` evaluates the thresholds, and this module supplies the counts. A safety stop is
 committed in the same transaction as the page that triggered it, so the deliveries planned for that page wait
@@ -8,10 +8,11 @@ in the outbox.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from typing import NamedTuple
 
-from medmost.domain import safety_stops as safety_stop_rules
+from medmost.domain import safety_stops as rules
 from medmost.domain.record import BOTH, Side
-from medmost.domain.safety_stops import SafetyStopVerdict, Suspect
+from medmost.domain.safety_stops import Limit, SafetyStopVerdict, Suspect
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store import rollback, settings
 from medmost.store.controls import safety_stops
@@ -27,14 +28,25 @@ VERSIONS = "MM-BRAKE-VERSIONS"
 ROLLBACK = "MM-BRAKE-ROLLBACK"
 RULES = "MM-BRAKE-RULES"
 CANARY = "MM-BRAKE-CANARY"
+NEW_IDS = "MM-BRAKE-IDS"
+RELOAD_ACCEPTED_AT = "reload.accepted_at"
+"""The setting with the time at which the stop `NEW_IDS` was last released (`sync.rereads.reloads`)."""
+OLDER = "older"
 REVIEWED_RULES_SETTING = "rules.looked_at"
 CURRENT_RULES_SETTING = "rules.present"
 THRESHOLD_CODES = ("MM-BRAKE-DELETES", "MM-BRAKE-CHANGES", "MM-BRAKE-EMPTY", VERSIONS)
 """Codes of the threshold-based safety stops. Setting a kind's stage counts as reviewing them."""
 
 
+class PassCount(NamedTuple):
+    """The verification pass that has its own count, and a limit that replaces the one for deletions."""
+
+    started_at: float
+    max_deletes: Limit | None = None
+
+
 def check_safety_stops(work: UnitOfWork) -> None:
-    """Add a page's counts to the totals of the polling cycle, and trigger a stop if a limit is exceeded.
+    """Add a page's counts to those of its polling cycle or pass, and trigger a stop if a limit is exceeded.
 
     Kinds that expire are skipped, because their records are removed automatically.
     """
@@ -43,27 +55,48 @@ def check_safety_stops(work: UnitOfWork) -> None:
     for side, kind in sorted({*work.older_versions, *((side, kind) for side, kind, _ in writes)}):
         if work.context.kind(kind).expires:
             continue
-        deletes, changes = (writes[side, kind, suspect] for suspect in (Suspect.DELETES, Suspect.CHANGES))
-        page = CycleCounters(deletes.total(), changes.total(), work.older_versions[side, kind])
-        totals = cursors.add_to_counters(work.tx, side.value, kind, page)
+        deletes = writes[side, kind, Suspect.DELETES]
+        changes = writes[side, kind, Suspect.CHANGES]
+        totals = _add_counts(work, side, kind, deletes, changes)
         for suspect, by_clinic, total, limit, rule in (
-            (Suspect.DELETES, deletes, totals.deletes, limits.deletes, safety_stop_rules.deletes),
-            (Suspect.CHANGES, changes, totals.changes, limits.changes, safety_stop_rules.mass_change),
+            (Suspect.DELETES, deletes, totals.deletes, work.max_deletes or limits.deletes, rules.deletes),
+            (Suspect.CHANGES, changes, totals.changes, limits.changes, rules.mass_change),
         ):
-            if not by_clinic:
-                continue
-            counter = (side.value, kind, suspect.value)
-            safety_stops.add_clinic_counts(work.tx, counter, by_clinic, restart=total == by_clinic.total())
-            if total > limit.least:  # otherwise, skip the database count
+            if by_clinic and total > limit.least:  # otherwise, skip the database count
                 pair_count = count_pairs(work.tx, kind)
                 if (verdict := rule(total, pair_count, limit)).stops:
-                    _hold_suspects(work, verdict, counter, allowed=limit.of(pair_count))
-        if page.older and totals.older > limits.deletes.least:
-            verdict = safety_stop_rules.deletes(totals.older, count_pairs(work.tx, kind), limits.deletes)
+                    _hold_suspects(work, verdict, side, kind, suspect, allowed=limit.of(pair_count))
+        if work.older_versions[side, kind] and totals.older > limits.deletes.least:
+            verdict = rules.deletes(totals.older, count_pairs(work.tx, kind), limits.deletes)
             if verdict.stops:
-                hold(
-                    work, SafetyStopVerdict(VERSIONS, verdict.why.replace("deletes", "versions")), side, kind
-                )
+                why = verdict.why.replace("deletes", "versions")
+                hold(work, SafetyStopVerdict(VERSIONS, why), side, kind)
+
+
+def _counter_name(work: UnitOfWork, side: Side) -> str:
+    return safety_stops.pass_counter(work.pass_started_at) if work.pass_started_at else side.value
+
+
+def _add_counts(
+    work: UnitOfWork, side: Side, kind: str, deletes: Counter[str], changes: Counter[str]
+) -> CycleCounters:
+    """Add the counts by clinic, and return the totals of the polling cycle or the pass."""
+    tx = work.tx
+    name = _counter_name(work, side)
+    older = work.older_versions[side, kind]
+    by_suspect = {Suspect.DELETES.value: deletes, Suspect.CHANGES.value: changes}
+    if work.pass_started_at:
+        by_suspect[OLDER] = Counter({"": older})
+        for suspect, by_clinic in by_suspect.items():
+            safety_stops.add_clinic_counts(tx, (name, kind, suspect), +by_clinic, restart=False)
+        stored = (safety_stops.clinic_counts(tx, (name, kind, suspect)) for suspect in by_suspect)
+        return CycleCounters(*(sum(by_clinic.values()) for by_clinic in stored))
+    totals = cursors.add_to_counters(tx, name, kind, CycleCounters(deletes.total(), changes.total(), older))
+    for (suspect, by_clinic), total in zip(by_suspect.items(), totals, strict=False):
+        if by_clinic:
+            is_first = total == by_clinic.total()
+            safety_stops.add_clinic_counts(tx, (name, kind, suspect), by_clinic, restart=is_first)
+    return totals
 
 
 def _suspect_writes(work: UnitOfWork) -> defaultdict[tuple[Side, str, Suspect], Counter[str]]:
@@ -77,10 +110,11 @@ def _suspect_writes(work: UnitOfWork) -> defaultdict[tuple[Side, str, Suspect], 
 
 
 def _hold_suspects(
-    work: UnitOfWork, verdict: SafetyStopVerdict, counter: tuple[str, str, str], allowed: int
+    work: UnitOfWork, verdict: SafetyStopVerdict, side: Side, kind: str, suspect: Suspect, *, allowed: int
 ) -> None:
     """Trigger a threshold stop, or extend it to more clinics (rule: stops-hold-suspects)."""
-    system, kind, suspect = counter
+    system = side.value
+    counter = (_counter_name(work, side), kind, suspect.value)
     is_new = safety_stops.hold(
         work.tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=work.now
     )
@@ -90,11 +124,9 @@ def _hold_suspects(
     )
     if not is_new and not stop.held_clinics:
         return  # it already holds all clinics
-    clinics = safety_stop_rules.suspect_clinics(
-        safety_stops.clinic_counts(work.tx, counter), allowed, stop.held_clinics
-    )
+    clinics = rules.suspect_clinics(safety_stops.clinic_counts(work.tx, counter), allowed, stop.held_clinics)
     if is_new or clinics != stop.held_clinics:
-        safety_stops.set_scope(work.tx, stop, Suspect(suspect), clinics, verdict.why)
+        safety_stops.set_scope(work.tx, stop, suspect, clinics, verdict.why)
         _report(work, verdict, system, kind)
 
 
@@ -158,7 +190,10 @@ def release(
             tx, now, "brake-ok", system=safety_stop.system, kind=safety_stop.kind, code=safety_stop.code
         )
         cursors.reset_counters(tx, safety_stop.system, safety_stop.kind)
-        if safety_stop.code == RULES:
+        safety_stops.delete_pass_counts(tx, safety_stop.kind, before=now + 1)
+        if safety_stop.code == NEW_IDS:
+            settings.set_setting(tx, RELOAD_ACCEPTED_AT, str(now))
+        elif safety_stop.code == RULES:
             accept_rules(tx)
         elif safety_stop.code == CANARY:
             _accept_canaries(tx, safety_stop.system)
@@ -193,9 +228,9 @@ def check_emptied(
     `known` is the count from before the scan started, because records that medmost created during the scan
     may be missing from its pages.
     """
-    if not safety_stop_rules.emptied(listed, known).stops:
+    if not rules.emptied(listed, known).stops:
         return
     # Count again to exclude the records whose tombstones the scan returned.
-    verdict = safety_stop_rules.emptied(listed, min(known, count_at_side(tx, side, kind)))
+    verdict = rules.emptied(listed, min(known, count_at_side(tx, side, kind)))
     if verdict.stops and not context.kind(kind).expires:
         trigger_safety_stop(tx, context, verdict, side, kind)

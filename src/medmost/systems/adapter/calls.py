@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from types import MappingProxyType
 from typing import Any
 from urllib.parse import unquote, urlencode
 
@@ -15,6 +16,7 @@ from medmost.systems.adapter.definition.language import (
     Body,
     Bulk,
     FindByKey,
+    FindByOrigin,
     Method,
     RequestTemplate,
     SystemFile,
@@ -33,6 +35,7 @@ _ID = re.compile(r"([^/?]+)(?:/_history/[^/?]*)?/?$")
 """The ID at the end of a URL, optionally followed by a version or a slash."""
 _KEY = re.compile(r"\w+\((?:\w+=)?(?:guid)?'?([^'()]+)'?\)")
 """An ID in parentheses after the name of its collection, as in `Patients(17)`."""
+_FIRST_PAGE: Values = MappingProxyType({})
 NO_CONTENT = 204
 HTTP_ERRORS = 400
 HEADER = "header "
@@ -188,27 +191,43 @@ class RequestBuilder:
             body = self._encoded(filled_body(parameters or {}, known))
         return await self._read(method, route, path, until, body, defined_by=(kind, defined_by))
 
-    async def find_by_key(
-        self, kind: str, definition: FindByKey, natural: Doc, until: float
+    async def find_by_origin(
+        self, kind: str, definition: FindByOrigin, origin: str, until: float, paging: Values = _FIRST_PAGE
     ) -> SystemResponse:
-        """Search by natural key, in the format that the definition specifies for the kind."""
+        return await self.search(
+            kind,
+            until,
+            at=definition.at,
+            method=definition.method,
+            parameters={**definition.ask, **paging},
+            values={"origin": origin},
+            defined_by="find.origin",
+        )
+
+    async def find_by_key(
+        self, kind: str, definition: FindByKey, natural: Doc, until: float, paging: Values = _FIRST_PAGE
+    ) -> SystemResponse:
+        """Search by natural key, in the format that the definition specifies for the kind.
+
+        `paging` selects a later page. It is sent where the list sends it: in the URL or in the body.
+        """
         route = self._route(definition.at, kind)
         path = _filled_path(route, self._known(kind, {}))
         if kind in definition.form:
-            return await self.post_form(
-                path, _key_members(definition.form[kind], natural), until, route=route
-            )
+            form = {**_key_members(definition.form[kind], natural), **paging}
+            return await self.post_form(path, form, until, route=route)
         if definition.method == "GET":
+            parameters = {**_key_members(definition.fields[kind], natural), **paging}
             return await self.search(
-                kind,
-                until,
-                at=definition.at,
-                parameters=_key_members(definition.fields[kind], natural),
-                defined_by="find.key",
+                kind, until, at=definition.at, parameters=parameters, defined_by="find.key"
             )
         key: Any = _key_members(definition.fields[kind], natural) if kind in definition.fields else natural
         if isinstance(definition.body, dict):
             key = filled_body(definition.body, self._known(kind, {"key": key}))
+        if self._system.list.method == "GET":
+            path += query(filled_all(paging, {}))
+        else:
+            key = {**key, **paging}
         return await self._read(
             definition.method, route, path, until, self._encoded(key), defined_by=(kind, "find.key")
         )

@@ -23,7 +23,7 @@ from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.composite_fields import CompositeFields
 from medmost.systems.adapter.definition.language import NamedRecord
 from medmost.systems.adapter.paths import keys_at, path_reader
-from medmost.systems.adapter.record import ADDED
+from medmost.systems.adapter.record import ADDED, UNREADABLE, unreadable_references
 from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.contract import Cursor, Page
 from medmost.systems.error_mapping import RemoteError, rejection_error
@@ -36,6 +36,9 @@ CACHE_SECONDS = 3600.0
 BETWEEN_LISTS = 60.0
 BETWEEN_UPDATES = 5.0
 """The minimum interval in seconds between full scans of a collection, and between lists of its changes."""
+MAX_WITNESSES = 3
+MIN_READS_PER_LIST = 5
+"""The number of reads by ID that even the shortest list must save."""
 FRESH_SINCE: ContextVar[float] = ContextVar("fresh_since", default=-math.inf)
 """The monotonic time before which the current task does not trust cached records, except policies."""
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:")
@@ -57,11 +60,12 @@ class Collection(Protocol):
 
 
 class _Target(NamedTuple):
-    """A cached record. It has no values if it does not exist."""
+    """A cached record. One that was not found retains its last values, so that a search tries it again."""
 
     values: dict[str, Any]  # by the names in `NamedRecord.shown`
     refs: dict[str, str]  # the IDs for the references that lead through it, by their names
     cached_at: float
+    exists: bool
 
 
 class _Cache:
@@ -74,6 +78,8 @@ class _Cache:
         self.cursor: Cursor | None = None  # the position at which an interrupted full scan resumes
         self.changes: Cursor | None = None  # the position in the list of changes
         self.listing = asyncio.Lock()
+        self.refreshed = -math.inf  # the time at which verification last listed the collection
+        self.stale_reads = 0  # the reads by ID that verification has needed since then
 
 
 class NamedRecords:
@@ -87,14 +93,18 @@ class NamedRecords:
         *,
         policies: str | None,
         composites: CompositeFields,
+        polled: frozenset[str],
+        page_size: int,
     ) -> None:
-        """Initialize the resolver. `policies` is the name of the collection of policies."""
+        """Initialize the resolver. `policies` and `polled` are names of collections."""
         self.enabled = bool(definition or composites.names)
         self._requests = requests
         self._configs = definition
         self._collections = collections
         self._policies = policies
         self._composites = composites
+        self._polled = polled
+        self._page_size = page_size
         self._now = requests.clock.monotonic
         self._known = {name: _Cache() for name in definition}
 
@@ -115,36 +125,78 @@ class NamedRecords:
 
     async def _expand(self, name: str, docs: list[Doc], refs: list[str | None], until: float) -> None:
         unique_refs = sorted({ref for ref in refs if ref is not None})
+        await self._refresh_from_list(name, unique_refs)
         found = await gather_requests([partial(self._target, name, ref, until) for ref in unique_refs])
         by_ref = dict(zip(unique_refs, found, strict=True))
         targets = [None if ref is None else by_ref[ref] for ref in refs]
         for doc, target in zip(docs, targets, strict=True):
-            if target is not None and any(value is not None for value in target.values.values()):
+            if target is not None and not target.exists:
+                unreadable = unreadable_references(doc) | dict.fromkeys(
+                    self._chain(name), self._id_path(name)
+                )
+                doc[ADDED] = {**doc.get(ADDED, {}), UNREADABLE: unreadable}
+            elif target is not None and any(value is not None for value in target.values.values()):
                 doc[ADDED] = {**doc.get(ADDED, {}), name: target.values.get("") or dict(target.values)}
         for other in self._following(name):
-            await self._expand(
-                other, docs, [target.refs.get(other) if target else None for target in targets], until
-            )
+            refs = [target.refs.get(other) if target and target.exists else None for target in targets]
+            await self._expand(other, docs, refs, until)
 
     def _ref(self, config: NamedRecord, doc: Doc | None) -> str | None:
         """Return the ID from a value that is either an ID or a URL that ends with one."""
         value = path_reader(config.id)(doc)
         return self._requests.ref_in(value) if isinstance(value, str | int) and value != "" else None
 
-    async def _target(self, name: str, ref: str, until: float) -> _Target:
-        oldest = self._now() - CACHE_SECONDS
-        if self._configs[name].of != self._policies:  # polling keeps those current
-            oldest = max(oldest, FRESH_SINCE.get())
+    def _chain(self, name: str) -> list[str]:
+        """Return a reference and all that lead through it."""
+        return [name, *(later for other in self._following(name) for later in self._chain(other))]
+
+    def _id_path(self, name: str) -> str:
+        """Return the path of the ID, in the record itself, from which a reference is reached."""
+        config = self._configs[name]
+        return config.id if config.through is None else self._id_path(config.through)
+
+    def _fresh(self, name: str, ref: str) -> _Target | None:
+        """Return a cached record that the current task may use."""
         target = self._known[name].targets.get(ref)
-        return (
-            target
-            if target is not None and target.cached_at > oldest
-            else await self._fetch(name, ref, until)
-        )
+        if target is None:
+            return None
+        oldest = self._now() - CACHE_SECONDS
+        if self._configs[name].of != self._policies or not target.exists:  # polling keeps policies current
+            oldest = max(oldest, FRESH_SINCE.get())
+        return target if target.cached_at > oldest else None
+
+    async def _target(self, name: str, ref: str, until: float) -> _Target:
+        return self._fresh(name, ref) or await self._fetch(name, ref, until)
+
+    async def _refresh_from_list(self, name: str, refs: list[str]) -> None:
+        """In a verification pass, list a polled collection once that is cheaper than reading by ID.
+
+        The number of records that the pass will need is unknown. The list is therefore read when the reads by
+        ID would have cost as much, which takes at most twice the fewest possible requests.
+        """
+        known = self._known[name]
+        collection = self._configs[name].of
+        since = FRESH_SINCE.get()
+        if since == -math.inf or collection not in self._polled or known.refreshed > since:
+            return
+        if self._collections(collection).list_scope == "patient":
+            return
+        known.stale_reads += sum(self._fresh(name, ref) is None for ref in refs)
+        if known.stale_reads > max(len(known.targets) / self._page_size, MIN_READS_PER_LIST):
+            with set_temporarily(KNOWN, None):
+                async for page in self._collections(collection).raw_changes(collection, None):
+                    self.cache_records(collection, page.observations)
+            known.refreshed = self._now()
+            known.stale_reads = 0
 
     async def _fetch(self, name: str, ref: str, until: float) -> _Target:
         collection = self._configs[name].of
-        return self._cache(name, ref, await self._collections(collection).raw_record(collection, ref, until))
+        doc = await self._collections(collection).raw_record(collection, ref, until)
+        targets = self._known[name].targets
+        if doc is None and ref in targets:
+            targets[ref] = targets[ref]._replace(cached_at=self._now(), exists=False)
+            return targets[ref]
+        return self._cache(name, ref, doc)
 
     def cache_records(self, collection: str, observations: Iterable[Observation]) -> None:
         """Cache the records that a list returned in full."""
@@ -163,6 +215,7 @@ class NamedRecords:
             {member: None if value == "" else value for member, value in values.items()},
             {other: id_ for other, id_ in refs.items() if id_ is not None},
             self._now(),
+            exists=doc is not None,
         )
         return target
 
@@ -230,7 +283,31 @@ class NamedRecords:
         if refs := await self._find_cached(name, wanted, until):
             return refs
         await self._update(name, after_miss=True)
-        return await self._find_cached(name, wanted, until)
+        if refs := await self._find_cached(name, wanted, until):
+            return refs
+        for reference in self._chain(name):
+            if not await self._is_readable(reference, until):
+                self._known[name].listed = None
+                message = _("no record of {kind} can be read").format(kind=self._configs[reference].of)
+                raise Transient("MM-SYS-PAGE", message, arrived=False)
+        return []
+
+    async def _is_readable(self, name: str, until: float) -> bool:
+        """Return whether a miss can be believed. Without its permissions, an account finds no record at all.
+
+        A collection that has always been empty is believed if another one is readable.
+        """
+        targets = self._known[name].targets
+        refs = sorted(targets, key=lambda ref: (targets[ref].exists, targets[ref].cached_at), reverse=True)
+        for ref in refs[:MAX_WITNESSES]:
+            if (await self._fetch(name, ref, until)).exists:
+                return True
+        if refs:
+            return False
+        others = [other for other, cache in self._known.items() if cache.targets]
+        return self._configs[name].through is not None or (
+            bool(others) and await self._is_readable(others[0], until)
+        )
 
     async def _find_cached(self, name: str, wanted: dict[str, dict[str, Any]], until: float) -> list[str]:
         """Search the cache. Each match is fetched again, because it may have changed."""
@@ -239,7 +316,8 @@ class NamedRecords:
             is_candidate = _has_values(cached, wanted[name])
             if is_candidate and await self._leads_to(name, cached, wanted, until, reread=False):
                 target = await self._fetch(name, ref, until)
-                if _has_values(target, wanted[name]) and await self._leads_to(name, target, wanted, until):
+                matches = target.exists and _has_values(target, wanted[name])
+                if matches and await self._leads_to(name, target, wanted, until):
                     refs.append(ref)
             if len(refs) == 2:
                 break
@@ -261,7 +339,7 @@ class NamedRecords:
             if (ref := target.refs.get(other)) is None:
                 return False
             following = await (self._fetch if reread else self._target)(other, ref, until)
-            if not _has_values(following, wanted.get(other, {})):
+            if (reread and not following.exists) or not _has_values(following, wanted.get(other, {})):
                 return False
             if not await self._leads_to(other, following, wanted, until, reread=reread):
                 return False

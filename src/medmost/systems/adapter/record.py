@@ -26,8 +26,23 @@ _MICROSECOND = timedelta(microseconds=1)
 MAX_AUTHOR_LENGTH = 200
 ADDED = "medmost"
 """The member that contains the values medmost adds to a record (`NamedRecords`). It is never sent."""
+UNREADABLE = "?"
+"""The member of `ADDED` with the references whose targets were not found, and the paths of their IDs."""
 LAST_VERSION = 2**53 - 1
 """The version of a deletion that has none. No later version can supersede it."""
+
+
+def unreadable_references(doc: Doc | None) -> dict[str, str]:
+    added = doc.get(ADDED) if doc else None
+    return added.get(UNREADABLE, {}) if isinstance(added, dict) else {}
+
+
+def with_reference(doc: Doc, name: str, values: Any) -> Doc:
+    """Return a copy of a document in which an unreadable reference has these values."""
+    added = {member: value for member, value in doc[ADDED].items() if member != UNREADABLE}
+    if others := {other: path for other, path in unreadable_references(doc).items() if other != name}:
+        added[UNREADABLE] = others
+    return doc | {ADDED: added | {name: values}}
 
 
 def own_members(system: SystemFile) -> frozenset[str]:
@@ -174,7 +189,9 @@ class RecordForm:
     def tombstone_at(self, kind: str, ref: str, at: datetime) -> Observation:
         """Return a tombstone for a record that was missing at a time. A later record can reuse its ID."""
         version = (at - BEGINNING) // _MICROSECOND if self._by_time else LAST_VERSION
-        return Observation(side=self._side, kind=kind, ref=ref, version=version, doc=None, stamp=at)
+        return Observation(
+            side=self._side, kind=kind, ref=ref, version=version, doc=None, stamp=at, inferred=True
+        )
 
     def id_value(self, ref: str | None) -> str | int | None:
         """Convert an ID to the type that request bodies use."""

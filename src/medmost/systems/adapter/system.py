@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 from collections.abc import AsyncIterator, Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -20,6 +21,7 @@ from medmost.systems.adapter.id_lookups import NamedRecords
 from medmost.systems.adapter.paging.by_timestamp import TimestampPaginator
 from medmost.systems.adapter.paging.by_token import TokenPaginator
 from medmost.systems.adapter.paging.lists import PageReader
+from medmost.systems.adapter.paging.searches import search_results
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.record import RecordForm, with_retained_cleared
 from medmost.systems.adapter.record_headers import KNOWN
@@ -90,6 +92,8 @@ class DeclarativeSystem:
             lambda name: self._peers.get(name, self),
             policies=settings.collections.get("policy"),
             composites=CompositeFields(self.side, system),
+            polled=frozenset(name for kind, name in settings.collections.items() if kind not in named),
+            page_size=settings.page_size,
         )
         self._references = self._named if self._named.enabled else references
         self._lists = lists = self._lists_with(self._references)
@@ -257,29 +261,18 @@ class DeclarativeSystem:
             except Refused:  # the key refers to a missing record, so there can be no match
                 return []
         if origin is not None and (config := find.origin) is not None:
-            values = {"origin": origin}
-            response = await self._requests.search(
-                kind,
-                until,
-                at=config.at,
-                method=config.method,
-                parameters=config.ask,
-                values=values,
-                defined_by="find.origin",
-            )
+            search = partial(self._requests.find_by_origin, kind, config, origin, until)
             items = config.items
         elif natural and (by_key := find.key) is not None and by_key.finds(kind):
-            response = await self._requests.find_by_key(kind, by_key, natural, until)
+            search = partial(self._requests.find_by_key, kind, by_key, natural, until)
             items = by_key.items
         else:
             return []
-        body = self._requests.page_of(response)
-        rows = await self._references.expand(self._requests.search_results(kind, body, items), until)
+        rows = await search_results(self._requests, self._lists, kind, search, items=items, until=until)
+        rows = await self._references.expand(rows, until)
         found = [self._form.observation(kind, row) for row in rows]
         if origin is not None and any(observation.origin != origin for observation in found):
             raise invalid_response_error(self.side, _("a search by origin ID returned unrelated records"))
-        if self._lists.has_more(body, len(rows)):
-            raise invalid_response_error(self.side, _("a search returned more than one page of results"))
         return found
 
     # Writing
@@ -417,7 +410,10 @@ class DeclarativeSystem:
         if observation is None:
             return Observation(side=self.side, kind=kind, ref=ref, version=expected + 1, doc=None)
         if observation.gone:
-            return observation
+            return msgspec.structs.replace(observation, inferred=False)
+        if self._system.infers_deletes and response.status != ACCEPTED and observation.version <= expected:
+            # A replica may still have the record. If the system has retained it, verification finds it again.
+            return msgspec.structs.replace(self._missing_now(kind, ref), inferred=False)
         if observation.version != expected:
             raise stale_error(self.side)
         raise invalid_response_error(self.side, _("the record still exists after it was deleted"))
@@ -486,7 +482,12 @@ class DeclarativeSystem:
         if ref is None:
             raise invalid_response_error(self.side, _("a record in the response has no ID or version"))
         observation = await self.read(write.kind, ref, until)
-        if observation is None:
+        if observation is not None and observation.inferred and write.ref is None:
+            # The system has named the new ID, so a replica does not have the record yet.
+            return msgspec.structs.replace(
+                observation, version=0, doc=write.doc, stamp=None, origin=write.origin, inferred=False
+            )
+        if observation is None or observation.inferred:
             raise invalid_response_error(self.side, _("the record was not found after it was written"))
         confirmed = write.ref is None or self._confirms(response, record)
         if not confirmed and observation.version == write.expected:

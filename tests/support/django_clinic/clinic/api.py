@@ -10,6 +10,14 @@ from . import models
 router = routers.DefaultRouter()
 
 
+class RowLevelSecurity:
+    """A view that shows no rows to an account without a role, so lists are empty and reads return 404."""
+
+    def get_queryset(self):
+        rows = super().get_queryset()
+        return rows.none() if getattr(self.request.user, "last_name", "") == "no role" else rows
+
+
 def serve(prefix, model, filters=(), **nested):
     meta = type("Meta", (), {"model": model, "fields": "__all__"})
     serializer = type(f"{model.__name__}Serializer", (serializers.ModelSerializer,), {"Meta": meta, **nested})
@@ -20,7 +28,7 @@ def serve(prefix, model, filters=(), **nested):
         "filterset_fields": fields,
         "ordering_fields": ["id", "updated_at"],
     }
-    router.register(prefix, type(f"{model.__name__}ViewSet", (viewsets.ModelViewSet,), view))
+    router.register(prefix, type(f"{model.__name__}ViewSet", (RowLevelSecurity, viewsets.ModelViewSet), view))
     return serializer
 
 

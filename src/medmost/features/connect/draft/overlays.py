@@ -86,7 +86,12 @@ def _fields(
             continue
         entry: dict[str, Any] = {"name": field.name}
         path = matches.get(field.name)
-        if path is None and (field.required or field.name in needed):
+        if path is None and field.emias.form == "not ended":
+            yield Guess(
+                entry | {SIDE.value: {"at": field.emias.at}},
+                _("not found, so every record counts as active; set its path if the API has it"),
+            )
+        elif path is None and (field.required or field.name in needed):
             yield Guess(
                 entry | {SIDE.value: {"at": field.emias.at}}, _("not found, but important: set its path")
             )

@@ -1,0 +1,28 @@
+"""The indexes for verification. They contain no patient identifiers."""
+
+from __future__ import annotations
+
+from sqlalchemy import Column, Float, Index, String, Table
+
+from medmost.store.schema.columns import INT64, metadata
+
+pair_suspicion = Table(
+    "pair_suspicion",  # see store.records.suspicions
+    metadata,
+    Column("pair", INT64, primary_key=True, autoincrement=False),
+    Column("kind", String, nullable=False),
+    Column("due_at", Float, nullable=False),
+    Column("opened_at", Float, nullable=False),
+    Column("stated_seconds", Float, nullable=False),
+    Column("pass_started_at", Float, nullable=False),
+    Column("is_listed", INT64, nullable=False),
+)
+
+upcoming_appointment = Table(
+    "upcoming_appointment",  # see store.records.upcoming
+    metadata,
+    Column("pair", INT64, primary_key=True, autoincrement=False),
+    Column("kind", String, nullable=False),
+    Column("day", INT64, nullable=False),
+    Index("upcoming_appointment_day", "day"),
+)

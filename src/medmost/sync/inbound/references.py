@@ -1,0 +1,59 @@
+"""Keep the last known values of a referenced record that cannot be read (rule: rereads-need-evidence).
+
+A clinic's API may stop returning a doctor who has left, although the visits with that doctor are unchanged.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from medmost.domain.kinds import Kind
+from medmost.domain.record import Doc, Fields, Observation
+from medmost.domain.summaries import digest_of
+from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.working_set import WorkingSet
+from medmost.systems.adapter.paths import path_reader
+from medmost.systems.adapter.record import ADDED, unreadable_references, with_reference
+
+
+def keep_references(work: WorkingSet, record: MappedObservation) -> None:
+    """Complete a record from its stored document if it still refers to the same IDs."""
+    observation = record.observation
+    if observation.doc is None or not (unreadable := unreadable_references(observation.doc)):
+        return
+    if (stored := _stored_document(work, observation)) is None:
+        return
+    context = work.context
+    mapping = context.mappings[observation.kind]
+    doc = observation.doc
+    for name, id_path in unreadable.items():
+        read_id = path_reader(id_path)
+        if name not in stored.get(ADDED, {}) or read_id(stored) != read_id(doc):
+            continue
+        completed = with_reference(doc, name, stored[ADDED][name])
+        before = mapping.read(observation.side, doc).fields
+        after = mapping.read(observation.side, completed).fields
+        if not _needs_current_value(mapping.kind, before, after):
+            doc = completed
+    if doc is not observation.doc:
+        record.observation = replace(observation, doc=doc)
+        remapped = context.map_observation(record.observation)
+        record.reading = remapped.reading
+        record.key_index = remapped.key_index
+        record.patient_index = remapped.patient_index
+        record.key_version = remapped.key_version
+
+
+def _stored_document(work: WorkingSet, observation: Observation) -> Doc | None:
+    pair_id, _ = work.alias(observation.kind, observation.side, observation.ref)
+    row = work.rows.get(pair_id or 0)
+    state = None if row is None else row.pair.side(observation.side)
+    return state.doc if state is not None and state.ref == observation.ref else None
+
+
+def _needs_current_value(kind: Kind, before: Fields, after: Fields) -> bool:
+    """Return whether a reference provides the patient or a clinical value. Neither is ever assumed."""
+    if kind.patient and before.get(kind.patient) != after.get(kind.patient):
+        return True
+    has_findings = kind.personal and not kind.is_appointment
+    return has_findings and digest_of(kind, before) != digest_of(kind, after)

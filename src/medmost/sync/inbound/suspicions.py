@@ -1,0 +1,203 @@
+"""Act on the verdict about a read: open, repeat or end a suspicion (rule: rereads-need-evidence)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from msgspec.structs import replace
+
+from medmost.domain import rereads
+from medmost.domain.record import BOTH, Side, Suspicion
+from medmost.domain.rereads import MISSING, Reread, Verdict
+from medmost.domain.states import DeliveryState, Presence
+from medmost.domain.summaries import is_cancelled
+from medmost.domain.wait_reasons import WaitReason
+from medmost.store import settings
+from medmost.store.controls import safety_stops
+from medmost.store.records import suspicions
+from medmost.store.records.pairs import PairRow
+from medmost.sync.inbound.revisions import Assessment, assess, reread_of
+from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.stops.safety_stops import VERSIONS
+
+NOT_SHOWN: Final = "MM-WRITE-NOT-SHOWN"
+
+
+def admit(work: UnitOfWork, record: MappedObservation, *, is_repair: bool = False) -> Verdict:
+    """Judge a read, and prepare its pair. The caller must not ingest a record that is `SUSPECTED`.
+
+    A repair has already read the record twice, so it confirms at once unless medmost has just written it.
+    """
+    assessment = assess(work, record)
+    row = assessment.row
+    verdict = assessment.verdict
+    if row is None or record.observation.side is not Side.EMIAS:
+        return verdict
+    if is_repair and verdict in (Verdict.SUSPECTED, Verdict.CONFIRMED):
+        is_witnessed = assessment.read.digest != MISSING or record.confirms_after is not None
+        verdict = Verdict.CONFIRMED if is_witnessed and not was_just_written(work, row) else Verdict.SUSPECTED
+    elif verdict is Verdict.CONFIRMED and not _may_apply(work, row, assessment.read):
+        return Verdict.SUSPECTED
+    if verdict is Verdict.SUSPECTED:
+        _suspect(work, row, assessment.read)
+    else:
+        _settle(work, row, record, assessment._replace(verdict=verdict), is_repair=is_repair)
+    return verdict
+
+
+def stated_seconds(work: WorkingSet, row: PairRow) -> float:
+    return work.context.stated_times.of(work.context.declared_kind(row.pair.kind), row.pair, work.now)
+
+
+def was_just_written(work: WorkingSet, row: PairRow) -> bool:
+    """Return whether a replica may not have medmost's last write to the clinic yet."""
+    written_at = max(row.pair.written_at, row.pair.emias.sent_at)
+    return 0 <= work.now - written_at < rereads.confirmation_wait(stated_seconds(work, row))
+
+
+def missing_after_own_write(
+    work: WorkingSet, records: Iterable[MappedObservation]
+) -> list[MappedObservation]:
+    """Return the missing records that the clinic has lost, because it never showed medmost's write."""
+    lost = []
+    for record in records:
+        assessment = assess(work, record)
+        row = assessment.row
+        is_missing = assessment.read.digest == MISSING and assessment.known.exists
+        if row and is_missing and _undoes_own_write(work, row, assessment.read):
+            lost += [] if was_just_written(work, row) else [record]
+    return lost
+
+
+def await_second_read(work: UnitOfWork, row: PairRow, record: MappedObservation) -> None:
+    """Delay the copy of a record that older content has moved to another patient, until it is read again."""
+    _suspect(work, row, reread_of(work, None, record), plans=False)
+
+
+def _suspect(work: UnitOfWork, row: PairRow, read: Reread, *, plans: bool = True) -> None:
+    """Open a suspicion, unless the read only repeats the open one."""
+    previous = row.pair.suspicion
+    if previous is not None and rereads.repeats(read, previous):
+        return
+    stated = stated_seconds(work, row)
+    row.pair.suspicion = Suspicion(
+        version=read.version,
+        digest=read.digest,
+        read_at=work.now,
+        due_at=work.now + rereads.confirmation_wait(stated),
+        opened_at=work.now if previous is None else previous.opened_at,
+        stated_seconds=stated,
+        pass_started_at=_count_to_join(work, row.pair.kind, stated),
+    )
+    if plans:
+        replan(work, row)
+
+
+def _count_to_join(work: UnitOfWork, kind: str, stated_seconds: float) -> float:
+    """Return the start of the pass for whose safety stops a new suspicion counts.
+
+    Passes that overlap would divide one mass deletion, so it joins the count of a recent open suspicion.
+    """
+    own = work.pass_started_at or work.cycle_started_at(Side.EMIAS, kind) or work.now
+    return suspicions.earliest_pass(work.tx, kind, since=work.now - 2 * stated_seconds) or own
+
+
+def _may_apply(work: UnitOfWork, row: PairRow, read: Reread) -> bool:
+    """Return whether a confirmed suspicion is applied now. Otherwise, schedule its next read."""
+    pair = row.pair
+    suspicion = pair.suspicion
+    assert suspicion is not None
+    is_older = read.digest != MISSING and read.version < pair.emias.version
+    is_first_count = is_older and not suspicion.is_counted
+    # If no record of the kind is readable, a lost permission is as likely as a deletion.
+    drops_request = work.max_deletes is not None and work.delivery(pair.id, Side.EMIAS) is not None
+    undoes_write = (is_older or read.digest == MISSING) and (
+        drops_request or _undoes_own_write(work, row, read)
+    )
+    if not (is_first_count or undoes_write or (is_older and _may_be_restoring(work, pair.kind))):
+        return True
+    if is_first_count:
+        work.older_versions[Side.EMIAS, pair.kind] += 1
+    is_listed = undoes_write and abs(work.now - suspicion.opened_at) >= suspicion.stated_seconds
+    if is_listed and not suspicion.is_listed:
+        work.emit_event("ambiguous", Side.EMIAS.value, pair.kind, NOT_SHOWN)
+    pair.suspicion = replace(
+        suspicion,
+        due_at=work.now + rereads.confirmation_wait(suspicion.stated_seconds),
+        opened_at=min(suspicion.opened_at, work.now),
+        is_counted=is_older,
+        is_listed=is_listed,
+    )
+    replan(work, row)
+    return False
+
+
+def _undoes_own_write(work: WorkingSet, row: PairRow, read: Reread) -> bool:
+    """Return whether a read contradicts a write to the clinic that no read has shown yet."""
+    pair = row.pair
+    sent = pair.emias.sent
+    if sent is not None and work.now < sent.until:
+        return True
+    kind = work.context.declared_kind(pair.kind)
+    has_ended = pair.gosuslugi.presence != Presence.HERE or is_cancelled(kind, pair.gosuslugi)
+    return bool(pair.written_at) and not (read.digest == MISSING and has_ended)
+
+
+def _may_be_restoring(work: UnitOfWork, kind: str) -> bool:
+    """Return whether older versions must wait for `audit --repair`, which sends the lost updates again.
+
+    No copy can be corrected during a pause or this stop, so the wait hides nothing.
+    """
+    is_stopped = any((stop.code, stop.kind) == (VERSIONS, kind) for stop in safety_stops.active(work.tx))
+    return is_stopped or Side.GOSUSLUGI.value in settings.paused_systems(work.tx)
+
+
+def _settle(
+    work: UnitOfWork, row: PairRow, record: MappedObservation, assessment: Assessment, *, is_repair: bool
+) -> None:
+    """Record what a read that is not suspected has shown, before it is ingested."""
+    pair = row.pair
+    state = pair.emias
+    read = assessment.read
+    is_applied = assessment.verdict is not Verdict.UNCHANGED
+    if is_applied and state.presence == Presence.HERE:
+        pair.replaced = _replaced_contents(work, row, record)
+    is_shown = is_applied or (read.version == state.version and read.requested_at >= pair.written_at)
+    if pair.written_at and is_shown and state.presence == Presence.HERE:
+        pair.written_at = 0.0
+        work.dirty.add(pair.id)
+    if pair.suspicion is not None and (is_applied or read.requested_at >= pair.suspicion.read_at):
+        end_suspicion(work, row)
+    if assessment.verdict is Verdict.CONFIRMED and read.version < state.version and not is_repair:
+        state.version = read.version - 1  # a repair rewinds the pair itself (rule: restored-system)
+        state.unstored_version = -1
+
+
+def _replaced_contents(work: UnitOfWork, row: PairRow, record: MappedObservation) -> tuple[bytes, ...]:
+    """Return the earlier contents of the version that is about to be stored."""
+    pair = row.pair
+    is_revision = record.observation.version == pair.emias.version
+    if not is_revision or pair.kind not in work.context.stated_times.kinds:
+        return ()
+    if (doc := pair.emias.doc) is None:
+        return pair.replaced
+    stored = rereads.content_digest(work.context.mappings[pair.kind].read(Side.EMIAS, doc))
+    new = rereads.content_digest(record.reading)
+    digests = [digest for digest in dict.fromkeys((*pair.replaced, stored)) if digest != new]
+    return tuple(digests[-rereads.MAX_REPLACED :])
+
+
+def end_suspicion(work: UnitOfWork, row: PairRow) -> None:
+    """End a pair's suspicion, and resume the deliveries that waited for it."""
+    row.pair.suspicion = None
+    for side in BOTH:
+        delivery = work.delivery(row.pair.id, side)
+        is_waiting = delivery is not None and delivery.state == DeliveryState.WAITING
+        if delivery is not None and is_waiting and delivery.reason == WaitReason.UNVERIFIED:
+            delivery.state = DeliveryState.DUE
+            work.save_delivery(delivery)
+    replan(work, row)

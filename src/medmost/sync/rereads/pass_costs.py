@@ -1,0 +1,99 @@
+"""Estimate the requests and the time that a verification pass needs, from the stored records."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from medmost.domain.horizon import DAY_SECONDS
+from medmost.domain.record import Side
+from medmost.store.records import pair_queries, pairs, upcoming
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+from medmost.sync.rereads import promises
+from medmost.sync.rereads.promises import Promise
+from medmost.systems.adapter.definition.language import SystemFile
+from medmost.systems.adapter.paths import path_reader
+
+SECONDS_PER_RECORD: Final = 0.0002
+"""The processor time for comparing one record."""
+SAMPLE_SIZE: Final = 200
+
+
+class PassCost(NamedTuple):
+    requests: float
+    records: int
+
+    def seconds(self, requests_per_minute: float) -> float:
+        return 60 * self.requests / requests_per_minute + self.records * SECONDS_PER_RECORD
+
+
+class CostEstimate:
+    """The estimates for one installation. `collections` has the collection of each polled kind."""
+
+    def __init__(
+        self,
+        context: Context,
+        definitions: Mapping[str, SystemFile],
+        collections: Mapping[str, str],
+        page_size: int,
+    ) -> None:
+        self._context = context
+        self._definitions = definitions
+        self._kinds = {name: kind for kind, name in collections.items() if kind in context.mappings}
+        self._page_size = page_size
+
+    def of(self, tx: Transaction, promise: Promise) -> PassCost:
+        kind = promise.kind
+        now = self._context.clock.now()
+        if promise.group == "all":
+            return self._listing(tx, kind, 0)
+        if promise.group == "recent":
+            since = now - self._context.stated_times.recent_days * DAY_SECONDS
+            return self._listing(tx, kind, self._context.system_time_ms(Side.EMIAS, since))
+        existing, deleted = upcoming.of_kind(tx, kind, now)
+        count = len(existing) + len(deleted)
+        by_id = PassCost(count + self._reference_reads(tx, kind, len(existing)), count)
+        if not existing:
+            return by_id
+        listed = self._listing(tx, kind, min(existing.values()))
+        return min(by_id, PassCost(listed.requests + len(deleted), listed.records))
+
+    def _listing(self, tx: Transaction, kind: str, since_ms: int) -> PassCost:
+        definition = self._definitions[kind]
+        if since_ms and definition.lists_changes:
+            count = pair_queries.count_since(tx, kind, Side.EMIAS, since_ms)
+        else:
+            count = pair_queries.count_at_side(tx, Side.EMIAS, kind)
+        single_reads = count if definition.list.rows == "short" else 0
+        requests = self._pages(tx, kind, count) + single_reads + self._reference_reads(tx, kind, count)
+        return PassCost(requests, count)
+
+    def _pages(self, tx: Transaction, kind: str, count: int) -> int:
+        """Return the number of pages, at the size that the last full pass has seen."""
+        if self._definitions[kind].list.pages.by == "whole":
+            return 1
+        return math.ceil(count / (promises.load(tx, kind, "all").rows_per_page or self._page_size))
+
+    def _reference_reads(self, tx: Transaction, kind: str, count: int) -> float:
+        """Return the requests for the records that `count` records refer to. Patients stay cached."""
+        references = [
+            config
+            for config in self._definitions[kind].ids.values()
+            if config.through is None and self._kinds.get(config.of) != "policy"
+        ]
+        if not references or not count:
+            return 0.0
+        rows = self._context.load_pairs(tx, pairs.latest_ids(tx, kind, SAMPLE_SIZE)).values()
+        docs = [doc for row in rows if (doc := row.pair.emias.doc) is not None]
+        total = 0.0
+        for config in references:
+            distinct = len({str(path_reader(config.id)(doc)) for doc in docs})
+            is_per_record = 2 * distinct >= len(docs)  # like a slot, and unlike a doctor
+            reads: float = count if is_per_record else min(distinct, count)
+            if (polled := self._kinds.get(config.of)) is not None:
+                listed = pair_queries.count_at_side(tx, Side.EMIAS, polled)
+                reads = min(reads, 2 * max(self._pages(tx, polled, listed), 1))
+            total += reads
+        return total

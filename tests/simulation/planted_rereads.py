@@ -1,0 +1,45 @@
+"""Planted faults in verification, one for each invariant of the runs with a silent clinic."""
+
+from __future__ import annotations
+
+from medmost.domain import rereads
+from medmost.domain.rereads import Verdict
+from medmost.sync.inbound import revisions, suspicions
+from medmost.sync.rereads import current_versions
+from simulation.faults import SHORT_FAULTS
+from simulation.planted import Patch, violates, wrap
+
+SHORT_RUN = {"forced": (SHORT_FAULTS,), "actions": 50}
+
+
+@violates("late", **SHORT_RUN)
+def earlier_timestamp_ignored(patch: Patch) -> None:
+    def faulty(original, read, known):
+        is_older = known.exists and read.version < known.version
+        return Verdict.UNCHANGED if is_older else original(read, known)
+
+    wrap(patch, revisions, "judge", faulty)
+
+
+@violates("not-asked", **SHORT_RUN)
+def older_version_taken_for_a_lost_update(patch: Patch) -> None:
+    def faulty(original, work, row, record, assessment, **options):
+        if assessment.verdict is Verdict.CONFIRMED and record.reading is not None:
+            row.pair.emias.baseline = dict(record.reading.fields)
+            row.pair.gosuslugi.baseline = dict(record.reading.fields)
+        original(work, row, record, assessment, **options)
+
+    wrap(patch, suspicions, "_settle", faulty)
+
+
+@violates("removed", **SHORT_RUN)
+def one_response_believed(patch: Patch) -> None:
+    def faulty(original, read, known):
+        verdict = original(read, known)
+        return Verdict.CURRENT if verdict is Verdict.SUSPECTED and read.digest == rereads.MISSING else verdict
+
+    async def no_witness(*_):
+        return None
+
+    wrap(patch, revisions, "judge", faulty)
+    patch(current_versions, "require_witness", no_witness)

@@ -1,0 +1,140 @@
+"""Single faults of a clinic that does not announce its changes, on the simulated clock."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from medmost.store.records import upcoming
+from medmost.sync.rereads import promises
+from simulation.documents import STATUS
+from simulation.runner import silent_plan
+from simulation.silent_clinic import ALL
+from simulation.silent_runs import AUDIT, SilentSimulation
+
+pytestmark = pytest.mark.smoke
+UPCOMING = AUDIT.verify_upcoming
+
+
+class Scenario(SilentSimulation):
+    """A run whose only events are those of a script. All invariants are checked afterward."""
+
+    def _next_clinic_fault(self):
+        return
+
+    def _check_times(self):
+        return
+
+    def _run_workload(self):
+        self.run_for(30.0)
+        self.script(self)
+        self._workload_running = False
+
+    def query(self, sql):
+        return self.process.database.read_sync(lambda tx: tx.execute(sql).fetchall())
+
+    def booked(self, system):
+        docs = (system.doc("visits", ref) for ref in system.live_refs("visits"))
+        return sum(doc[STATUS[system.side]] in ("Записан", "BOOKED") for doc in docs)
+
+    def age(self, kind, group):
+        promise = promises.Promise(kind, group, "verification", UPCOMING)
+        now = self.process.context.clock.now()
+        return self.process.database.read_sync(lambda tx: promises.ages(tx, {kind: [promise]}, now))[0]
+
+
+@pytest.fixture
+def play(tmp_path):
+    def run(script, *, long_faults=False):
+        scenario = Scenario(replace(silent_plan(0), idle_seconds=0.0), tmp_path)
+        scenario.per_minute = 60_000
+        scenario.log.has_only_short_faults = not long_faults
+        scenario.script = script
+        assert not scenario.run().problems
+
+    return run
+
+
+def test_a_booking_that_a_replica_never_shows_gets_a_task_and_stays(play):
+    def script(run):
+        before = run.booked(run.portal)
+        run.clinic.freeze_replica()
+        run._book()
+        run.run_for(UPCOMING * 3 / 4)
+        assert run.query("SELECT state FROM pair WHERE kind = 'visit' AND state != 'level'") == [("behind",)]
+        run.run_for(UPCOMING * 5 / 4)
+        assert run.query("SELECT cause FROM pair_cause") == [("write_not_shown",)]
+        assert not run.age("visit", "upcoming").overdue
+        assert run.booked(run.portal) == run.booked(run.clinic) == before + 1
+        run.clinic.replica = None
+
+    play(script)
+
+
+def test_lost_permissions_delete_nothing_and_a_booking_waits(play):
+    def script(run):
+        writes = len(run.portal.effects)
+        run.clinic.denied.add(ALL)
+        run._book()
+        run.run_for(2 * UPCOMING)
+        assert len(run.portal.effects) == writes + 1
+        assert run.age("visit", "upcoming").seconds >= 2 * UPCOMING
+        run.clinic.denied.clear()
+
+    play(script)
+
+
+def test_a_data_type_that_vanishes_triggers_the_stop_above_three_deletions(play):
+    def script(run):
+        run.clinic.denied.add("visits")
+        run.run_for(UPCOMING)
+        assert run.query("SELECT code, kind FROM brake") == [("MM-BRAKE-DELETES", "visit")]
+        assert run.booked(run.portal) == 4
+        run.clinic.denied.clear()
+        run.run_for(UPCOMING)  # the pass over upcoming appointments still reads them
+        assert run.query("SELECT DISTINCT state FROM pair WHERE kind = 'visit'") == [("level",)]
+
+    play(script)
+
+
+def test_a_cancellation_does_not_overwrite_an_unannounced_edit(play):
+    def script(run):
+        ref = run.clinic.live_refs("visits")[0]
+        run.clinic.update_silently("visits", ref, run.clinic.doc("visits", ref) | {"roomNumber": "77"})
+        for copy in run.portal.live_refs("visits"):
+            doc = run.portal.doc("visits", copy)
+            run._request(doc, "cancel")
+            run.portal.user_update("visits", copy, doc | {STATUS["gosuslugi"]: "Отменена"})
+        run.run_for(10.0)
+        assert (run.booked(run.clinic), run.clinic.doc("visits", ref)["roomNumber"]) == (0, "77")
+
+    play(script)
+
+
+def test_visits_with_a_departed_doctor_stay_and_can_be_canceled(play):
+    def script(run):
+        run.clinic.departed.update(run.doctors)
+        run.run_for(UPCOMING)
+        assert (run.booked(run.portal), run.query("SELECT * FROM drift WHERE risk = 'breaking'")) == (4, [])
+        doc = run.portal.doc("visits", copy := run.portal.live_refs("visits")[0])
+        run._request(doc, "cancel")
+        run.portal.user_update("visits", copy, doc | {STATUS["gosuslugi"]: "Отменена"})
+        run.run_for(10.0)
+        assert run.booked(run.clinic) == 3
+
+    play(script)
+
+
+def test_the_pass_over_upcoming_appointments_omits_past_visits(play):
+    def script(run):
+        visit = run._new_visit("emias", run.doctors[0])
+        past = {name: visit[name].replace("2026-12", "2026-10") for name in ("startTime", "endTime")}
+        ref = run.clinic.user_create("visits", visit | past)
+        run.run_for(UPCOMING / 2)
+        now = run.process.context.clock.now()
+        indexed = run.process.database.read_sync(lambda tx: upcoming.of_kind(tx, "visit", now))
+        assert run.booked(run.portal) == 5
+        assert indexed.modified_ms.keys() == set(run.clinic.live_refs("visits")) - {ref}
+
+    play(script)

@@ -44,7 +44,7 @@ class ConsolePorts:
 
     Attributes:
         status: Returns the status for pages, without the references of held records.
-        hook: Handles a webhook and returns the HTTP status. Header names must be lowercase.
+        receive_webhook: Handles a webhook and returns the HTTP status. Header names must be lowercase.
         metrics: Returns the Prometheus metrics.
         ready: Returns the reasons why medmost is not ready, or an empty list. May be sync or async.
         attention: Returns the pauses, pending approvals and incomplete consents. May be sync or async.

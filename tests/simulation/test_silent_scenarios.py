@@ -11,6 +11,7 @@ from medmost.sync.rereads import promises
 from simulation.documents import STATUS
 from simulation.runner import silent_plan
 from simulation.silent_clinic import ALL
+from simulation.silent_oracle import key_of
 from simulation.silent_runs import AUDIT, SilentSimulation
 
 pytestmark = pytest.mark.smoke
@@ -138,3 +139,28 @@ def test_the_pass_over_upcoming_appointments_omits_past_visits(play):
         assert indexed.modified_ms.keys() == set(run.clinic.live_refs("visits")) - {ref}
 
     play(script)
+
+
+def test_a_release_accepts_the_deletion_of_the_only_visit_although_a_request_waits(play):
+    def script(run):
+        ref, *others = run.clinic.live_refs("visits")
+        for other in others:
+            run.clinic.user_delete("visits", other)
+        run.run_for(UPCOMING)
+        copy = next(
+            c
+            for c in run.portal.live_refs("visits")
+            if key_of("gosuslugi", "visits", run.portal.doc("visits", c))
+            == key_of("emias", "visits", run.clinic.doc("visits", ref))
+        )
+        run.clinic.user_delete("visits", ref)
+        doc = run.portal.doc("visits", copy)
+        run._request(doc, "cancel")
+        run.portal.user_update("visits", copy, doc | {STATUS["gosuslugi"]: "Отменена"})
+        run.run_for(2 * UPCOMING)
+        assert run.query("SELECT cause FROM pair_cause") == [("write_not_shown",)]
+        run.process.accept_clinic_state()
+        run.run_for(UPCOMING)
+        assert not run.query("SELECT * FROM pair_suspicion")
+
+    play(script, long_faults=True)

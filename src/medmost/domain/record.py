@@ -318,7 +318,8 @@ class Suspicion(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     stated_seconds: float
     pass_started_at: float  # identifies the count for the safety stops
     is_counted: bool = False  # as an older version
-    is_listed: bool = False  # it would undo one of medmost's writes, and has a task
+    is_accepted: bool = False  # an operator has accepted that it undoes a citizen's request
+    is_listed: bool = False  # it has a task: it would undo one of medmost's writes, or the ID is unknown
 
 
 class Pair(msgspec.Struct, kw_only=True):

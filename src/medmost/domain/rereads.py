@@ -18,6 +18,8 @@ from medmost.domain.record import Pair, Reading, Suspicion
 
 MISSING: Final = b""
 """The digest of a read that did not find the record."""
+UNKNOWN: Final = b"?"
+"""The digest of a read whose response names the ID as unknown, but not as deleted."""
 MAX_WAIT_SECONDS: Final = 300.0
 WAITS_PER_STATED_TIME: Final = 8
 MAX_REPLACED: Final = 4
@@ -103,6 +105,7 @@ class StatedTimes(msgspec.Struct, frozen=True, kw_only=True):
     recent: float = 3600.0
     any_record: float = DAY_SECONDS
     recent_days: float = 30
+    card_paths: dict[str, str] = {}  # by kind, the path of the ID of the card from which the number is read
 
     def of(self, kind: Kind, pair: Pair, now: float) -> float:
         """Return the stated time of the narrowest group that contains a pair."""

@@ -29,8 +29,9 @@ read_only: true
 list: {items: rows, ask: {since: "{since}", size: "{size}"%s}, %s}
 """
 STYLES = {
-    "offset": (', at: "{offset}"', "pages: {by: border, total: count}"),
-    "page": (', page: "{page}"', "pages: {by: border, total: count, first: 1}"),
+    "offset": (', at: "{offset}"', "pages: {by: border, total: matches}"),
+    "page": (', page: "{page}"', "pages: {by: border, total: matches, first: 1}"),
+    "offset without total": (', at: "{offset}"', "pages: {by: border}"),
     "link": ("", "pages: {by: link, at: next}"),
     "token": ("", 'next: {at: "{token}"}, pages: {by: token, at: token}'),
 }
@@ -48,7 +49,7 @@ class Api:
         assert query["oid"] == "1.2"
         start = (int(query.get("at", 0)) + 10 * (int(query.get("page", 1)) - 1)) * self.has_paging
         token = start + 10 if start + 10 < len(self.rows) else None
-        body = {"rows": self.rows[start : start + 10], "count": len(self.rows), "token": token}
+        body = {"rows": self.rows[start : start + 10], "matches": len(self.rows), "token": token}
         body["next"] = token and "?" + urlencode(query | {"at": token})
         return HttpResponse(
             200, {"Date": format_datetime(datetime.now(UTC), usegmt=True)}, orjson.dumps(body)

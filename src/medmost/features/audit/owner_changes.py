@@ -43,7 +43,6 @@ async def ingest_owner_changes(app: App, findings: Sequence[AuditFinding]) -> li
         with request_purpose("audit"), suppress(Transient, Refused):  # the findings remain
             await records.read(sorted(refs))
             await records.finish()
-            await app.verification.confirm_for_command([kind])
         known = await find_pairs()
         for ref in records.ingested & refs.keys():
             owners = [
@@ -51,7 +50,10 @@ async def ingest_owner_changes(app: App, findings: Sequence[AuditFinding]) -> li
                 for side in BOTH
                 if (place := (side, refs[ref].refs.get(side.value) or "")) in known
             ]
-            is_sent = any(owner.delivering or owner.state == PairState.CLOSED for owner in owners)
+            # A suspected record is behind until verification has read it again.
+            is_sent = any(
+                owner.delivering or owner.state in (PairState.CLOSED, PairState.BEHIND) for owner in owners
+            )
             if is_sent and statuses[kind].stage == Stage.FULL:
                 resolved.add(id(refs[ref]))
     return [item for item in findings if id(item) not in resolved]

@@ -182,6 +182,17 @@ CAUSES: Final = {
         Label("Correct the mapping of the held field. These records are then read again."),
         hides=False,
     ),
+    **_review(
+        "unknown_id",
+        "",
+        Label(
+            "Ask the clinic whether it has deleted these records. If its system responds in this way for "
+            "deleted records, add the response to read.gone in the system file."
+        ),
+        party=Party.CLINIC,
+        request=Label("Your system no longer returns these records. Tell us whether they were deleted."),
+        hides=False,
+    ),
     **_review("orphaned", "", _REMOVE),
     **_review("surplus", "MM-DUPLICATE", _REMOVE, request=_DELETE_DUPLICATE),
     **_review("duplicate", "MM-DUPLICATE", _REMOVE, request=_DELETE_DUPLICATE),

@@ -17,6 +17,8 @@ from medmost.store.rows import defer_rows
 from medmost.store.transaction import Deferred, Transaction
 
 _VERIFICATION: Final = "pass"
+UNWITNESSED: Final = "unwitnessed"
+"""The counter of the deletions that were inferred while no record of their kind could be read."""
 ALL = ""
 """As a kind, this means all kinds. As a system, it means that the stop concerns both systems or neither."""
 
@@ -116,6 +118,11 @@ def delete_pass_counts(tx: Transaction, kind: str, before: float) -> None:
     """Delete the counts of the passes that started before a time. An empty `kind` matches all kinds."""
     query = "DELETE FROM clinic_count WHERE system LIKE ? AND system < ? AND ? IN ('', kind)"
     tx.execute(query, (f"{_VERIFICATION}%", pass_counter(before), kind))
+
+
+def delete_unwitnessed_count(tx: Transaction, kind: str) -> None:
+    """Delete the count of a kind. An empty `kind` matches all kinds."""
+    tx.execute("DELETE FROM clinic_count WHERE system = ? AND ? IN ('', kind)", (UNWITNESSED, kind))
 
 
 def defer_active(tx: Transaction) -> Deferred[list[SafetyStopRow]]:

@@ -99,23 +99,28 @@ def _remap_invalid_records(work: UnitOfWork, side_kind: SideKind) -> None:
 def apply_field_holds(context: Context, mapped: MappedObservation, row: PairRow) -> tuple[str, ...]:
     """Restore the held values in an observation of a known pair, and update its blind indexes.
 
-    Return the held fields whose restored values would mislead the citizen if they have changed.
+    Return the held fields that have changed or may have, and whose old values would mislead the citizen.
     """
     observation = mapped.observation
     reading = mapped.reading
     side_kind = (observation.side, observation.kind)
-    if (
-        reading is None
-        or (adjusted := context.schema_watch.with_held_values(side_kind, reading, row)) is reading
-    ):
+    if reading is None:
         return ()
     kind = context.declared_kind(observation.kind)
-    mapped.reading = adjusted
-    mapped.key_index = context.key_index(kind, adjusted.fields)
-    mapped.patient_index = context.patient_index(kind, adjusted.fields) or row.patient_index
+    adjusted = context.schema_watch.with_held_values(side_kind, reading, row)
+    if adjusted is not reading:
+        mapped.reading = adjusted
+        mapped.key_index = context.key_index(kind, adjusted.fields)
+        mapped.patient_index = context.patient_index(kind, adjusted.fields) or row.patient_index
     held = context.schema_watch.held.get(side_kind, frozenset())
-    restored = [name for name in sorted(held) if adjusted.fields.get(name) != reading.fields.get(name)]
-    return tuple(name for name in restored if kind.personal and can_mislead(kind, name))
+    stored = row.pair.side(observation.side).current or reading.fields
+    unread = []
+    for name in sorted(held):
+        value = reading.fields.get(name)
+        is_restored = adjusted.fields.get(name) != value
+        if is_restored or stored.get(name) != value or name in row.pair.unread_fields:
+            unread.append(name)
+    return tuple(name for name in unread if kind.personal and can_mislead(kind, name))
 
 
 def omitted_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:

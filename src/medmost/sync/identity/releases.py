@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from medmost.domain.errors import Fatal
 from medmost.domain.pairing import confirm_delete
 from medmost.domain.reasons import Reason, review_reason
@@ -41,6 +43,7 @@ def end_first_reason(
         pair.holds.discard(Hold(reason))
     elif reason is Reason.WRITE_NOT_SHOWN and accept:
         pair.written_at = 0.0  # the next read confirms the clinic's state
+        pair.suspicion = pair.suspicion and replace(pair.suspicion, is_accepted=True)
     elif reason is Reason.QUARANTINED and (accept or _was_read_again(pair, records)):
         end_quarantine(pair)  # ingesting the records restores it if they are not accepted
     elif reason in (Reason.IDENTITY, Reason.MISPLACED) and accept:

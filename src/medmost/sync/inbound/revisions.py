@@ -8,11 +8,14 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from medmost.domain.record import Reading, Side, SideState
+from medmost.domain.record import POLICY, Reading, Side, SideState
 from medmost.domain.rereads import MISSING, Known, Reread, Verdict, content_digest, judge
 from medmost.domain.restores import compare_times
 from medmost.domain.states import Presence
 from medmost.domain.summaries import summarize
+from medmost.mapping.drift.lost_values import value_at
+from medmost.mapping.preview import wire_at
+from medmost.store.controls import drift
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.working_set import WorkingSet
@@ -50,7 +53,10 @@ def assess(work: WorkingSet, record: MappedObservation) -> Assessment:
     state = row.pair.side(side)
     # Only verification can confirm a suspicion, and it reads only the clinic's records.
     is_verified = side is Side.EMIAS and observation.kind in work.context.stated_times.kinds
-    known = Known(state.version, state.presence == Presence.HERE, row.observed_at.get(side.value, 0.0))
+    stored_at = row.observed_at.get(side.value, 0.0)
+    if stored_at > work.context.clock.now():  # rule: own-clock-prolongs-nothing
+        stored_at = 0.0
+    known = Known(state.version, state.presence == Presence.HERE, stored_at)
     if side is Side.EMIAS:
         known = known._replace(replaced=row.pair.replaced, suspicion=row.pair.suspicion)
     is_timed = bool(record.requested_at or (record.read_at and is_verified))
@@ -101,6 +107,8 @@ def _differs(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
         return True
     kind = work.context.declared_kind(observation.kind)
     reading = work.context.schema_watch.with_held_values((observation.side, kind.name), record.reading, row)
+    if reading is not record.reading and _renamed_value_differs(work, state, record):
+        return True
     if state.current is not None:
         changed = {name for name, value in reading.fields.items() if value != state.current.get(name)}
         if kind.patient in changed and is_renumbered(work, row, record):
@@ -111,7 +119,25 @@ def _differs(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
         return True
     if state.has_doc:
         return state.doc != observation.doc
+    if observation.version < state.version:
+        return True  # until this version is accepted, the record's values cannot be stored again
     return _differs_from_summary(work, state, record, reading)
+
+
+def _renamed_value_differs(work: WorkingSet, state: SideState, record: MappedObservation) -> bool:
+    """Return whether a held field has changed under its new name, which the mapping does not read."""
+    observation = record.observation
+    stored = state.doc
+    if stored is None:
+        return False
+    for finding in drift.active(work.tx):
+        path = finding.moved_to.removesuffix("[]")
+        if not path or (finding.system, finding.kind) != (observation.side.value, observation.kind):
+            continue
+        earlier = (value_at(stored, path), value_at(stored, finding.at))
+        if value_at(observation.doc, path) not in (None, *earlier):
+            return True
+    return False
 
 
 def _differs_from_summary(
@@ -144,6 +170,20 @@ def is_renumbered(work: WorkingSet, row: PairRow, record: MappedObservation) -> 
         return True
     stored = state.doc
     doc = observation.doc
-    if stored is None or doc is None:
-        return doc is not None and ADDED in doc
+    if doc is None:
+        return False
+    if stored is None:
+        return "patient" in doc.get(ADDED, {}) and not _names_other_card(work, row, record)
     return {**stored, ADDED: None} == {**doc, ADDED: None}
+
+
+def _names_other_card(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a record refers to a known card with its new number, and neither number has moved."""
+    path = work.context.stated_times.card_paths.get(row.pair.kind)
+    card_id = wire_at(record.observation.doc, path) if path else None
+    if card_id is None:
+        return False
+    pair_id, _ = work.alias(POLICY, Side.EMIAS, str(card_id))
+    card = work.rows.get(pair_id or 0)
+    has_moved = work.numbers.history(row.patient_index) or work.numbers.history(record.patient_index)
+    return card is not None and card.patient_index == record.patient_index and not has_moved

@@ -43,7 +43,7 @@ def admit(work: UnitOfWork, record: MappedObservation, *, is_repair: bool = Fals
     elif verdict is Verdict.CONFIRMED and not _may_apply(work, row, assessment.read):
         return Verdict.SUSPECTED
     if verdict is Verdict.SUSPECTED:
-        _suspect(work, row, assessment.read)
+        suspect(work, row, assessment.read)
     else:
         _settle(work, row, record, assessment._replace(verdict=verdict), is_repair=is_repair)
     return verdict
@@ -75,10 +75,10 @@ def missing_after_own_write(
 
 def await_second_read(work: UnitOfWork, row: PairRow, record: MappedObservation) -> None:
     """Delay the copy of a record that older content has moved to another patient, until it is read again."""
-    _suspect(work, row, reread_of(work, None, record), plans=False)
+    suspect(work, row, reread_of(work, None, record), plans=False)
 
 
-def _suspect(work: UnitOfWork, row: PairRow, read: Reread, *, plans: bool = True) -> None:
+def suspect(work: UnitOfWork, row: PairRow, read: Reread, *, plans: bool = True) -> None:
     """Open a suspicion, unless the read only repeats the open one."""
     previous = row.pair.suspicion
     if previous is not None and rereads.repeats(read, previous):
@@ -114,7 +114,8 @@ def _may_apply(work: UnitOfWork, row: PairRow, read: Reread) -> bool:
     is_older = read.digest != MISSING and read.version < pair.emias.version
     is_first_count = is_older and not suspicion.is_counted
     # If no record of the kind is readable, a lost permission is as likely as a deletion.
-    drops_request = work.max_deletes is not None and work.delivery(pair.id, Side.EMIAS) is not None
+    has_request = work.delivery(pair.id, Side.EMIAS) is not None
+    drops_request = work.max_deletes is not None and has_request and not suspicion.is_accepted
     undoes_write = (is_older or read.digest == MISSING) and (
         drops_request or _undoes_own_write(work, row, read)
     )
@@ -166,15 +167,20 @@ def _settle(
     is_applied = assessment.verdict is not Verdict.UNCHANGED
     if is_applied and state.presence == Presence.HERE:
         pair.replaced = _replaced_contents(work, row, record)
-    is_shown = is_applied or (read.version == state.version and read.requested_at >= pair.written_at)
+    is_shown = is_applied or (read.version == state.version and _follows(work, read, pair.written_at))
     if pair.written_at and is_shown and state.presence == Presence.HERE:
         pair.written_at = 0.0
         work.dirty.add(pair.id)
-    if pair.suspicion is not None and (is_applied or read.requested_at >= pair.suspicion.read_at):
+    if pair.suspicion is not None and (is_applied or _follows(work, read, pair.suspicion.read_at)):
         end_suspicion(work, row)
     if assessment.verdict is Verdict.CONFIRMED and read.version < state.version and not is_repair:
         state.version = read.version - 1  # a repair rewinds the pair itself (rule: restored-system)
         state.unstored_version = -1
+
+
+def _follows(work: WorkingSet, read: Reread, at: float) -> bool:
+    """Return whether a read is later than a time, or the clock was set back since."""
+    return read.requested_at >= at or (bool(read.requested_at) and at > work.now)
 
 
 def _replaced_contents(work: UnitOfWork, row: PairRow, record: MappedObservation) -> tuple[bytes, ...]:

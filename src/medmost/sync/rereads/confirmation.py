@@ -5,16 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.rereads import MISSING
 from medmost.store.records import suspicions
 from medmost.store.records.suspicions import Entry
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import finish
-from medmost.sync.inbound.ingest import VERIFY
 from medmost.sync.inbound.poll import Poller
-from medmost.sync.inbound.suspicions import end_suspicion
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.current_versions import CurrentVersions
 
 
@@ -23,20 +20,31 @@ async def confirm(
 ) -> None:
     """Repeat the reads of one kind's suspicions, each within the count of the pass that opened it.
 
-    A witness is read before the records as well as after them, because access may return in between.
+    A failure in one pass does not stop the others, and the first error is raised at the end.
     """
+    errors = []
+    for started_at in sorted({entry.pass_started_at for entry in entries}):
+        pair_ids = {entry.ref: entry.pair for entry in entries if entry.pass_started_at == started_at}
+        try:
+            await _confirm_pass(poller, pair_ids, collector(started_at))
+        except Unusable:
+            raise
+        except MedmostError as error:
+            errors.append(error)
+    if errors:
+        raise errors[0]
+
+
+async def _confirm_pass(poller: Poller, pair_ids: dict[str, int], records: CurrentVersions) -> None:
+    """Read a witness before the records as well as after them, because access may return in between."""
     database = poller.database
     context = poller.context
-    for started_at in sorted({entry.pass_started_at for entry in entries}):
-        of_pass = {entry.ref: entry.pair for entry in entries if entry.pass_started_at == started_at}
-        records = collector(started_at)
-        if await database.read(partial(_has_missing, context=context, ids=list(of_pass.values()))):
-            await records.require_witness(set(of_pass))
-        await records.read([ref for ref in of_pass if ref])
-        await records.finish()
-        if unsettled := [pair for ref, pair in of_pass.items() if ref not in records.ingested]:
-            unknown = {of_pass[ref] for ref in records.unknown & of_pass.keys()}
-            await database.write(partial(_dismiss, context=context, ids=unsettled, unknown=unknown))
+    if await database.read(partial(_has_missing, context=context, ids=list(pair_ids.values()))):
+        await records.require_witness(set(pair_ids))
+    await records.read([ref for ref in pair_ids if ref])
+    await records.finish()
+    if unsettled := [pair for ref, pair in pair_ids.items() if ref not in records.ingested]:
+        await database.write(partial(_delete_stale_entries, context=context, ids=unsettled))
 
 
 def _has_missing(tx: Transaction, context: Context, ids: list[int]) -> bool:
@@ -44,15 +52,7 @@ def _has_missing(tx: Transaction, context: Context, ids: list[int]) -> bool:
     return any(suspicion is not None and suspicion.digest == MISSING for suspicion in open_suspicions)
 
 
-def _dismiss(tx: Transaction, context: Context, ids: list[int], unknown: set[int]) -> None:
-    """End the suspicions that no read can repeat, because the system does not know the ID.
-
-    The audit reports such a record. An index entry without a suspicion remains if a process of an earlier
-    release has saved the pair.
-    """
-    work = UnitOfWork(tx, context, VERIFY)
-    work.load(ids)
-    for id_ in unknown & work.rows.keys():
-        end_suspicion(work, work.rows[id_])
-    suspicions.delete(tx, [id_ for id_ in ids if id_ in work.rows and not work.rows[id_].pair.suspicion])
-    finish(work)
+def _delete_stale_entries(tx: Transaction, context: Context, ids: list[int]) -> None:
+    """Delete the index entries that remain if a process of an earlier release has saved the pair."""
+    rows = context.load_pairs(tx, ids)
+    suspicions.delete(tx, [id_ for id_, row in rows.items() if row.pair.suspicion is None])

@@ -24,6 +24,7 @@ from medmost.sync.inbound.suspicions import stated_seconds, was_just_written
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads import reloads
+from medmost.sync.rereads.unknown_ids import record_unknown_ids
 from medmost.sync.rereads.witnesses import require_witness
 from medmost.sync.stops.safety_stops import PassCount, count_pairs
 
@@ -75,12 +76,15 @@ class CurrentVersions:
         self._pending: dict[str, MappedObservation] = {}
         self._errors: list[MedmostError] = []
         self.ingested: set[str] = set()
-        self.unknown: set[str] = set()  # the IDs that the system neither returns nor reports as deleted
+        self.has_found_records = False
+        # When each ID was requested that the system neither returns nor reports as deleted.
+        self._unknown: dict[str, float] = {}
 
     async def add(self, records: Sequence[Observation], requested_at: float) -> None:
         """Compare records with their pairs, and retain those that differ."""
         if not records:
             return
+        self.has_found_records = self.has_found_records or not all(record.gone for record in records)
         selection = await self._poller.database.read(
             partial(self._select, records=records, requested_at=requested_at)
         )
@@ -102,6 +106,13 @@ class CurrentVersions:
 
     async def finish(self) -> None:
         await self.flush()
+        unknown = self._unknown
+        self._unknown = {}
+        if unknown:
+            await self.require_witness(set(unknown))
+            await self._poller.database.write(
+                partial(record_unknown_ids, context=self._context, kind=self._kind, requested_at=unknown)
+            )
         if self._errors:
             raise self._errors[0]
 
@@ -124,6 +135,7 @@ class CurrentVersions:
         return await require_witness(self._context, poller.database, poller.system, self._kind, missing)
 
     async def _read(self, ref: str) -> Observation | None:
+        requested_at = self._context.clock.now()
         try:
             record = await self._poller.system.read(self._kind, ref)
         except Unusable:
@@ -138,7 +150,7 @@ class CurrentVersions:
                 partial(reloads.tombstone_of_old_id, context=self._context, kind=self._kind, ref=ref)
             )
         if record is None:
-            self.unknown.add(ref)
+            self._unknown[ref] = requested_at
         return record if record is not None and record.ref == ref else None
 
     def _select(self, tx: Transaction, records: Sequence[Observation], requested_at: float) -> _Selection:

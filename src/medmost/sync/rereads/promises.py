@@ -85,6 +85,9 @@ def stated_times(kinds: Iterable[str], system: SystemFile, audit: AuditSettings)
         recent=audit.verify_recent,
         any_record=audit.verify_all,
         recent_days=audit.recent_days,
+        card_paths={
+            kind: each.ids["patient"].id for kind, each in definitions.items() if "patient" in each.ids
+        },
     )
 
 

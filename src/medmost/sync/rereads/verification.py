@@ -235,7 +235,13 @@ class Verification:
             raise
         await records.finish()
         done = Passes(started_at, clock.now() - started_at, passes.rows_per_page, passes.is_indexed)
-        await self._database.write(partial(promises.save, kind=kind, group=group, passes=done))
+
+        def complete(tx: Transaction) -> None:
+            promises.save(tx, kind, group, done)
+            if records.has_found_records:
+                safety_stops.delete_unwitnessed_count(tx, kind)
+
+        await self._database.write(complete)
 
     def _start(self, tx: Transaction, promise: Promise) -> Passes:
         """Start or resume a pass. An attempt after an error continues the count for the safety stops."""

@@ -9,7 +9,7 @@ from collections.abc import Collection
 from functools import partial
 from typing import Final
 
-from medmost.domain.errors import Refused
+from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.safety_stops import Limit
 from medmost.store.database import Database
 from medmost.store.records import pair_queries
@@ -51,7 +51,9 @@ async def _reads_any(system: System, kind: str, refs: list[str]) -> bool:
     for ref in refs:
         try:
             record = await system.read(kind, ref)
-        except Refused:
+        except Unusable:
+            raise
+        except MedmostError:
             continue
         if record is not None and record.ref == ref and not record.gone:
             return True

@@ -74,6 +74,8 @@ def check_safety_stops(work: UnitOfWork) -> None:
 
 
 def _counter_name(work: UnitOfWork, side: Side) -> str:
+    if work.max_deletes is not None:  # one loss of access can last for many passes
+        return safety_stops.UNWITNESSED
     return safety_stops.pass_counter(work.pass_started_at) if work.pass_started_at else side.value
 
 
@@ -191,6 +193,7 @@ def release(
         )
         cursors.reset_counters(tx, safety_stop.system, safety_stop.kind)
         safety_stops.delete_pass_counts(tx, safety_stop.kind, before=now + 1)
+        safety_stops.delete_unwitnessed_count(tx, safety_stop.kind)
         if safety_stop.code == NEW_IDS:
             settings.set_setting(tx, RELOAD_ACCEPTED_AT, str(now))
         elif safety_stop.code == RULES:

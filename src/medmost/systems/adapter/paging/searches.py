@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
+from medmost.domain.errors import Refused
 from medmost.domain.record import Doc
 from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.definition.language import Body
@@ -17,6 +18,8 @@ from medmost.systems.http.calls import SystemResponse
 from medmost.translation import gettext as _
 
 MAX_SEARCH_PAGES: Final = 50
+MIN_FULL_PAGE: Final = 10
+"""If a response does not say whether more rows exist, a page with fewer rows is the last one."""
 _PAGING: Final = frozenset({"size", "page", "offset", "token"})
 Search = Callable[[Mapping[str, Any]], Awaitable[SystemResponse]]
 """A function that sends a search with additional parameters."""
@@ -41,7 +44,9 @@ async def search_results(
         rows += new_rows
         page_size = page_size or len(page)
         token = _next_token(lists, body)
-        if not lists.has_more(body, len(rows)) and not (token and new_rows and pages.total is None):
+        has_more = lists.has_more(body, len(rows)) or bool(token and new_rows and pages.total is None)
+        is_full = len(new_rows) >= max(page_size, MIN_FULL_PAGE)
+        if not has_more and not (is_full and _has_unmarked_pages(lists)):
             return rows
         if not new_rows:
             break
@@ -50,8 +55,20 @@ async def search_results(
             continue
         position = {"page": index + pages.first, "offset": len(rows) + pages.first, "token": token}
         template = lists.definition.next if pages.by == "token" else lists.definition.ask
-        response = await search(filled_body(_paging_members(template), position | {"size": page_size}))
+        try:
+            response = await search(filled_body(_paging_members(template), position | {"size": page_size}))
+        except Refused:
+            if has_more:
+                raise
+            return rows  # this search has no pages
     raise invalid_response_error(requests.side, _("a search returned more results than could be read"))
+
+
+def _has_unmarked_pages(lists: PageReader) -> bool:
+    """Return whether pages are selected by number or offset, and only a short one shows the end."""
+    pages = lists.definition.pages
+    names = set(names_in_body(_paging_members(lists.definition.ask)))
+    return pages.total is None and pages.more is None and not names.isdisjoint({"page", "offset"})
 
 
 def _next_token(lists: PageReader, body: Doc) -> str | None:

@@ -353,3 +353,11 @@ async def test_a_change_of_a_held_field_is_listed_although_it_has_a_value(tmp_pa
         rows["0"]["observations"] = [values[0][0] | {"value": 24.8}]
         await suspect(world)
         assert await states(world) == {"level": 11, "ambiguous": 1}
+
+
+@pytest.mark.parametrize("name", ["observations", "conclusion", "status"])
+async def test_a_rename_removes_no_copy_of_a_small_clinic(tmp_path, name):
+    async with synchronized(tmp_path, 12) as world:
+        for row in world.clinic.tables["results"].values():
+            row["renamed"] = row.pop(name)
+        assert list((await world.after(DAY)).values()) == ["134,5"] * 12

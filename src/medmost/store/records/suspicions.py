@@ -9,7 +9,8 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, query_in
 
 _COLUMNS = "pair, kind, due_at, opened_at, stated_seconds, pass_started_at, is_listed"
-_WITH_PAIRS = "pair_suspicion JOIN pair ON pair.id = pair_suspicion.pair"
+# A cross join makes SQLite start with the small table.
+_WITH_PAIRS = "pair_suspicion CROSS JOIN pair WHERE pair.id = pair_suspicion.pair"
 
 
 class Entry(NamedTuple):
@@ -57,7 +58,7 @@ def due(tx: Transaction, now: float | None) -> dict[str, list[Entry]]:
     if now is None:
         rows = tx.execute(query + "ORDER BY pair.id")
     else:
-        rows = tx.execute(query + "WHERE due_at <= ? OR opened_at > ? ORDER BY pair.id", (now, now))
+        rows = tx.execute(query + "AND (due_at <= ? OR opened_at > ?) ORDER BY pair.id", (now, now))
     by_kind: dict[str, list[Entry]] = {}
     for kind, *entry in rows:
         by_kind.setdefault(kind, []).append(Entry(*entry))
@@ -68,7 +69,7 @@ def oldest_unlisted(tx: Transaction, kind: str, stated_seconds: float) -> float 
     """Return when the oldest suspicion without a task was opened, among those with at most this time."""
     query = (
         f"SELECT MIN(opened_at) FROM {_WITH_PAIRS} "
-        "WHERE pair_suspicion.kind = ? AND stated_seconds <= ? AND is_listed = 0"
+        "AND pair_suspicion.kind = ? AND stated_seconds <= ? AND is_listed = 0"
     )
     opened_at: float | None = tx.execute(query, (kind, stated_seconds)).fetchone()[0]
     return opened_at

@@ -222,6 +222,7 @@ async def test_block_survives_a_rollback_until_the_report_is_rejected(tmp_path: 
         await env.database.write(lambda tx: recover(tx, env.context, RecoveryFiles(state)))
         (report,) = await list_reports(scenario.app, ListReports())
         await scenario.decide(report.id, confirmed=False)
+        await env.synchronize()  # after a recovery, a record is read again before its copy is created
         assert [item.state for item in await scenario.records()] == ["both"]
 
     shutil.copy(backup, state)

@@ -47,6 +47,7 @@ class WaitReason(DescribedEnum):
         _("an operator's decision can still be undone"),
     )
     UNREACHABLE = ("unreachable", _("the system is not responding"))
+    RATE_LIMIT = ("rate", _("the request is waiting for the rate limit"))
     UNANSWERED = (
         "unanswered",
         _("no response was received, and the record is not visible yet"),

@@ -46,6 +46,7 @@ NON_RETRY_REASONS = frozenset(
     {
         "",
         WaitReason.UNREACHABLE,
+        WaitReason.RATE_LIMIT,
         WaitReason.STAGE,
         WaitReason.STOP,
         WaitReason.DRAFT,

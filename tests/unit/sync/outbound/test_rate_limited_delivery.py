@@ -254,3 +254,15 @@ def test_token_for_history_takes_no_turn() -> None:
 
     assert simulated(seconds_for_ten_calls("auth")) < 1
     assert simulated(seconds_for_ten_calls("read")) > 9
+
+
+def test_history_that_gives_up_its_turn_does_not_blame_the_system(tmp_path: Path) -> None:
+    async def scenario() -> set[str]:
+        async with limited_env(tmp_path, LimitedApi(60)) as (env, target):
+            target.has_bulk_api = False
+            await add_old_organizations(env, 100)
+            await asyncio.sleep(40)
+            query = "SELECT reason FROM delivery WHERE reason != ''"
+            return await env.database.read(lambda tx: {reason for (reason,) in tx.execute(query)})
+
+    assert simulated(scenario()) == {"rate"}

@@ -93,6 +93,7 @@ class BarePage:
                 [""] * count,
                 [""] * count,
                 [""] * count,
+                [0] * count,
             ]
             self._connection.execute(_upsert_sql("delivery"), deliveries, binary=True)
             journal_row = ("bare", self._round, 0.0, entry, b"x" * 32)

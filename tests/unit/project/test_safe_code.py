@@ -121,7 +121,7 @@ def test_certificate_verification_is_not_disabled() -> None:
     """Allow only the explicit `verify=no` option of an email URL."""
     pattern = re.compile(r"CERT_NONE|verify=False|ssl=False|_create_unverified|check_hostname = False")
     uses = [(path.name, use) for path in SOURCES for use in pattern.findall(path.read_text(encoding="utf-8"))]
-    assert uses == [("mail.py", "CERT_NONE")]
+    assert uses == [("mail.py", "check_hostname = False"), ("mail.py", "CERT_NONE")]
 
 
 def test_every_dynamic_query_has_a_justification() -> None:

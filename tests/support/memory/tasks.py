@@ -14,6 +14,7 @@ from medmost.features.tasks.schemas import RefGroup, ShowLetter, ShowTask, Write
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels import citizen_reports
 from medmost.store.records import pairs
+from medmost.sync.pairs.clinics import index_clinics
 from support.console.server import app_of
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
@@ -68,15 +69,21 @@ async def letter(clinic: Clinic, task: str, recipient: str = "") -> list[RefGrou
     return await run(clinic.app, ShowLetter(task, recipient, "en"))
 
 
-async def confirm_report(clinic: Clinic, topic: str, text: str = "") -> None:
+async def add_report(clinic: Clinic, topic: str, text: str = "", *, is_indexed: bool = True) -> int:
     cipher = clinic.env.context.cipher
 
     def add(tx: Any) -> int:
         (row,) = pairs.by_ids(tx, cipher, pairs.latest_ids(tx, "result", 1)).values()
         about: Any = {"pair": row.pair.id, "link": 1, "kind": "result", "patient": row.patient_index}
+        index_clinics(tx, [row] if is_indexed else [])
         contents = citizen_reports.ReportContents("1", text)
         return citizen_reports.add(
             tx, cipher, contents, topic=citizen_reports.Topic(topic), author="1", at=clinic.clock.at, **about
         )
 
-    await run(clinic.app, DecideReport(id=await clinic.env.database.write(add), confirmed=True, reply="Да"))
+    return await clinic.env.database.write(add)
+
+
+async def confirm_report(clinic: Clinic, topic: str, text: str = "") -> None:
+    report = await add_report(clinic, topic, text, is_indexed=False)  # the decision must find the clinic
+    await run(clinic.app, DecideReport(id=report, confirmed=True, reply="Да"))

@@ -36,6 +36,7 @@ from medmost.store.channels import citizen_reports, policy_checks
 from medmost.store.records import causes, conflicts, links, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.clinics import clinic_of_listed
 from medmost.translation import gettext as _
 
 REPORT_CAUSES: Final = ("report", "disputed", "confirmed_error", "disowned")
@@ -95,7 +96,9 @@ def contents(tx: Transaction, app: App, items: list[ItemRefs], recipient: str, l
     )
     is_own_clinic = recipient not in tuple(Side)
     rows = pairs.by_ids(tx, app.context.cipher, {item.pair for item in ordered if is_own_clinic})
-    named = {pair: row for pair, row in rows.items() if Reason.RESTRICTED not in reasons_of(row.pair)}
+    # A record that is not held can move to another clinic without being indexed again.
+    own = {pair: row for pair, row in rows.items() if clinic_of_listed(app.context, row) in ("", recipient)}
+    named = {pair: row for pair, row in own.items() if Reason.RESTRICTED not in reasons_of(row.pair)}
     remarks = {
         item[:2]: _remark(tx, app, item.problem, named[item.pair], lang)
         if item.pair in named
@@ -110,7 +113,8 @@ def contents(tx: Transaction, app: App, items: list[ItemRefs], recipient: str, l
         group.reply_by = members[0].waiting_until
         for item, ref in zip(members, group.refs, strict=True) if is_own_clinic else ():
             row = rows[item.pair]
-            line = LetterLine(ref=ref, number=str(available_fields(app, row).get(_DOCUMENT_NUMBER) or ""))
+            number = available_fields(app, row).get(_DOCUMENT_NUMBER) if item.pair in own else None
+            line = LetterLine(ref=ref, number=str(number or ""))
             if item.pair in named:
                 line.name = names.get(item.pair, "")
                 line.problems = _invalid_fields(app, row, group.side)

@@ -222,13 +222,15 @@ class WriteLetter(WriteOperation[Task]):
     """Hand a task's open records over to a recipient, and wait for a reply
 
     The wait lasts a day for urgent records and a week for the others, or until the day in `waiting_until`.
-    `urgent_until` sets a different day for the urgent records.
+    `urgent_until` sets a different day for the urgent records. `clinic` limits the letter to one clinic's
+    records.
     """
 
     task: Short
     recipient: Short
     waiting_until: Short = ""
     urgent_until: Short = ""
+    clinic: Short | None = None
 
 
 @operation("tasks.letter", Right.VALUES)

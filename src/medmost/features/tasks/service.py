@@ -170,7 +170,7 @@ async def write_letter(app: App, request: WriteLetter) -> Task:
     urgent_until = _end_of_wait(app, request.urgent_until) or entered or now + URGENT_WAIT_DAYS * DAY
 
     def write(tx: Transaction) -> None:
-        task = _get_task(tx, app, request.task)
+        task = _at_clinic(_get_task(tx, app, request.task), request.clinic)
         items = store.keys(tx, letters.addressed_to(task, request.recipient)._replace(only_open=True))
         if not items:
             raise letters.nothing_to_write()

@@ -271,9 +271,10 @@ async def write_letter(request: WebRequest, ports: Ports, task: FromPath[str]) -
     form = await request.form()
     recipient = str(form.get("recipient", ""))
     dates = {name: str(form[name]) for name in ("until", "urgent_until") if name in form}
+    clinic = _filters(request).get("clinic")
     try:
         saved = await ports.run(
-            WriteLetter(task, recipient, dates.get("until", ""), dates.get("urgent_until", ""))
+            WriteLetter(task, recipient, dates.get("until", ""), dates.get("urgent_until", ""), clinic)
         )
     except Fatal as error:
         return await _task_page(request, ports, task, error, dates)

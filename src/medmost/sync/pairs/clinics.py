@@ -52,13 +52,14 @@ def clinic_of(row: PairRow) -> str:
 
 def index_listed(tx: Transaction, context: Context, rows: Iterable[PairRow]) -> None:
     """Store the clinics of listed pairs, including records that have never been valid."""
-    clinics = [
-        (row.pair.id, clinic)
-        for row in rows
-        if (clinic := clinic_of(row) or _clinic_of_invalid(context, row))
-    ]
+    clinics = [(row.pair.id, clinic) for row in rows if (clinic := clinic_of_listed(context, row))]
     if clinics:
         record_clinics.save(tx, clinics)
+
+
+def clinic_of_listed(context: Context, row: PairRow) -> str:
+    """Return the OID of the record's clinic, also if the record has never been valid."""
+    return clinic_of(row) or _clinic_of_invalid(context, row)
 
 
 def _clinic_of_invalid(context: Context, row: PairRow) -> str:

@@ -5,14 +5,17 @@ from __future__ import annotations
 import msgspec
 
 from medmost.dispatch import run
+from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import start_of_day
 from medmost.features.tasks.schemas import ListTasks, ShowLetter, ShowTask, WriteLetter
 from support.memory.clinic import FIRST, SECOND, Clinic
-from support.memory.patients import result
+from support.memory.patients import result, visit
 from support.memory.tasks import (
     BAD_TIME,
     NEXT_WEEK,
     NORTH,
+    SOUTH,
+    add_report,
     both_databases,
     clinic,
     confirm_report,
@@ -98,3 +101,30 @@ async def test_restricted_record_appears_only_by_its_number(clinic: Clinic) -> N
     (group,) = await letter(clinic, task.id, NORTH)
     assert [(line.ref, line.number, line.name) for line in group.lines] == [("LAB-1", "LAB-1", "")]
     assert group.remark == ""
+
+
+async def test_former_clinic_of_a_reported_record_receives_no_personal_data(clinic: Clinic) -> None:
+    for ref in ("stays", "moves"):
+        await deliver(clinic, ref, NORTH)
+        await add_report(clinic, "error", f"Ошибка {ref}")
+    await edit_result(clinic, "moves", lpuOid=SOUTH)
+    (task,) = await run(clinic.app, ListTasks())
+    groups = await letter(clinic, task.id, NORTH)
+    text = msgspec.json.encode(groups).decode()
+    assert [line.number for group in groups for line in group.lines if line.number] == ["stays"]
+    assert ("Проба stays" in text, "Ошибка stays" in text) == (True, True)
+    assert ("Проба moves" in text, "Ошибка moves" in text) == (False, False)
+
+
+async def test_letter_from_a_page_of_one_clinic_covers_only_its_records(clinic: Clinic) -> None:
+    for ref, hour, oid in (("north", 9, NORTH), ("south", 11, SOUTH)):
+        doc = visit(Side.GOSUSLUGI, FIRST, hour, organization_oid=oid)
+        clinic.env.gosuslugi.put("visit", doc | {"Окончание приёма": "потом"}, ref)
+    await clinic.sync()
+    (task,) = await run(clinic.app, ListTasks())
+    (recipient,) = (await run(clinic.app, ShowTask(task.id, NORTH))).recipients
+    assert (recipient.id, recipient.open) == ("gosuslugi", 1)
+    saved = await run(clinic.app, WriteLetter(task.id, recipient.id, clinic=NORTH))
+    (group,) = await run(clinic.app, ShowLetter(task.id, recipient.id))
+    assert (group.refs, saved.count, saved.waiting) == (["north"], 2, 1)
+    assert group.lines == []  # the support of Gosuslugi receives no names

@@ -73,6 +73,13 @@ async def test_failing_correction_is_counted_at_once(clinic: Clinic) -> None:
     assert await counted(clinic) == 1
 
 
+async def test_outage_counts_a_correction_before_its_first_attempt(clinic: Clinic) -> None:
+    await deliver(clinic, "a", NORTH)
+    clinic.env.gosuslugi.start_outage()
+    await read_without_sending(clinic)
+    assert await counted(clinic) == 1
+
+
 async def test_held_correction_is_not_counted_after_its_copy_is_withdrawn(clinic: Clinic) -> None:
     for ref in ("a", "b"):
         await deliver(clinic, ref, NORTH)

@@ -10,19 +10,28 @@ import orjson
 import pytest
 
 from medmost.config.settings import AuditSettings
-from medmost.domain.record import Side
+from medmost.domain.record import Observation, Side
+from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.features.pairs.release_service import release_pair
 from medmost.features.pairs.schemas import ReleasePair
 from medmost.store import settings
 from medmost.store.controls.safety_stops import active as active_stops
 from medmost.store.records import suspicions
+from medmost.store.recovery_files import RecoveryFiles
+from medmost.sync.commit import finish
+from medmost.sync.engine.recovery import recover
+from medmost.sync.inbound.references import keep_references
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads import current_versions
 from medmost.sync.rereads import verification as verification_module
 from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification
 from medmost.sync.stops.safety_stops import release
+from medmost.systems.adapter.record import ADDED, UNREADABLE
 from support.console.server import app_of
 from support.memory import fhir_clinic as fhir
+from support.memory.app import memory_env
 from support.memory.unannounced_clinic import (
     DAY,
     FILE,
@@ -361,3 +370,82 @@ async def test_a_rename_removes_no_copy_of_a_small_clinic(tmp_path, name):
         for row in world.clinic.tables["results"].values():
             row["renamed"] = row.pop(name)
         assert list((await world.after(DAY)).values()) == ["134,5"] * 12
+
+
+async def test_overlapping_passes_share_one_count(tmp_path):
+    async with synchronized(tmp_path, 30) as world:
+        clock = world.env.context.clock
+        for first in (0, 12):
+            refs = [str(n) for n in range(first, first + 12)]
+            for ref in refs:
+                del world.clinic.tables["results"][ref]
+            clock.skipped_seconds += 10
+            records = world.verification.collector("result")
+            await records.read(refs)
+            await records.finish()
+        clock.skipped_seconds += MAX_WAIT_SECONDS
+        await world.verification.confirm_due()
+        assert await stops(world) == ["MM-BRAKE-DELETES"]
+
+
+async def test_access_that_returns_during_a_confirmation_confirms_nothing(tmp_path):
+    async with synchronized(tmp_path, 3) as world:
+        clinic = world.clinic
+        row = clinic.tables["results"].pop("0")
+        await suspect(world)
+        clinic.tables["results"]["0"] = row
+        clinic.reads_work = False
+        clinic.calls.clear()
+        clinic.on_call = lambda: setattr(clinic, "reads_work", "/results/0" in clinic.calls[:-1])
+        world.env.context.clock.skipped_seconds += MAX_WAIT_SECONDS
+        await world.verification.confirm_due()
+        await world.env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+        assert len(world.env.gosuslugi.refs("result")) == 3
+
+
+async def test_a_command_does_not_confirm_the_deletion_of_a_record_just_written(tmp_path, monkeypatch):
+    monkeypatch.setattr(verification_module, "COMMAND_WAIT_SECONDS", 0.0)
+    async with synchronized(tmp_path, 3) as world:
+        context = world.env.context
+
+        def mark_as_written(tx):
+            work = UnitOfWork(tx, context, "test")
+            pair_id, _ = work.alias("result", Side.EMIAS, "0")
+            work.rows[pair_id].pair.emias.sent_at = int(work.now)
+            work.dirty.add(pair_id)
+            finish(work)
+
+        await world.env.database.write(mark_as_written)
+        del world.clinic.tables["results"]["0"]
+        await world.verification.run_for_command(["result"], in_service=False)
+        await world.env.synchronize()
+        assert await states(world) == {"level": 2, "behind": 1}
+
+
+async def test_the_number_of_an_unreadable_card_is_not_assumed(tmp_path):
+    async with synchronized(tmp_path, by_card=True) as world:
+        context = world.env.context
+        doc = world.clinic.tables["results"]["0"] | {ADDED: {UNREADABLE: {"patient": "card"}}}
+        record = context.map_observation(
+            Observation(side=Side.EMIAS, kind="result", ref="0", version=1, doc=doc)
+        )
+        await world.env.database.read(lambda tx: keep_references(WorkingSet(tx, context), record))
+        assert record.reading.fields["policy_number"] is None
+
+
+async def test_after_a_recovery_a_result_is_read_again_before_it_is_copied(tmp_path):
+    async with memory_env(tmp_path) as env:
+        env.emias.put("organization", sample("organization") | {"parentOid": None})
+        env.emias.put("policy", sample("policy"))
+        await env.link(NUMBER)
+        await env.synchronize()
+        refs = [env.emias.put("result", sample("result") | {"documentId": name}) for name in ("a", "b")]
+        await env.engine.poll_once()
+        env.emias._of("result")[refs[0]].doc["confidentialityCode"] = "R"
+        env.context.clock.skipped_seconds += 1
+        await env.database.write(lambda tx: recover(tx, env.context, RecoveryFiles(tmp_path / "state.db")))
+        await env.synchronize()
+        await env.synchronize()
+        assert [
+            env.gosuslugi.doc("result", ref)["Номер документа"] for ref in env.gosuslugi.refs("result")
+        ] == ["b"]

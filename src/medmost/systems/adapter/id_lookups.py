@@ -72,6 +72,7 @@ class _Cache:
     """The cache for one reference definition."""
 
     def __init__(self) -> None:
+        self.listed_nothing = False  # the last full scan was empty, as it is without permissions
         self.targets: dict[str, _Target] = {}
         self.listed: float | None = None  # the time at which the last full scan ended
         self.updated = -math.inf  # the same for any scan
@@ -290,7 +291,11 @@ class NamedRecords:
                 self._known[name].listed = None
                 message = _("no record of {kind} can be read").format(kind=self._configs[reference].of)
                 raise Transient("MM-SYS-PAGE", message, arrived=False)
-        return []
+        # Access may have returned just before the witness was read.
+        if self._known[name].listed_nothing:
+            self._known[name].listed = None
+            await self._update(name)
+        return await self._find_cached(name, wanted, until)
 
     async def _is_readable(self, name: str, until: float) -> bool:
         """Return whether a miss can be believed. Without its permissions, an account finds no record at all.
@@ -365,6 +370,7 @@ class NamedRecords:
                         raise
                     known.listed = known.cursor = None  # the collection cannot be filtered by time
             if known.listed is None:
+                known.listed_nothing = known.cursor is None
                 await self._scan(name, known.cursor)
                 known.listed = self._now()
                 known.cursor = None
@@ -375,6 +381,9 @@ class NamedRecords:
         with set_temporarily(KNOWN, None):
             async for page in self._collections(collection).raw_changes(collection, cursor):
                 self.cache_records(collection, page.observations)
+                known.listed_nothing = known.listed_nothing and not (
+                    known.listed is None and page.observations
+                )
                 known.changes = page.cursor
                 known.cursor = page.cursor if known.listed is None else None
         known.updated = self._now()

@@ -396,7 +396,9 @@ async def test_access_that_returns_during_a_confirmation_confirms_nothing(tmp_pa
         clinic.tables["results"]["0"] = row
         clinic.reads_work = False
         clinic.calls.clear()
-        clinic.on_call = lambda: setattr(clinic, "reads_work", "/results/0" in clinic.calls[:-1])
+        clinic.on_call = lambda: setattr(
+            clinic, "reads_work", "/results/0" in clinic.calls[:-1] and clinic.calls[-1] != "/results/0"
+        )
         world.env.context.clock.skipped_seconds += MAX_WAIT_SECONDS
         await world.verification.confirm_due()
         await world.env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)

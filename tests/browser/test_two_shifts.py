@@ -118,8 +118,8 @@ async def second_shift(shifts: Shifts) -> None:
     assert letter.index("Чайкин") < letter.index("Лесина")
     await check_accessibility(page)
     await page.get_by_role("button", name="Перепроверить всю задачу").click()
+    await page.wait_for_url("**/bulk/*")
     await expect(page.locator("[data-pair]")).to_have_count(2)
-    assert "/bulk/" in page.url
 
 
 async def safety_stop(shifts: Shifts) -> None:

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from medmost.domain import rereads
+from medmost.domain.pairing import recreate_side
+from medmost.domain.record import Side
 from medmost.domain.rereads import Verdict
 from medmost.sync.inbound import revisions, suspicions
+from medmost.sync.pairs.replan import replan
 from medmost.sync.rereads import current_versions
 from simulation.faults import SHORT_FAULTS
 from simulation.planted import Patch, violates, wrap
@@ -22,14 +25,17 @@ def earlier_timestamp_ignored(patch: Patch) -> None:
 
 
 @violates("not-asked", **SHORT_RUN)
-def older_version_taken_for_a_lost_update(patch: Patch) -> None:
-    def faulty(original, work, row, record, assessment, **options):
-        if assessment.verdict is Verdict.CONFIRMED and record.reading is not None:
-            row.pair.emias.baseline = dict(record.reading.fields)
-            row.pair.gosuslugi.baseline = dict(record.reading.fields)
-        original(work, row, record, assessment, **options)
+def deletion_taken_for_a_lost_booking(patch: Patch) -> None:
+    def faulty(original, work, record, **options):
+        verdict = original(work, record, **options)
+        row = revisions.assess(work, record).row
+        if verdict is Verdict.CONFIRMED and record.observation.gone and row.pair.kind == "visit":
+            recreate_side(row.pair, Side.EMIAS)
+            replan(work, row)
+            return Verdict.SUSPECTED
+        return verdict
 
-    wrap(patch, suspicions, "_settle", faulty)
+    wrap(patch, suspicions, "admit", faulty)
 
 
 @violates("removed", **SHORT_RUN)

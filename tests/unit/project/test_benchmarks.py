@@ -108,6 +108,7 @@ def smoke_test(folder: Path, *arguments: str) -> set[str]:
 
 @pytest.mark.slow
 @pytest.mark.full
+@pytest.mark.timeout(TIMEOUT_SECONDS + 60)  # the subprocess has its own timeout
 def test_each_benchmark_produces_complete_rows(tmp_path: Path) -> None:
     assert smoke_test(tmp_path) == ROWS
 

@@ -42,3 +42,8 @@ def test_constants_belong_to_the_row_of_a_written_field() -> None:
     of_record, of_rows = path_writer.split_constants(constants, [(("phones", 0), "number")])
     assert of_record == constants[1:]
     assert of_rows == {(("phones", 0),): [(("type",), "mobile")]}
+
+
+def test_a_path_overlaps_the_paths_that_it_contains() -> None:
+    assert path_writer.overlaps(("a",), ("a", "b"))
+    assert not path_writer.overlaps(("a", "b"), ("a", "c"))

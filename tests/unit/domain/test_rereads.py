@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Pair, Problem, Reading, SideState, Summary, Suspicion
 from medmost.domain.rereads import (
     MISSING,
+    UNKNOWN,
     Known,
     Reread,
     StatedTimes,
@@ -15,6 +17,7 @@ from medmost.domain.rereads import (
     content_digest,
     judge,
 )
+from medmost.domain.states import Presence
 from medmost.domain.summaries import can_mislead
 from support.memory.app import mappings
 
@@ -113,3 +116,19 @@ def test_only_the_status_the_patient_and_clinical_content_can_mislead():
     names = ("status", "starts_at", "policy_number", "room")
     assert [can_mislead(visit, name) for name in names] == [True, True, True, False]
     assert [can_mislead(result, name) for name in ("status", "observations")] == [True, True]
+
+
+@pytest.mark.parametrize(
+    ("digest", "reason"), [(MISSING, Reason.WRITE_NOT_SHOWN), (UNKNOWN, Reason.UNKNOWN_ID)]
+)
+def test_only_a_listed_suspicion_is_a_reason(digest, reason):
+    times = dict.fromkeys(("read_at", "due_at", "opened_at", "stated_seconds", "pass_started_at"), 1.0)
+    for is_listed in (False, True):
+        suspicion = Suspicion(version=1, digest=digest, is_listed=is_listed, **times)
+        assert (reason in reasons_of(Pair(id=1, kind="visit", suspicion=suspicion))) == is_listed
+
+
+@pytest.mark.parametrize("presence", [Presence.HERE, Presence.NEVER])
+def test_an_unread_change_is_a_reason_only_with_a_copy(presence):
+    pair = Pair(id=1, kind="visit", gosuslugi=SideState(presence=presence), unread_fields=("status",))
+    assert (Reason.UNREAD_CHANGE in reasons_of(pair)) == (presence == Presence.HERE)

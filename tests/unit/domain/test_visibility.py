@@ -11,7 +11,7 @@ from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, Sid
 from medmost.domain.retractions import plan_retractions
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import apply_summary, summary_of
-from medmost.domain.visibility import Consent, shows_wrong_copy, visibility
+from medmost.domain.visibility import Consent, shows_outdated_copy, shows_wrong_copy, visibility
 from support.memory.app import mappings
 
 RESULT, VISIT = (mappings()[name].kind for name in ("result", "visit"))
@@ -177,3 +177,18 @@ def test_new_read_replaces_the_stored_version_with_its_summary(reading, writes):
         VISIT, pair.emias, Observation(side=Side.EMIAS, kind="visit", ref="e", version=3, doc=None), reading
     )
     assert (pair.emias.current, outcome(pair, VISIT)[1]) == (None, {Side.GOSUSLUGI: writes})
+
+
+@pytest.mark.parametrize(
+    ("changes", "state", "behind", "is_outdated"),
+    [
+        ({}, "level", "", False),
+        ({}, "behind", "G", True),
+        ({}, "refused", "", False),
+        ({"emias": {"conclusion": "Исправлено"}}, "refused", "", True),
+        ({"closed": True}, "behind", "G", False),
+    ],
+)
+def test_a_copy_is_outdated_if_it_is_displayed_and_lacks_a_change(changes, state, behind, is_outdated):
+    kind = mappings()["result"].kind
+    assert shows_outdated_copy(delivered(kind, **changes), kind, state, behind) == is_outdated

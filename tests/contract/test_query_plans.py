@@ -47,7 +47,11 @@ class LargeInstallation(NamedTuple):
 
 
 @pytest.fixture(params=["sqlite", "postgresql"])
-async def large(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[LargeInstallation]:
+async def large(
+    request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> AsyncIterator[LargeInstallation]:
+    # Filling the tables can take longer than the lease, and housekeeping would then skip its first round.
+    monkeypatch.setattr("medmost.store.leader.LEASE_SECONDS", 600.0)
     database = None
     find = partial(query_plans.sqlite_scans, tmp_path / "state.db")
     if request.param == "postgresql":

@@ -68,6 +68,7 @@ ADVICE: Final[dict[str, Message]] = {
         "compare `list.pages` in the system file with the specification; "
         "after a correction, run medmost audit --repair to read the omitted records"
     ),
+    "SEARCH": _("in `find.key`, name the member of the record that has the value"),
     "UNNOTICED": _("correct the system file, or increase audit.verify_share or the times in [audit]"),
     "GUESS": _("compare the marked lines with the specification and with the output of medmost system try"),
     "LIMITS": _(

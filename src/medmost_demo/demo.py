@@ -153,7 +153,7 @@ async def demo(options: argparse.Namespace) -> int:
     portal_url = f"http://127.0.0.1:{gosuslugi}"
     emias_url = f"http://127.0.0.1:{emias}"
     async with AsyncExitStack() as stack:
-        stack.enter_context(empty_folder(folder))
+        stack.enter_context(empty_folder(folder, options.command))
         data = FhirData(options.fhir_data) if options.fhir_data is not None else None
         with show_progress("simulator"):
             await stack.enter_async_context(simulator(folder, options, console, gosuslugi, emias))
@@ -200,8 +200,8 @@ async def prepare_visit(
 
 
 @contextmanager
-def empty_folder(folder: Path) -> Iterator[None]:
-    """Empty the directory and lock it for the duration of the block.
+def empty_folder(folder: Path, command: str = "medmost demo") -> Iterator[None]:
+    """Empty the directory and lock it for the duration of the block. `command` has started the demo.
 
     Raises:
         Fatal: MM-STATE-BUSY if another process uses the directory, or MM-DEMO-FOLDER if it contains files
@@ -212,7 +212,7 @@ def empty_folder(folder: Path) -> Iterator[None]:
     # The marker is locked instead of the directory, which medmost locks when it creates its key file.
     descriptor = os.open(folder / MARK, os.O_RDONLY | os.O_CREAT, 0o644)
     try:
-        _claim(descriptor, folder)
+        _claim(descriptor, folder, command)
         state = StateLock(folder / "state.db")  # `medmost run` may be using the directory
         state.acquire()
         state.release()
@@ -243,11 +243,12 @@ def _check_made_by_demo(folder: Path) -> None:
     )
 
 
-def _claim(descriptor: int, folder: Path) -> None:
+def _claim(descriptor: int, folder: Path, command: str) -> None:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        example = "DEMO_PORTS=8810,8811,8812 medmost demo --folder .demo-2"
+        arguments = 'ARGS="--folder .demo-2"' if command == "make demo" else "--folder .demo-2"
+        example = f"DEMO_PORTS=8810,8811,8812 {command} {arguments}"
         raise Fatal(
             "MM-STATE-BUSY",
             _(

@@ -27,6 +27,13 @@ def test_directory_in_use_is_not_cleared(tmp_path: Path) -> None:
         assert not (tmp_path / "medmost.toml").exists()
 
 
+@pytest.mark.parametrize("example", ['make demo ARGS="--folder .demo-2"', "medmost demo --folder .demo-2"])
+def test_advice_for_a_second_demo_uses_the_same_command(tmp_path: Path, example: str) -> None:
+    command = " ".join(example.split()[:2])
+    with empty_folder(tmp_path), pytest.raises(Fatal, match=example), empty_folder(tmp_path, command):
+        pass
+
+
 def test_directory_with_unrelated_files_is_not_cleared(tmp_path: Path) -> None:
     """Protect a directory such as `--folder .` or that of a real installation."""
     (tmp_path / "diploma.docx").write_text("a year of work")

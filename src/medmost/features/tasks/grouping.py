@@ -28,6 +28,7 @@ from medmost.features.tasks.schemas import CauseCount, Task, TaskCounts
 from medmost.features.tasks.store import Group, Problem, Selection
 from medmost.store.controls import drift
 from medmost.store.filters import RecordFilter
+from medmost.store.records import clinics
 from medmost.store.records.causes import PairCause
 from medmost.store.transaction import Transaction
 
@@ -280,8 +281,8 @@ def counts(tx: Transaction, tasks: Collection[TaskGroups], now: float, outdated_
 def ids_of_held(tx: Transaction, tasks: Iterable[TaskGroups], held: Collection[PairCause]) -> dict[int, str]:
     """Return the task of each held pair that has one."""
     ids = {group[:2]: task.id for task in tasks for group in task.groups}
-    clinics = store.clinics_of(tx, [row.pair for row in held])
-    keys = {row.pair: (Problem(row.cause, row.kind, row.detail), clinics.get(row.pair, "")) for row in held}
+    oids = clinics.of_pairs(tx, [row.pair for row in held])
+    keys = {row.pair: (Problem(row.cause, row.kind, row.detail), oids.get(row.pair, "")) for row in held}
     return {pair: ids[key] for pair, key in keys.items() if key in ids}
 
 

@@ -15,6 +15,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Side
+from medmost.domain.rollout.double_entry import organization
 from medmost.domain.states import PairState
 from medmost.features.common.service import available_fields, coded_value_labels, field_title
 from medmost.features.links.evidence import differing_attributes
@@ -32,6 +33,7 @@ from medmost.i18n.formatting import format_value, record_label
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, system_name
 from medmost.logging import mask
+from medmost.mapping.invalid_values import field_rules
 from medmost.store.channels import citizen_reports, policy_checks
 from medmost.store.records import causes, conflicts, links, pairs
 from medmost.store.records.pairs import PairRow
@@ -96,9 +98,8 @@ def contents(tx: Transaction, app: App, items: list[ItemRefs], recipient: str, l
     )
     is_own_clinic = recipient not in tuple(Side)
     rows = pairs.by_ids(tx, app.context.cipher, {item.pair for item in ordered if is_own_clinic})
-    # A record that is not held can move to another clinic without being indexed again.
-    own = {pair: row for pair, row in rows.items() if clinic_of_listed(app.context, row) in ("", recipient)}
-    named = {pair: row for pair, row in own.items() if Reason.RESTRICTED not in reasons_of(row.pair)}
+    own = {pair: row for pair, row in rows.items() if _stated_clinic(app, row) in ("", recipient)}
+    named = {pair: row for pair, row in own.items() if not _may_be_restricted(app, row)}
     remarks = {
         item[:2]: _remark(tx, app, item.problem, named[item.pair], lang)
         if item.pair in named
@@ -120,6 +121,21 @@ def contents(tx: Transaction, app: App, items: list[ItemRefs], recipient: str, l
                 line.problems = _invalid_fields(app, row, group.side)
             group.lines.append(line)
     return [group for group, __ in groups]
+
+
+def _stated_clinic(app: App, row: PairRow) -> str:
+    """Return the clinic that a record names now. The index can be older, for example if it is invalid."""
+    source = row.pair.emias
+    doc = source.doc if source.problems else None
+    fields = app.context.mappings[row.pair.kind].read(Side.EMIAS, doc).fields if doc else None
+    return organization(fields) or clinic_of_listed(app.context, row)
+
+
+def _may_be_restricted(app: App, row: PairRow) -> bool:
+    """Return whether a record is restricted, or has an invalid value in a field that can restrict it."""
+    mapping = app.context.mappings[row.pair.kind]
+    rules = (rule for problem in row.pair.emias.problems for rule in field_rules(mapping, problem.field))
+    return Reason.RESTRICTED in reasons_of(row.pair) or any(rule and rule.withhold for rule in rules)
 
 
 def _once_per_request(items: Iterable[ItemRefs]) -> list[ItemRefs]:

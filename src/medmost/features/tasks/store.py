@@ -331,10 +331,6 @@ def suspended_links(tx: Transaction, pairs: Sequence[int]) -> list[int]:
     return [row[0] for row in query_in(tx, query, (), pairs)]
 
 
-def clinics_of(tx: Transaction, pairs: Sequence[int]) -> dict[int, str]:
-    return dict(query_in(tx, "SELECT pair, organization FROM record_clinic WHERE pair IN (?…)", (), pairs))
-
-
 def set_owner(tx: Transaction, selection: Selection, owner: str) -> None:
     """Store the owner of items, who takes over the records that other users have reserved.
 

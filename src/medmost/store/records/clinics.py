@@ -5,17 +5,36 @@ An OID is not personal data, so it is stored unencrypted.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
+from medmost.store.controls.task_items import end_waits
 from medmost.store.rows import insert_statement
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, query_in
 
 
 def save(tx: Transaction, clinics: Iterable[tuple[int, str]]) -> None:
     """Store (pair ID, organization OID) rows, replacing the previous organization of each pair."""
-    tx.executemany(
-        insert_statement("record_clinic", ("pair", "organization"), "pair"), sorted(dict(clinics).items())
-    )
+    current = dict(clinics)
+    _replace(tx, of_pairs(tx, list(current)), current)
+
+
+def update(tx: Transaction, clinics: Mapping[int, str]) -> None:
+    """Replace the organization of the pairs that are in the index, and ignore the others."""
+    previous = of_pairs(tx, list(clinics))
+    _replace(tx, previous, {pair: clinics[pair] for pair in previous})
+
+
+def _replace(tx: Transaction, previous: Mapping[int, str], current: Mapping[int, str]) -> None:
+    """Write the rows that differ. A record that has moved stops waiting for its former clinic's reply."""
+    changed = sorted((pair, oid) for pair, oid in current.items() if previous.get(pair) != oid)
+    if changed:
+        tx.executemany(insert_statement("record_clinic", ("pair", "organization"), "pair"), changed)
+    if moved := [pair for pair, _ in changed if pair in previous]:
+        end_waits(tx, moved)
+
+
+def of_pairs(tx: Transaction, pairs: Sequence[int]) -> dict[int, str]:
+    return dict(query_in(tx, "SELECT pair, organization FROM record_clinic WHERE pair IN (?…)", (), pairs))
 
 
 def organizations(tx: Transaction, limit: int) -> list[str]:

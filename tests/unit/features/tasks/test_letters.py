@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 
 from medmost.dispatch import run
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import start_of_day
 from medmost.features.tasks.schemas import ListTasks, ShowLetter, ShowTask, WriteLetter
+from medmost.store.records import clinics
 from support.memory.clinic import FIRST, SECOND, Clinic
 from support.memory.patients import result, visit
 from support.memory.tasks import (
+    BAD_CODE,
     BAD_TIME,
     NEXT_WEEK,
     NORTH,
@@ -103,17 +106,64 @@ async def test_restricted_record_appears_only_by_its_number(clinic: Clinic) -> N
     assert group.remark == ""
 
 
-async def test_former_clinic_of_a_reported_record_receives_no_personal_data(clinic: Clinic) -> None:
+async def test_record_with_an_unknown_confidentiality_code_appears_only_by_its_number(clinic: Clinic) -> None:
+    await hold(clinic, "LAB-1", NORTH, {"confidentialityCode": "SECRET"} | BAD_TIME)
+    await hold(clinic, "LAB-2", NORTH, BAD_CODE, SECOND)
+    groups = [group for task in await run(clinic.app, ListTasks()) for group in await letter(clinic, task.id)]
+    names = {line.number: line.name for group in groups for line in group.lines}
+    assert names["LAB-1"] == ""
+    assert names["LAB-2"].startswith("Чужова З. · Проба LAB-2")
+    text = msgspec.json.encode(groups).decode()
+    assert "SECRET" in text
+    assert not [word for word in ("Ольхова", "Проба LAB-1", "вчера") if word in text]
+
+
+@both_databases
+async def test_letter_about_a_reported_record_goes_to_its_new_clinic(clinic: Clinic) -> None:
     for ref in ("stays", "moves"):
         await deliver(clinic, ref, NORTH)
         await add_report(clinic, "error", f"Ошибка {ref}")
     await edit_result(clinic, "moves", lpuOid=SOUTH)
     (task,) = await run(clinic.app, ListTasks())
-    groups = await letter(clinic, task.id, NORTH)
-    text = msgspec.json.encode(groups).decode()
-    assert [line.number for group in groups for line in group.lines if line.number] == ["stays"]
-    assert ("Проба stays" in text, "Ошибка stays" in text) == (True, True)
-    assert ("Проба moves" in text, "Ошибка moves" in text) == (False, False)
+    recipients = (await run(clinic.app, ShowTask(task.id))).recipients
+    assert [(recipient.id, recipient.open) for recipient in recipients] == [(NORTH, 1), (SOUTH, 1)]
+    for oid, own, other in ((NORTH, "stays", "moves"), (SOUTH, "moves", "stays")):
+        text = msgspec.json.encode(await letter(clinic, task.id, oid)).decode()
+        assert (f"Проба {own}" in text, f"Ошибка {own}" in text, other in text) == (True, True, False)
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+async def test_move_to_another_clinic_ends_the_wait_for_the_former_one(clinic: Clinic, is_held: bool) -> None:
+    await hold(clinic, "LAB-1", NORTH, BAD_TIME if is_held else {})
+    if not is_held:
+        await add_report(clinic, "error")
+    (task,) = await run(clinic.app, ListTasks())
+    await letter(clinic, task.id, NORTH)
+    for changes, expected in (({"conclusion": "Норма"}, (NORTH, 0, 1)), ({"lpuOid": SOUTH}, (SOUTH, 1, 0))):
+        await edit_result(clinic, "LAB-1", **changes)
+        (task,) = await run(clinic.app, ListTasks())
+        (recipient,) = (await run(clinic.app, ShowTask(task.id))).recipients
+        assert (recipient.id, recipient.open, recipient.waiting) == expected
+
+
+async def test_move_does_not_index_a_record_without_a_task(clinic: Clinic) -> None:
+    await deliver(clinic, "LAB-1", NORTH)
+    await edit_result(clinic, "LAB-1", lpuOid=SOUTH)
+    assert SOUTH not in await clinic.env.database.read(lambda tx: clinics.organizations(tx, 10))
+
+
+async def test_former_clinic_of_an_invalid_correction_receives_no_personal_data(clinic: Clinic) -> None:
+    await deliver(clinic, "LAB-1", NORTH)
+    clinic.clock.at += 60
+    clinic.env.emias.edit("result", "LAB-1", lpuOid=SOUTH, **BAD_TIME)
+    await clinic.env.engine.poll_once(["result"])  # the copy has not been withdrawn yet
+    (task,) = await run(clinic.app, ListTasks())
+    (recipient,) = (await run(clinic.app, ShowTask(task.id))).recipients
+    text = msgspec.json.encode(await letter(clinic, task.id, recipient.id)).decode()
+    assert ("Ольхова" in text) == (recipient.id == SOUTH)
+    await clinic.sync()
+    (task,) = await run(clinic.app, ListTasks())
+    assert (await letter(clinic, task.id, SOUTH))[0].lines[0].name.startswith("Ольхова")
 
 
 async def test_letter_from_a_page_of_one_clinic_covers_only_its_records(clinic: Clinic) -> None:

@@ -193,3 +193,13 @@ def test_request_that_is_canceled_while_it_waits_ends_the_throttling() -> None:
     assert bulkheads.is_throttled(60.0)
     bulkheads.finish_request("slot", NOT_STARTED, 60.0)
     assert not bulkheads.is_throttled(120.0)
+
+
+def test_wait_for_the_rate_limit_is_remembered() -> None:
+    bulkheads = Bulkheads(30)
+    bulkheads.start_request("result", 1.0)
+    assert not bulkheads.was_throttled_since(0.0)
+    bulkheads.restart_request("result", 1.0, NOT_STARTED, 2.0)
+    assert bulkheads.was_throttled_since(3.0)
+    bulkheads.restart_request("result", NOT_STARTED, 4.0, 4.0)
+    assert [bulkheads.was_throttled_since(moment) for moment in (3.0, 5.0)] == [True, False]

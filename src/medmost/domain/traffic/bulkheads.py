@@ -91,6 +91,10 @@ class Bulkheads:
         """Return whether a request is waiting for the rate limit, or has just done so."""
         return self._waiting_count > 0 or 0 <= now - self._throttled_at <= THROTTLED_SECONDS
 
+    def was_throttled_since(self, moment: float) -> bool:
+        """Return whether any request has waited for the rate limit at or after `moment`."""
+        return self._waiting_count > 0 or self._throttled_at >= moment
+
     def busy_keys(self) -> set[Hashable]:
         return set(self._in_flight)
 

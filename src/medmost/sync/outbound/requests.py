@@ -37,6 +37,7 @@ from medmost.sync.pairs.planning import Plan, plan_pair
 from medmost.sync.pairs.portal_bookings import may_forward
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.stops.ping_pong import detect_ping_pong
 from medmost.systems.adapter.record import unreadable_references
 
@@ -112,7 +113,7 @@ def prepare_request(
         claim.finish()
         return None
     reason = (
-        _wait_for_policy(work, row, side, plan) if stages[kind.name].writes(row.bucket) else WaitReason.STAGE
+        wait_for_policy(work, row, side, plan) if stages[kind.name].writes(row.bucket) else WaitReason.STAGE
     )
     if reason is not None or polls.has_outdated_source(row):
         claim.postpone(STAGE_RECHECK_SECONDS, reason or WaitReason.FIRST_READING)
@@ -175,7 +176,7 @@ def _forward_booking(claim: Claim) -> None:
     claim.finish()
 
 
-def _wait_for_policy(work: UnitOfWork, row: PairRow, side: Side, plan: Plan) -> str | None:
+def wait_for_policy(work: WorkingSet, row: PairRow, side: Side, plan: Plan) -> str | None:
     """Return a wait reason if the record would appear under another patient's policy."""
     if plan.is_blocked or row.pair.side(side.other).presence != Presence.HERE:
         return None  # the delivery can only read the record back or retract it
@@ -383,6 +384,7 @@ def _build_request(
         deadline_passed=deadline_passed,
         correlation=claim.delivery.correlation,
         first_at=claim.delivery.first_at,
+        claimed_at=work.now,
         patient=row.patient_index,
         read_first=remote and _must_read_first(work.context, kind, side, state.ref),
         modified_ms=state.modified_ms if remote else None,

@@ -47,6 +47,7 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
     deadline_passed: bool  # the deadline of the earlier attempt has passed
     correlation: str
     first_at: float  # when the side became out of date, in UTC seconds
+    claimed_at: float = 0.0
     patient: bytes | None = None  # the blind index of the patient
     priority: Priority = Priority.CURRENT
     search_first: bool = True  # a create must be preceded by a search (see `create_search`)

@@ -25,6 +25,7 @@ from medmost.systems.error_mapping import RemoteError
 from medmost.systems.http.calls import Call, ResponseRules, SystemResponse, decode_json
 from medmost.systems.http.gateway import GATEWAY_STATUSES, IN_HEALTH_CHECK, ApiCheck, ErrorForm, Sender
 from medmost.systems.http.limits import PURPOSE, TASK_DEADLINE, CallLimits
+from medmost.systems.http.pacing import current_caller
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, ResponseTooLarge, Transport
 
@@ -133,7 +134,10 @@ class HttpClient:
         response = await self._send_authenticated(call)
         if response.status in GATEWAY_STATUSES and self._attribution is not None:
             response = await self._attributed(call, response, *self._attribution)
-        return self.check_response(call, response)
+        self.check_response(call, response)
+        if call.operation == "write" and response.status < 300:
+            current_caller().has_written = True
+        return response
 
     async def _send_authenticated(self, call: Call) -> SystemResponse:
         if call.operation == "auth" or self._tokens is None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, AsyncExitStack, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -27,6 +27,10 @@ class Caller:
         is_batch: Whether a call writes several records.
         has_started: Whether giving up would waste earlier calls.
         has_turn: Whether the turn for the next call has already been taken.
+        has_waited: Whether a rate limit has delayed any of the calls.
+        has_written: Whether a write has succeeded. Later writes complete it, so they are not checked.
+        was_queued: Returns whether the caller may have been queued behind others that have waited.
+        check_write: Returns whether a delayed write may still be sent.
         on_wait: Receives True when the caller starts to wait for the rate limit, and False when it stops.
     """
 
@@ -34,6 +38,10 @@ class Caller:
     is_batch: bool = False
     has_started: bool = False
     has_turn: bool = False
+    has_waited: bool = False
+    has_written: bool = False
+    was_queued: Callable[[], bool] = lambda: False
+    check_write: Callable[[], Awaitable[bool]] | None = None
     on_wait: Callable[[bool], None] = lambda _: None
     _wait_count: int = field(default=0, init=False)
 
@@ -41,9 +49,18 @@ class Caller:
     def is_waiting(self) -> bool:
         return self._wait_count > 0
 
+    @property
+    def needs_check(self) -> bool:
+        return not self.has_written and (self.has_waited or self.was_queued())
+
+    async def may_write(self) -> bool:
+        """Return whether a write may be sent. Call this after the last wait for a rate limit."""
+        return self.check_write is None or not self.needs_check or await self.check_write()
+
     def set_waiting(self, waiting: bool) -> None:
         """Record the start or the end of a wait. The waits of concurrent calls may overlap."""
         was_waiting = self.is_waiting
+        self.has_waited = True
         self._wait_count += 1 if waiting else -1
         if self.is_waiting != was_waiting:
             self.on_wait(waiting)

@@ -207,6 +207,40 @@ async def test_file_is_withheld_after_consent_is_withdrawn(tmp_path: Path) -> No
         assert await register.file("3f2b6c1e-7777-4111-8222-000000000186") == b""
 
 
+@pytest.mark.parametrize("is_withdrawn", [True, False])
+async def test_document_that_waited_for_the_rate_limit_needs_the_consent(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_withdrawn: bool
+) -> None:
+    register = Register()
+    remd = register.at(tmp_path)
+    is_waiting = asyncio.Event()
+    is_allowed = asyncio.Event()
+    sent: list[bytes] = []
+
+    def wait(_now: float) -> float:
+        is_waiting.set()
+        return 0.0 if is_allowed.is_set() else 0.001
+
+    async def transport(request: Any) -> Any:
+        sent.append(request.body or b"")
+        return await register(request)
+
+    async with clinic(tmp_path, remd=remd) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        monkeypatch.setattr(remd._rate_limiter, "wait", wait)
+        monkeypatch.setattr(remd._soap, "_transport", transport)
+        sending = asyncio.create_task(sign_all(env, tmp_path))
+        await is_waiting.wait()
+        if is_withdrawn:
+            (link,) = await env.database.read(lambda tx: all_links(tx, env.context.cipher))
+            await env.database.write(lambda tx: close_link(tx, env.context, link.id, "anna"))
+        is_allowed.set()
+        await sending
+        assert sum(b"registerDocumentRequest" in body for body in sent) == (0 if is_withdrawn else 1)
+
+
 async def test_registered_document_is_never_sent_after_consent_is_withdrawn(tmp_path: Path) -> None:
     register = Register()
     clock = ManualClock()

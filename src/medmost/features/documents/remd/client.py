@@ -27,6 +27,7 @@ from medmost.domain.traffic.rate_limits import CallWindow
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.documents.cda.parse import DocumentCard, card_values, organization_and_patient
 from medmost.systems import error_mapping
+from medmost.systems.http.pacing import current_caller
 from medmost.systems.settings import RemdSettings
 from medmost.systems.signing.signer import Signer
 from medmost.systems.soap.client import SoapClient, not_soap_error
@@ -55,6 +56,7 @@ DAY: Final = 86_400.0
 MAX_RATE_LIMIT_WAIT_SECONDS: Final = 5.0
 """The maximum number of seconds that a delivery waits for the rate limiter before it yields to others."""
 HTTP_SERVER_ERROR: Final = 500
+_REGISTER: Final = "registerDocument"
 _NOT_FOUND_CODE: Final = "REGISTRY_ITEM_NOT_FOUND"
 """The error code that РЭМД returns for a search without results."""
 _NOT_ATTACHED: Final = re.compile(r"не\s+привязана\s+к\s+РМИС", re.IGNORECASE)
@@ -148,7 +150,7 @@ class RemdClient:
     async def register(self, card: DocumentCard, message_id: str, now: float) -> RemdResponse:
         """Submit a document's card. Raise Transient if there is no response. Signer errors propagate."""
         body = self._templates.fill("remd-register", system=self.settings.system, **card_values(card))
-        message, status = await self._request("registerDocument", body, message_id, now)
+        message, status = await self._request(_REGISTER, body, message_id, now)
         if message is None or message.name == "Fault":
             raise not_soap_error(Side.GOSUSLUGI, status)
         return parse_response(message, self._advice)
@@ -209,6 +211,7 @@ class RemdClient:
         while (wait_seconds := self._rate_limiter.wait(time.monotonic())) > 0:
             if wait_seconds > max_wait_seconds:
                 raise error_mapping.local_limit_error(Side.GOSUSLUGI)
+            current_caller().has_waited = True
             await asyncio.sleep(wait_seconds)
         self._rate_limiter.take(time.monotonic())
 
@@ -232,6 +235,8 @@ class RemdClient:
         envelope = await build_signed_envelope(
             self._templates, body, addressing, self._signer, datetime.fromtimestamp(now, UTC)
         )
+        if action == _REGISTER and not await current_caller().may_write():
+            raise error_mapping.local_limit_error(Side.GOSUSLUGI)
         response = await self._soap.send(envelope, {"Content-Type": CONTENT_TYPES["1.2"]})
         try:
             return read_message(response.body, response.headers), response.status

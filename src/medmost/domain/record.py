@@ -355,6 +355,7 @@ class Pair(msgspec.Struct, kw_only=True):
     closed: bool = False
     disputed: bool = False  # the citizen reported that the record is not theirs, so it is not sent or shown
     undo_until: float = 0.0  # no write is sent before this time, so that a decision can be undone
+    retries_since: float = 0.0  # the start of the retry period of a delivery that was queued as history
     suspicion: Suspicion | None = None
     replaced: tuple[bytes, ...] = ()  # the digests of earlier contents of the clinic's current version
     written_at: float = 0.0  # the time of a write to the clinic that no read has shown yet

@@ -53,6 +53,9 @@ class EngineClock(StoreClock):
     def now(self) -> float:
         return self._start + loop_time()
 
+    def skip(self, seconds: float) -> None:
+        self._start += seconds
+
 
 class LoopClock:
     def now(self) -> datetime:

@@ -203,3 +203,13 @@ def test_wait_for_the_rate_limit_is_remembered() -> None:
     assert bulkheads.was_throttled_since(3.0)
     bulkheads.restart_request("result", NOT_STARTED, 4.0, 4.0)
     assert [bulkheads.was_throttled_since(moment) for moment in (3.0, 5.0)] == [True, False]
+
+
+def test_throttled_history_leaves_a_patient_slots_for_current_changes() -> None:
+    bulkheads = Bulkheads(30)
+    bulkheads.start_request("result", 0.0)
+    slots = SlotsSnapshot(bulkheads, {}, {b"patient": 10}, patients_history={b"patient": 6})
+    assert not slots.admits_current_change(b"patient", 0, 1.0)
+    bulkheads.restart_request("result", 0.0, NOT_STARTED, 1.0)
+    assert [slots.admits_current_change(b"patient", count, 1.0) for count in range(3)] == [True, True, False]
+    assert not slots.admits_patient(b"patient", 0)

@@ -147,7 +147,9 @@ class SlotsSnapshot:
         ready: Mapping[str, int],
         patients: Mapping[bytes, int],
         turns: Mapping[bytes, int] | None = None,
+        *,
         current: Mapping[str, int] | None = None,
+        patients_history: Mapping[bytes, int] | None = None,
     ) -> None:
         """Initialize the snapshot.
 
@@ -157,12 +159,14 @@ class SlotsSnapshot:
             patients: The number of claimed requests, by patient.
             turns: The number of deliveries that wait for their turn, by patient.
             current: The number of claimed requests that are not history, by kind.
+            patients_history: The number of claimed requests that are history, by patient.
         """
         self._kinds = kinds
         self._ready = ready
         self._patients = patients
         self._turns = turns or {}
         self._current = current or {}
+        self._patients_history = patients_history or {}
 
     def claim_capacity(self, kind: str, waiting: Iterable[str], now: float) -> int:
         """Return how many more requests of a kind to claim, or 0 if too few to justify a claim.
@@ -211,6 +215,11 @@ class SlotsSnapshot:
         A patient is limited to one fifth of the slots.
         """
         return self._patients.get(patient, 0) + just_claimed < self._kinds.base_limit
+
+    def admits_current_change(self, patient: bytes, just_claimed: int, now: float) -> bool:
+        """Like `admits_patient`, but history that is held up by the rate limit does not count."""
+        history = self._patients_history.get(patient, 0) if self._kinds.is_throttled(now) else 0
+        return self.admits_patient(patient, just_claimed - history)
 
     def max_turn_seconds(self, patient: bytes, just_claimed: int) -> float:
         """Return how long a patient's next delivery waits if the responses before it are almost slow."""

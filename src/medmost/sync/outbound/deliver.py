@@ -247,7 +247,7 @@ class Deliverer:
             slots = self._slots.snapshot()
             for outcome in results:
                 active_tokens.pop(outcome.request.pair, None)
-            turns = self._slots.turns.next_pairs(self._slots.free_patient_slots) if capacity else []
+            turns = self._slots.next_turns(started_at) if capacity else []
             work = partial(
                 self._apply_and_claim,
                 results=results,

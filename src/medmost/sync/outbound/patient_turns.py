@@ -28,17 +28,21 @@ class PatientTurns:
     """A queue of pair IDs for each patient, with history last. A pair stays until a worker has claimed it."""
 
     def __init__(self) -> None:
-        self._queues: dict[bytes, OrderedDict[int, None]] = {}
+        self._queues: dict[bytes, OrderedDict[int, bool]] = {}  # pair ID -> whether it is history
         self._patients: dict[int, bytes] = {}
 
     def lengths(self) -> dict[bytes, int]:
         return {patient: len(queue) for patient, queue in self._queues.items()}
 
-    def next_pairs(self, free_slots: Callable[[bytes], int]) -> list[int]:
-        """Return the pairs whose turn has come."""
-        return [
-            pair for patient, queue in self._queues.items() for pair in islice(queue, free_slots(patient))
-        ]
+    def next_pairs(
+        self, free_slots: Callable[[bytes], int], free_current_slots: Callable[[bytes], int] = lambda _: 0
+    ) -> list[int]:
+        """Return the pairs whose turn has come. Current changes may have more free slots than history."""
+        pairs: list[int] = []
+        for patient, queue in self._queues.items():
+            current_count = list(islice(queue.values(), free_current_slots(patient))).count(False)
+            pairs += islice(queue, max(free_slots(patient), current_count))
+        return pairs
 
     def update(self, claimed: Iterable[int], postponed: Iterable[Turn]) -> None:
         """Apply a committed claim. `claimed` includes the pairs that it postponed."""
@@ -48,7 +52,7 @@ class PatientTurns:
                 if not self._queues[patient]:
                     del self._queues[patient]
         for patient, pair, is_history in postponed:
-            self._queues.setdefault(patient, OrderedDict())[pair] = None
+            self._queues.setdefault(patient, OrderedDict())[pair] = is_history
             self._queues[patient].move_to_end(pair, last=is_history)
             self._patients[pair] = patient
 

@@ -96,17 +96,29 @@ def wait(
 ) -> None:
     """Postpone a delivery until the Unix timestamp `until`.
 
-    If `may_fail` is true, a delivery that is more than three days old becomes a failed delivery and requires
-    manual review.
+    If `may_fail` is true, a delivery whose retry period of three days has ended becomes a failed delivery and
+    requires manual review.
     """
     delivery.state = DeliveryState.WAITING
     delivery.not_before = until
     delivery.reason = reason
-    if may_fail and work.now - delivery.first_at > FAIL_AFTER_SECONDS:
+    if may_fail and work.now - _start_retry_period(work, row.pair, delivery) > FAIL_AFTER_SECONDS:
         delivery.state = DeliveryState.FAILED
         work.emit_event("dead", delivery.side, delivery.kind, "MM-DELIVERY-DEAD")
     work.save_delivery(delivery)
     work.dirty.add(row.pair.id)
+
+
+def _start_retry_period(work: UnitOfWork, pair: Pair, delivery: Delivery) -> float:
+    """Return the start of a delivery's retry period, and store it if it starts now.
+
+    The period of a current change starts when it is queued. History can be queued for days, so its period
+    starts with the first failed attempt. A stored time before `first_at` belongs to an earlier delivery.
+    """
+    is_first_failure = delivery.rank >= FIRST_HISTORY_RANK and pair.retries_since < delivery.first_at
+    if is_first_failure or pair.retries_since > work.now:  # rule: own-clock-prolongs-nothing
+        pair.retries_since = work.now
+    return max(pair.retries_since, delivery.first_at)
 
 
 def wait_with_backoff(

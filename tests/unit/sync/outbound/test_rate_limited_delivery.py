@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
+from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK
+from medmost.store.controls import stages
+from medmost.store.records import deliveries
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.waits.postpone import FAIL_AFTER_SECONDS
 from medmost.systems.contract import Page
@@ -17,8 +21,8 @@ from medmost.systems.http.limits import CallLimits, Operation, request_purpose
 from medmost.systems.http.pacing import Caller, calling_as
 from support.memory.app import MemoryEnv
 from support.memory.backlog import add_organizations, days_ago
-from support.memory.patients import ANNA, document, result
-from support.memory.rate_limited import LimitedApi, LoopClock, limited_env, loop_time, simulated
+from support.memory.patients import ANNA, document, result, results
+from support.memory.rate_limited import EngineClock, LimitedApi, LoopClock, limited_env, loop_time, simulated
 
 
 async def add_old_organizations(env: MemoryEnv, count: int) -> float:
@@ -42,6 +46,10 @@ async def seconds_until_written(env: MemoryEnv, kind: str) -> float:
         assert loop_time() - start < 60
         await asyncio.sleep(0.25)
     return loop_time() - start
+
+
+async def count_failed(env: MemoryEnv) -> int:
+    return await env.database.read(deliveries.count_failed)
 
 
 def test_history_uses_four_fifths_of_the_limit_in_full_batches(tmp_path: Path) -> None:
@@ -80,6 +88,48 @@ def test_current_change_does_not_wait_for_history(
             assert searches - written <= 5, "a search was wasted"
 
     simulated(scenario())
+
+
+async def queue_annas_history_behind_others(env: MemoryEnv) -> None:
+    await add_old_organizations(env, 300)
+    await asyncio.sleep(3)
+    for number in range(200):
+        env.emias.put("result", result(ANNA, f"old-{number}"), at=days_ago(5))
+    await env.engine.poll_once()
+
+
+@pytest.mark.parametrize(
+    ("per_minute", "has_bulk_api", "searches_first"), [(60, False, True), (60, True, True), (20, True, False)]
+)
+def test_new_result_does_not_wait_for_the_history_of_its_patient(
+    tmp_path: Path, per_minute: int, has_bulk_api: bool, searches_first: bool
+) -> None:
+    async def scenario() -> None:
+        async with limited_env(tmp_path, LimitedApi(per_minute)) as (env, target):
+            target.has_bulk_api = has_bulk_api
+            target.searches_first = searches_first
+            await queue_annas_history_behind_others(env)
+            for _ in range(8):
+                await asyncio.sleep(7)
+                assert await seconds_until_written(env, "result") <= 1
+            assert 8 < len(env.gosuslugi.refs("result")) < 200
+
+    simulated(scenario())
+
+
+def test_many_new_results_take_turns_only_with_each_other(tmp_path: Path) -> None:
+    async def scenario() -> int:
+        async with limited_env(tmp_path, LimitedApi(60)) as (env, target):
+            target.searches_first = True
+            await queue_annas_history_behind_others(env)
+            await asyncio.sleep(14)
+            for number in range(15):
+                env.emias.put("result", result(ANNA, f"new-{number}"))
+            await env.engine.poll_once()
+            await asyncio.sleep(2)
+            return sum(name.startswith("new-") for name, _ in results(env, Side.GOSUSLUGI))
+
+    assert simulated(scenario()) == 15
 
 
 def test_current_change_does_not_wait_for_a_batch_of_history(tmp_path: Path) -> None:
@@ -206,7 +256,7 @@ def test_only_the_first_read_of_a_list_is_spread(tmp_path: Path, monkeypatch: py
 
 @pytest.mark.parametrize(
     ("is_history", "status", "fails"),
-    [(True, 200, False), (True, 429, False), (True, 503, True), (False, 200, True)],
+    [(True, 200, False), (True, 429, False), (True, 503, False), (False, 200, True)],
 )
 def test_history_that_waits_days_for_the_limit_does_not_fail(
     tmp_path: Path, is_history: bool, status: int, fails: bool
@@ -225,10 +275,44 @@ def test_history_that_waits_days_for_the_limit_does_not_fail(
             age = "UPDATE delivery SET first_at = first_at - ?"
             await env.database.write(lambda tx: tx.execute(age, (FAIL_AFTER_SECONDS,)))
             await asyncio.sleep(40)
-            failed = "SELECT COUNT(*) FROM delivery WHERE state = 'dead'"
-            return int(await env.database.read(lambda tx: tx.execute(failed).fetchone()[0]))
+            return await count_failed(env)
 
     assert (simulated(scenario()) > 0) == fails
+
+
+@pytest.mark.parametrize("becomes_current", [False, True])
+def test_retry_period_of_history_does_not_include_its_time_in_the_queue(
+    tmp_path: Path, becomes_current: bool
+) -> None:
+    api = LimitedApi(60)
+    api.statuses = dict.fromkeys(range(1000), 503)
+
+    async def scenario() -> list[int]:
+        async with limited_env(tmp_path, api) as (env, _):
+            clock = env.context.clock
+            assert isinstance(clock, EngineClock)
+            await env.database.write(lambda tx: stages.set_paused(tx, "result", True))
+            env.emias.put("result", result(ANNA, "old"), at=days_ago(400))
+            await env.engine.poll_once()
+            clock.skip(2 * FAIL_AFTER_SECONDS)
+            if becomes_current:
+                (ref,) = env.emias.refs("result")
+                changed_at = datetime.fromtimestamp(clock.now(), UTC)
+                env.emias.put("result", result(ANNA, "old", conclusion="Норма"), ref, at=changed_at)
+                await env.engine.poll_once()
+            ranks = await env.database.read(lambda tx: list(tx.execute("SELECT rank FROM delivery")))
+            assert [rank < FIRST_HISTORY_RANK for (rank,) in ranks] == [becomes_current]
+            await env.database.write(lambda tx: stages.set_paused(tx, "result", False))
+            counts = []
+            for seconds in (0, FAIL_AFTER_SECONDS - 600, 600):
+                clock.skip(seconds)
+                call_count = len(api.calls)
+                await asyncio.sleep(60)
+                assert len(api.calls) > call_count
+                counts.append(await count_failed(env))
+            return counts
+
+    assert simulated(scenario()) == [0, 0, 1]
 
 
 def test_history_that_is_alone_in_its_batch_takes_one_turn() -> None:

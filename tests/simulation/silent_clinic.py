@@ -24,6 +24,8 @@ class SilentClinic(Emias):
         self.replica: tuple[Any, Any] | None = None
         self.denied: set[str] = set()
         self.departed: set[str] = set()  # the doctors whom the API no longer returns
+        self.read_versions: dict[str, int] = {}  # the highest version of each record that a read has returned
+        self._is_reading = False
         self._forced_stamp: float | None = None
 
     # ------------------------------------------------------------ changes that no list announces
@@ -59,6 +61,7 @@ class SilentClinic(Emias):
         is_read = method == "GET" or path.endswith(":search")
         collection = parts(path, "/api/v1")[0].partition(":")[0]
         primary = self.records, self._order
+        self._is_reading = is_read
         if is_read and self.denied & {ALL, collection}:
             self.records, self._order = {}, {}
         elif is_read and self.replica is not None:
@@ -67,11 +70,14 @@ class SilentClinic(Emias):
             super()._route(method, path, query, headers, body)
         finally:
             self.records, self._order = primary
+            self._is_reading = False
 
     def _is_visible(self, stored: StoredRecord | None) -> bool:
         return stored is not None and stored.doc is not None and stored.ref not in self.departed
 
     def serialize(self, collection: str, stored: StoredRecord) -> Doc:
+        if self._is_reading:
+            self.read_versions[stored.ref] = max(stored.version, self.read_versions.get(stored.ref, 0))
         return {
             name: value for name, value in super().serialize(collection, stored).items() if name != "version"
         }

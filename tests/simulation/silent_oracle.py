@@ -51,6 +51,9 @@ class SilentLog(EffectLog):
     bulk_deletes: int = 0
     created: set[Key] = field(default_factory=set)
     hours: dict[str, set[Key]] = field(default_factory=lambda: defaultdict(set))  # of each clinic visit
+    written_versions: dict[str, int] = field(default_factory=dict)  # medmost's last write of each visit
+    written_at: dict[str, float] = field(default_factory=dict)
+    undone: set[Key] = field(default_factory=set)  # the staff undid such a write before any read showed it
 
     def safety_stops_released(self, collections: set[str]) -> None:
         if {"", "results"} & collections:
@@ -68,14 +71,25 @@ class SilentLog(EffectLog):
             self.changed_at |= dict.fromkeys(keys, effect.at)
             number = docs[-1].get("policyNumber") or docs[-1]["Номер полиса"]
             self.owners[keys[-1]].add(number)
+            if self._undoes_unread_write(effect, stored):
+                self.undone.update(keys)
             return
         self.writes += 1
         self.synced[effect.op if effect.op != "put" else "edit"] += 1
         if effect.side == "emias":
             self.changed_at |= dict.fromkeys(keys, effect.at)
+            self.written_versions[effect.ref] = stored.version
+            self.written_at[effect.ref] = stored.stamp
             self._check_clinic_write(effect, keys[-1])
         else:
             self._check_portal_write(effect, keys)
+
+    def _undoes_unread_write(self, effect: Effect, stored: StoredRecord) -> bool:
+        """Return whether a deletion or an earlier timestamp looks like a replica that lacks the write."""
+        assert self.clinic is not None
+        looks_older = effect.after is None or stored.stamp < self.written_at.get(effect.ref, 0.0)
+        written = self.written_versions.get(effect.ref, 0)
+        return looks_older and self.clinic.read_versions.get(effect.ref, 0) < written
 
     def _check_clinic_write(self, effect: Effect, key: Key) -> None:
         before = effect.before or {}

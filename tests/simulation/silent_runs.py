@@ -378,7 +378,8 @@ class SilentSimulation(Simulation):
     def _stated_seconds(self, key: Key) -> float:
         if key[0] == "visits":
             assert key[1].timestamp() > EPOCH + self.loop.now
-            return AUDIT.verify_upcoming
+            # Such a change is noticed within the stated time, and becomes a task after another one.
+            return AUDIT.verify_upcoming * (2 if key in self.log.undone else 1)
         return AUDIT.verify_all if key in self.old or key[0] == "policies" else AUDIT.verify_recent
 
     def _check_invariants(self) -> list[str]:

@@ -8,7 +8,8 @@ import pytest
 
 from medmost.store.records import upcoming
 from medmost.sync.rereads import promises
-from simulation.documents import STATUS
+from simulation.documents import STATUS, slot_fields
+from simulation.medmost_process import Process
 from simulation.runner import silent_plan
 from simulation.silent_clinic import ALL
 from simulation.silent_oracle import key_of
@@ -164,3 +165,51 @@ def test_a_release_accepts_the_deletion_of_the_only_visit_although_a_request_wai
         assert not run.query("SELECT * FROM pair_suspicion")
 
     play(script, long_faults=True)
+
+
+def test_a_booking_shows_the_name_that_the_clinic_has_for_its_doctor(play):
+    def script(run):
+        doc = run._new_visit("gosuslugi", run.doctors[0]) | {"Врач": "Прежняя Ф."}
+        run._request(doc, "book")
+        copy = run.portal.user_create("visits", doc)
+        run.run_for(10.0)
+        assert run.portal.doc("visits", copy)["Врач"] == run.clinic.doc("doctors", run.doctors[0])["name"]
+
+    play(script)
+
+
+def test_a_move_is_sent_when_a_visit_that_was_taken_for_deleted_returns(play):
+    def script(run):
+        run.clinic.denied.add("visits")
+        run.run_for(UPCOMING)
+        copy = run.portal.live_refs("visits")[0]
+        doc = run.portal.doc("visits", copy) | slot_fields(True, run._new_slot())
+        key = run._request(doc, "move")
+        run.portal.user_update("visits", copy, doc)
+        run.run_for(10.0)
+        Process.review_safety_stops(run.process)
+        run.run_for(10.0)
+        assert run.booked(run.portal) == 0
+        run.clinic.denied.clear()
+        run.run_for(UPCOMING)
+        visits = [run.clinic.doc("visits", ref) for ref in run.clinic.live_refs("visits")]
+        assert key in [key_of("emias", "visits", visit) for visit in visits]
+
+    play(script, long_faults=True)
+
+
+def test_an_error_with_status_200_does_not_remove_a_doctor(play, monkeypatch):
+    def script(run):
+        writes = len(run.portal.effects)
+        serialize = run.clinic.serialize
+        with monkeypatch.context() as patch:
+            error = {"message": "internal error"}
+            patch.setattr(
+                run.clinic,
+                "serialize",
+                lambda name, row: error if name == "doctors" else serialize(name, row),
+            )
+            run.run_for(UPCOMING)
+        assert len(run.portal.effects) == writes
+
+    play(script)

@@ -366,7 +366,9 @@ def apply_write_response(
         return
     state.sent_at = sent.at
     for name in sent.fields:
-        set_baseline(state, name, reading.fields.get(name))
+        stored = reading.fields.get(name)
+        is_change = target is Side.EMIAS and _is_clinics_own_detail(kind, name, sent.fields[name], stored)
+        set_baseline(state, name, sent.fields[name] if is_change else stored)
         set_baseline(other, name, sent.source.get(name))
         mark_decision_delivered(pair, name, target)
         if name in pair.review_fields:
@@ -378,6 +380,18 @@ def apply_write_response(
             pair.review_fields.append(name)
     pair.review_fields += not_cleared
     state.sent = None
+
+
+def _is_clinics_own_detail(kind: Kind, name: str, sent_value: Any, stored: Any) -> bool:
+    """Return whether the clinic has stored a booking with its own room, doctor's name or similar detail.
+
+    That is a change, which the portal must show, and not another spelling of the value that was sent.
+    """
+    if not kind.is_appointment or name in kind.decisive_fields:
+        return False
+    field = kind.field(name)
+    is_clinics = field.source is Side.EMIAS or name in kind.slot_fields
+    return is_clinics and stored is not None and not _is_applied(field, sent_value, stored)
 
 
 def record_dropped_fields(state: SideState, response_fields: Fields) -> None:

@@ -11,7 +11,17 @@ from medmost.domain.appointments.plans import answer_blocked, merge_appointment
 from medmost.domain.appointments.values import retained_baseline, unknown_sides
 from medmost.domain.kinds import Owner, Review
 from medmost.domain.reasons import Reason
-from medmost.domain.record import BOTH, Decline, Pair, Problem, Reading, Rejection, Side, SideState
+from medmost.domain.record import (
+    BOTH,
+    Decline,
+    Observation,
+    Pair,
+    Problem,
+    Reading,
+    Rejection,
+    Side,
+    SideState,
+)
 from medmost.domain.retractions import plan_retractions
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import summarize
@@ -320,3 +330,46 @@ def test_unconfirmed_move_is_resolved_without_the_clinics_values(clinic, agreed)
     pair.emias.summary = pair.emias.summary if clinic else None
     pairing.resolve_unconfirmed_write(pair, VISIT, Side.EMIAS, in_flight=False, deadline_passed=False)
     assert (pair.emias.sent, pair.gosuslugi.baseline["starts_at"]) == (None, agreed["starts_at"])
+
+
+@pytest.mark.parametrize(
+    ("clinic", "flags", "writes", "note"),
+    [
+        ({}, {}, {Side.EMIAS: ELEVEN}, None),
+        (
+            {},
+            {"declined": DECLINED},
+            {Side.GOSUSLUGI: TEN | BOOKED | {"cancel_reason": None}},
+            answers.SLOT_TAKEN,
+        ),
+        (NOON, {}, {Side.GOSUSLUGI: NOON | BOOKED | {"cancel_reason": None}}, answers.CHANGED_BY_CLINIC),
+    ],
+)
+def test_a_move_is_still_open_if_the_visit_returns_after_its_copy_was_ended(clinic, flags, writes, note):
+    merged = merge_appointment(visit(ELEVEN | ENDED_BY_CLINIC, clinic, **flags), VISIT, BEFORE)
+    assert writes_of(merged.writes) == writes
+    assert [write.note for write in merged.writes.values()] == [
+        note and answers.move_note(ELEVEN["starts_at"], note)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("sent", "stored", "shown"),
+    [
+        ({"room": None}, {"room": "12"}, {"room": "12"}),
+        ({"doctor_name": "Зверева А. Д."}, {"doctor_name": "Ильина А. Д."}, {"doctor_name": "Ильина А. Д."}),
+        ({"visit_form": None}, {"visit_form": "На дому"}, {"visit_form": "На дому"}),
+        ({"doctor_name": "Зверева А. Д."}, {"doctor_name": "ЗВЕРЕВА А. Д."}, None),
+        ({"room": "12"}, {"room": None}, None),
+        ({"comment": "Длинный текст"}, {"comment": "Длинный"}, None),
+    ],
+)
+def test_the_details_with_which_the_clinic_stores_a_booking_are_shown(sent, stored, shown):
+    pair = visit(sent, NEVER)
+    fields = pair.gosuslugi.current
+    pairing.record_pending_write(
+        pair, Side.EMIAS, op="create", fields=fields, doc={}, key="k", origin="o", until=1
+    )
+    response = Observation(side=Side.EMIAS, kind="visit", ref="e1", version=1, doc={})
+    pairing.apply_write_response(pair, VISIT, Side.EMIAS, response, Reading(fields | stored))
+    assert outcome(pair) == ({Side.GOSUSLUGI: shown} if shown else {}, [])

@@ -152,6 +152,8 @@ def _is_requested(pair: Pair, kind: Kind, name: str, action: Action) -> bool:
     """Return whether a field is part of the request. A room that only the clinic has changed is not."""
     if action is Action.CANCEL:
         return kind.describes_status(name)
+    if kind.describes_status(name) and answers.is_own_ending(kind, pair.gosuslugi.current or {}):
+        return False
     return name in kind.decisive_fields or changed(pair.gosuslugi, name)
 
 

@@ -46,6 +46,9 @@ def assess(pair: Pair, kind: Kind, flow: Flow) -> Situation | None:
     if clinic is None or portal is None:
         return None
     agreed = _agreed(pair, kind, flow, clinic, portal)
+    if flow is Flow.OPEN and clinic.phase is Phase.BOOKED and (slot := _unsent_move(pair, kind)):
+        portal = Appointment(Phase.BOOKED, slot)
+        agreed = Appointment(Phase.BOOKED, digest_of(kind, pair.emias.baseline or {}))
     slots = [last_agreed(kind, state).slot for state in (pair.emias, pair.gosuslugi)]
     if None not in slots and slots == [
         clinic.slot,
@@ -63,6 +66,19 @@ def assess(pair: Pair, kind: Kind, flow: Flow) -> Situation | None:
         portal_rejected=pair.gosuslugi.must_recreate,
     )
     return Situation(clinic, portal, agreed, flow, action)
+
+
+def _unsent_move(pair: Pair, kind: Kind) -> bytes | None:
+    """Return the slot to which the citizen had moved a booking when medmost ended it for the clinic.
+
+    The clinic's record may only have been unreadable. If it returns, the request is still open.
+    """
+    copy = pair.gosuslugi.current
+    baseline = pair.gosuslugi.baseline or {}
+    if copy is None or kind.start_field not in baseline or not is_own_ending(kind, copy):
+        return None
+    slot = digest_of(kind, copy)
+    return slot if slot != digest_of(kind, baseline) else None
 
 
 def value_of(kind: Kind, state: SideState) -> Appointment | None:

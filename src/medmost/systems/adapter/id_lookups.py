@@ -49,6 +49,8 @@ class Collection(Protocol):
 
     def id_value(self, ref: str) -> str | int | None: ...
 
+    def ref_of(self, doc: Doc) -> str | None: ...
+
     def raw_changes(self, collection: str, cursor: Cursor | None) -> AsyncIterator[Page]: ...
 
     async def raw_record(self, collection: str, ref: str, until: float) -> Doc | None: ...
@@ -193,11 +195,20 @@ class NamedRecords:
     async def _fetch(self, name: str, ref: str, until: float) -> _Target:
         collection = self._configs[name].of
         doc = await self._collections(collection).raw_record(collection, ref, until)
+        if doc is not None and not self._is_record(name, doc):
+            doc = None
         targets = self._known[name].targets
         if doc is None and ref in targets:
             targets[ref] = targets[ref]._replace(cached_at=self._now(), exists=False)
             return targets[ref]
         return self._cache(name, ref, doc)
+
+    def _is_record(self, name: str, doc: Doc) -> bool:
+        """Return whether a response has an ID or a wanted value. An error with status 200 has neither."""
+        config = self._configs[name]
+        paths = [*config.shown.values(), *(other.id for other in self._following(name).values())]
+        has_value = any(path_reader(path)(doc) is not None for path in paths)
+        return has_value or self._collections(config.of).ref_of(doc) is not None
 
     def cache_records(self, collection: str, observations: Iterable[Observation]) -> None:
         """Cache the records that a list returned in full."""

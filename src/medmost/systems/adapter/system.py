@@ -194,6 +194,9 @@ class DeclarativeSystem:
         """List the changes to a collection without resolving its references."""
         return self._raw_pages.pages(collection, cursor, until_end=cursor is None)
 
+    def ref_of(self, doc: Doc) -> str | None:
+        return self._form.ref_of(doc)
+
     async def raw_record(self, collection: str, ref: str, until: float) -> Doc | None:
         """Return the raw document of a referenced record, or None if it does not exist."""
         config = self._system.read

@@ -18,6 +18,7 @@ from medmost.domain.states import PairState
 from medmost.features.audit.known_state import find_known_pairs
 from medmost.features.audit.schemas import MISSING_AT, WRONG_COPIES, AuditFinding
 from medmost.store.controls import stages
+from medmost.store.records import suspicions
 from medmost.systems.http.limits import request_purpose
 
 
@@ -44,15 +45,18 @@ async def ingest_owner_changes(app: App, findings: Sequence[AuditFinding]) -> li
             await records.read(sorted(refs))
             await records.finish()
         known = await find_pairs()
+        pair_ids = sorted({owner.pair for owner in known.values()})
+        suspected = await app.database.read(partial(suspicions.among, ids=pair_ids))
         for ref in records.ingested & refs.keys():
             owners = [
                 known[place]
                 for side in BOTH
                 if (place := (side, refs[ref].refs.get(side.value) or "")) in known
             ]
-            # A suspected record is behind until verification has read it again.
+            # Verification reads a suspected record again.
             is_sent = any(
-                owner.delivering or owner.state in (PairState.CLOSED, PairState.BEHIND) for owner in owners
+                owner.delivering or owner.state == PairState.CLOSED or owner.pair in suspected
+                for owner in owners
             )
             if is_sent and statuses[kind].stage == Stage.FULL:
                 resolved.add(id(refs[ref]))

@@ -49,6 +49,11 @@ def delete(tx: Transaction, ids: Sequence[int]) -> None:
     query_in(tx, "DELETE FROM pair_suspicion WHERE pair IN (?…)", (), ids)
 
 
+def among(tx: Transaction, ids: Sequence[int]) -> set[int]:
+    """Return those of the pairs that have an open suspicion."""
+    return {id_ for (id_,) in query_in(tx, "SELECT pair FROM pair_suspicion WHERE pair IN (?…)", (), ids)}
+
+
 def due(tx: Transaction, now: float | None) -> dict[str, list[Entry]]:
     """Return the suspicions that are due at `now`, or all of them, by kind.
 

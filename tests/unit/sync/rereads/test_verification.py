@@ -25,6 +25,7 @@ from support.memory.unannounced_clinic import (
     KINDS,
     NUMBER,
     sample,
+    states,
     synchronized,
 )
 
@@ -123,6 +124,20 @@ async def test_only_a_scheduled_audit_ingests_the_owners_version(tmp_path, monke
         result = await audit_now(app_of(env, tmp_path), AuditNow(kind="result", actor=actor), no_progress)
         await env.synchronize()
         assert (result.healthy, len(env.gosuslugi.refs("result"))) == (False, copies)
+
+
+async def test_a_scheduled_audit_only_suspects_a_missing_record(tmp_path, monkeypatch):
+    monkeypatch.setitem(compare.audit.__kwdefaults__, "pauses", (0.0, 0.0))
+    async with synchronized(tmp_path) as world:
+        row = world.clinic.tables["results"].pop("0")
+        app = app_of(world.env, tmp_path)
+        monkeypatch.setattr(type(app), "verification", world.verification, raising=False)
+        await audit_now(app, AuditNow(kind="result", actor="schedule"), no_progress)
+        await world.env.synchronize()
+        assert await states(world) == {"behind": 1, "level": 1}
+        world.clinic.tables["results"]["0"] = row
+        assert len(await world.after(0)) == 2
+        assert await states(world) == {"level": 2}
 
 
 async def test_an_alert_starts_after_the_stated_time_and_ends_with_a_pass(tmp_path):

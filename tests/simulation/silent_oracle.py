@@ -51,6 +51,8 @@ class SilentLog(EffectLog):
     bulk_deletes: int = 0
     created: set[Key] = field(default_factory=set)
     hours: dict[str, set[Key]] = field(default_factory=lambda: defaultdict(set))  # of each clinic visit
+    stamps: dict[str, float] = field(default_factory=dict)  # of each record's latest version
+    nameless: set[Key] = field(default_factory=set)  # the copies that were created after a doctor departed
     written_versions: dict[str, int] = field(default_factory=dict)  # medmost's last write of each visit
     written_at: dict[str, float] = field(default_factory=dict)
     undone: set[Key] = field(default_factory=set)  # the staff undid such a write before any read showed it
@@ -67,10 +69,15 @@ class SilentLog(EffectLog):
         docs = [doc for doc in (effect.before, effect.after) if doc is not None]
         keys = [key_of(effect.side, effect.collection, doc) for doc in docs]
         self.hours[effect.ref].update(keys)
+        assert self.clinic is not None
+        is_new_copy = effect.side == "gosuslugi" and effect.by == "medmost" and effect.before is None
+        if (is_new_copy and self.clinic.departed) or keys[0] in self.nameless:
+            self.nameless.add(keys[-1])
         if effect.by != "medmost":
             self.changed_at |= dict.fromkeys(keys, effect.at)
             number = docs[-1].get("policyNumber") or docs[-1]["Номер полиса"]
             self.owners[keys[-1]].add(number)
+            self.stamps[effect.ref] = stored.stamp
             if self._undoes_unread_write(effect, stored):
                 self.undone.update(keys)
             return
@@ -81,6 +88,7 @@ class SilentLog(EffectLog):
             self.written_versions[effect.ref] = stored.version
             self.written_at[effect.ref] = stored.stamp
             self._check_clinic_write(effect, keys[-1])
+            self.stamps[effect.ref] = stored.stamp
         else:
             self._check_portal_write(effect, keys)
 
@@ -92,7 +100,11 @@ class SilentLog(EffectLog):
         return looks_older and self.clinic.read_versions.get(effect.ref, 0) < written
 
     def _check_clinic_write(self, effect: Effect, key: Key) -> None:
-        before = effect.before or {}
+        assert self.clinic is not None
+        # No client can detect an edit that has no new timestamp and that the replica does not have yet.
+        replicated = self.clinic.replica[0]["visits"].get(effect.ref) if self.clinic.replica else None
+        is_hidden = replicated is not None and replicated.stamp == self.stamps.get(effect.ref)
+        before = (replicated.doc if is_hidden else effect.before) or {}
         after = effect.after or {}
         changed = {name for name in {*before, *after} if before.get(name) != after.get(name)}
         endings = {"cancel", "delete"} & {
@@ -159,7 +171,10 @@ class SilentLog(EffectLog):
         if collection == "results":
             return doc["Номер полиса"], *(int(row["Значение"]) for row in doc.get("Показатели") or ())
         if collection == "visits":
-            return doc["Номер полиса"], doc[STATUS["gosuslugi"]], self._name(doc.get("Врач", ""))
+            assert self.clinic is not None
+            is_unknown = "Врач" not in doc and key_of("gosuslugi", collection, doc) in self.nameless
+            name = min(self.clinic.departed) if is_unknown else self._name(doc.get("Врач", ""))
+            return doc["Номер полиса"], doc[STATUS["gosuslugi"]], name
         return (doc["Фамилия"],)
 
     def _name(self, name: str) -> str:

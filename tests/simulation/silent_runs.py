@@ -246,9 +246,10 @@ class SilentSimulation(Simulation):
         if not self.has_deleted_in_bulk:
             self.has_deleted_in_bulk = True
             self.record_fault("mass deletion", "emias", "results", "", None)
+            wrong = self.log.differences()  # an earlier pass may remove these copies for their own reasons
             for ref in [ref for ref in refs if keys[ref] not in self.old][:36]:
                 self.clinic.user_delete("results", ref)
-                self.log.bulk.add(keys[ref])
+                self.log.bulk |= {keys[ref]} - wrong.keys()
 
     def _edit_visit(self) -> None:
         """Cancel, move or delete a visit."""

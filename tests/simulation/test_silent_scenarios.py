@@ -213,3 +213,42 @@ def test_an_error_with_status_200_does_not_remove_a_doctor(play, monkeypatch):
         assert len(run.portal.effects) == writes
 
     play(script)
+
+
+def test_a_cancellation_does_not_undo_an_unannounced_move_while_doctors_are_unreadable(play):
+    def script(run):
+        run.clinic.denied.add("doctors")
+        run.run_for(UPCOMING)
+        for ref in run.clinic.live_refs("visits"):
+            doc = run.clinic.doc("visits", ref) | slot_fields(False, run._new_slot())
+            run.clinic.update_silently("visits", ref, doc)
+        for copy in run.portal.live_refs("visits"):
+            doc = run.portal.doc("visits", copy)
+            run._request(doc, "cancel")
+            run.portal.user_update("visits", copy, doc | {STATUS["gosuslugi"]: "Отменена"})
+        run.run_for(10.0)
+        assert run.booked(run.clinic) == 0
+        run.clinic.denied.clear()
+
+    play(script)
+
+
+def test_a_deletion_is_sent_when_a_visit_that_was_taken_for_deleted_returns(play):
+    def script(run):
+        before = set(run.portal.live_refs("visits"))
+        run.clinic.freeze_replica()
+        replica = run.clinic.replica
+        run.clinic.replica = None
+        run._enter_visit()
+        run.run_for(UPCOMING / 2)
+        run.clinic.replica = replica
+        (copy,) = set(run.portal.live_refs("visits")) - before
+        run._request(run.portal.doc("visits", copy), "delete")
+        run.portal.user_delete("visits", copy)
+        run.run_for(UPCOMING)
+        assert run.query("SELECT COUNT(*) FROM pair WHERE kind = 'visit' AND state = 'closed'") == [(1,)]
+        run.clinic.replica = None
+        run.run_for(UPCOMING)
+        assert run.booked(run.clinic) == run.booked(run.portal) == len(before)
+
+    play(script, long_faults=True)

@@ -359,6 +359,8 @@ class Pair(msgspec.Struct, kw_only=True):
     suspicion: Suspicion | None = None
     replaced: tuple[bytes, ...] = ()  # the digests of earlier contents of the clinic's current version
     written_at: float = 0.0  # the time of a write to the clinic that no read has shown yet
+    # The citizen's deletion was not sent, because the clinic's record was taken for deleted.
+    unsent_deletion: bool = False
     # The held fields that may have changed at the clinic, because its record has changed during the hold.
     unread_fields: tuple[str, ...] = ()
 

@@ -373,3 +373,9 @@ def test_the_details_with_which_the_clinic_stores_a_booking_are_shown(sent, stor
     response = Observation(side=Side.EMIAS, kind="visit", ref="e1", version=1, doc={})
     pairing.apply_write_response(pair, VISIT, Side.EMIAS, response, Reading(fields | stored))
     assert outcome(pair) == ({Side.GOSUSLUGI: shown} if shown else {}, [])
+
+
+def test_a_doctor_who_only_becomes_known_does_not_decline_a_move():
+    pair = visit(ELEVEN, DOCTOR, agreed={"doctor_snils": None})
+    pair.gosuslugi.gaps = (Problem("doctor_snils", "missing", "missing"),)
+    assert outcome(pair) == ({Side.EMIAS: ELEVEN, Side.GOSUSLUGI: DOCTOR}, [])

@@ -160,4 +160,14 @@ def _agreed(pair: Pair, kind: Kind, flow: Flow, clinic: Appointment, portal: App
         # On the first comparison, the portal can be ahead of a booking, but only in the same slot.
         is_same_slot = copy is not None and digest_of(kind, copy) == clinic.slot
         return clinic if is_same_slot and clinic.phase is Phase.BOOKED and flow is Flow.OPEN else portal
-    return at_clinic
+    return clinic if _is_only_completed(pair, kind) else at_clinic
+
+
+def _is_only_completed(pair: Pair, kind: Kind) -> bool:
+    """Return whether the clinic's booking has only gained a value that the copy lacks, such as its doctor."""
+    current = pair.emias.current or {}
+    baseline = pair.emias.baseline or {}
+    changes = [name for name in kind.decisive_fields if current.get(name) != baseline.get(name)]
+    return bool(changes) and all(
+        baseline.get(name) is None and pair.gosuslugi.gap_in(name) for name in changes
+    )

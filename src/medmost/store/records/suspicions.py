@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from medmost.domain.record import Side
+from medmost.store.records import refs as record_refs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, query_in
 
@@ -78,6 +80,13 @@ def oldest_unlisted(tx: Transaction, kind: str, stated_seconds: float) -> float 
     )
     opened_at: float | None = tx.execute(query, (kind, stated_seconds)).fetchone()[0]
     return opened_at
+
+
+def pass_of(tx: Transaction, kind: str, refs: Sequence[str]) -> float | None:
+    """Return the start of the latest pass for which a suspicion about one of these records counts."""
+    ids = sorted(record_refs.pair_ids(tx, kind, Side.EMIAS.value, list(refs)).values())
+    rows = query_in(tx, "SELECT pass_started_at FROM pair_suspicion WHERE pair IN (?…)", (), ids)
+    return max((started_at for (started_at,) in rows), default=None)
 
 
 def earliest_pass(tx: Transaction, kind: str, since: float) -> float | None:

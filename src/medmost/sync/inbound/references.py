@@ -19,18 +19,15 @@ from medmost.systems.adapter.record import ADDED, unreadable_references, with_re
 def keep_references(work: WorkingSet, record: MappedObservation) -> None:
     """Complete a record from its stored document if it still refers to the same IDs."""
     observation = record.observation
-    if observation.doc is None or not (unreadable := unreadable_references(observation.doc)):
+    if observation.doc is None or not unreadable_references(observation.doc):
         return
     if (stored := _stored_document(work, observation)) is None:
         return
     context = work.context
     mapping = context.mappings[observation.kind]
     doc = observation.doc
-    for name, id_path in unreadable.items():
-        read_id = path_reader(id_path)
-        if name not in stored.get(ADDED, {}) or read_id(stored) != read_id(doc):
-            continue
-        completed = with_reference(doc, name, stored[ADDED][name])
+    for name, values in _stored_references(doc, stored).items():
+        completed = with_reference(doc, name, values)
         before = mapping.read(observation.side, doc).fields
         after = mapping.read(observation.side, completed).fields
         if not _needs_current_value(mapping.kind, before, after):
@@ -42,6 +39,21 @@ def keep_references(work: WorkingSet, record: MappedObservation) -> None:
         record.key_index = remapped.key_index
         record.patient_index = remapped.patient_index
         record.key_version = remapped.key_version
+
+
+def with_stored_references(doc: Doc, stored: Doc) -> Doc:
+    """Return a document in which every unreadable reference to the same ID has its stored values."""
+    for name, values in _stored_references(doc, stored).items():
+        doc = with_reference(doc, name, values)
+    return doc
+
+
+def _stored_references(doc: Doc, stored: Doc) -> Doc:
+    return {
+        name: stored[ADDED][name]
+        for name, id_path in unreadable_references(doc).items()
+        if name in stored.get(ADDED, {}) and path_reader(id_path)(stored) == path_reader(id_path)(doc)
+    }
 
 
 def _stored_document(work: WorkingSet, observation: Observation) -> Doc | None:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from medmost.domain import rereads
 from medmost.domain.record import BOTH, Side, Suspicion
 from medmost.domain.rereads import MISSING, Reread, Verdict
+from medmost.domain.safety_stops import Suspect
 from medmost.domain.states import DeliveryState, Presence
 from medmost.domain.summaries import is_cancelled
 from medmost.domain.wait_reasons import WaitReason
@@ -100,9 +101,12 @@ def suspect(work: UnitOfWork, row: PairRow, read: Reread, *, plans: bool = True)
 def _count_to_join(work: UnitOfWork, kind: str, stated_seconds: float) -> float:
     """Return the start of the pass for whose safety stops a new suspicion counts.
 
-    Passes that overlap would divide one mass deletion, so it joins the count of a recent open suspicion.
+    Passes that overlap would divide one mass deletion, so a pass that has counted no deletion yet joins the
+    count of a recent open suspicion.
     """
     own = work.pass_started_at or work.cycle_started_at(Side.EMIAS, kind) or work.now
+    if safety_stops.clinic_counts(work.tx, (safety_stops.pass_counter(own), kind, Suspect.DELETES.value)):
+        return own
     return suspicions.earliest_pass(work.tx, kind, since=work.now - 2 * stated_seconds) or own
 
 
@@ -167,6 +171,8 @@ def _settle(
     is_applied = assessment.verdict is not Verdict.UNCHANGED
     if is_applied and state.presence == Presence.HERE:
         pair.replaced = _replaced_contents(work, row, record)
+        is_requested = pair.gosuslugi.presence == Presence.GONE and work.delivery(pair.id, Side.EMIAS)
+        pair.unsent_deletion = read.digest == MISSING and bool(is_requested)
     is_shown = is_applied or (read.version == state.version and _follows(work, read, pair.written_at))
     if pair.written_at and is_shown and state.presence == Presence.HERE:
         pair.written_at = 0.0

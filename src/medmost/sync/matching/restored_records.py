@@ -64,6 +64,9 @@ def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing:
     endangers_copy = order > 0 and (
         _has_last_copy(kind, row, side) if observation.gone else _would_replace_copy(work, row, record)
     )
+    if row.pair.unsent_deletion and repairing and order <= 0:  # rule: rereads-need-evidence
+        row.pair.closed = False
+        row.pair.unsent_deletion = False
     if different or row.pair.closed or endangers_copy:
         _detach(work, row, side)
     else:

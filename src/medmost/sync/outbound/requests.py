@@ -27,6 +27,7 @@ from medmost.store.records.conflicts import DetectedConflict
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.drift.held_fields import must_wait, omitted_values
+from medmost.sync.inbound.references import with_stored_references
 from medmost.sync.matching.patient import is_for_this_patient, quarantine
 from medmost.sync.outbound.create_search import CreateSearch
 from medmost.sync.outbound.first_polls import FirstPolls
@@ -39,7 +40,6 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.stops.ping_pong import detect_ping_pong
-from medmost.systems.adapter.record import unreadable_references
 
 CHURN = "MM-BRAKE-CHURN"
 FIRST_POLL_RECHECK_SECONDS = 30.0  # seconds; completing the first polling cycle ends the wait early
@@ -428,7 +428,7 @@ def _revision_check(work: UnitOfWork, row: PairRow, side: Side) -> Callable[[Doc
     if (stored := row.pair.emias.doc) is None:
         return None
     read = partial(work.context.mappings[row.pair.kind].read, side)
-    return lambda doc: not unreadable_references(doc) and read(doc).fields != read(stored).fields
+    return lambda doc: read(with_stored_references(doc, stored)).fields != read(stored).fields
 
 
 def _record_decisions(work: UnitOfWork, row: PairRow, merged: MergeResult, side: Side) -> None:

@@ -14,6 +14,7 @@ from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.record import Observation
 from medmost.domain.rereads import Verdict
 from medmost.domain.safety_stops import Limit
+from medmost.store.records import suspicions
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.failed_records import IsolatedIngest
 from medmost.sync.inbound.ingest import FOUND_AGAIN, VERIFY, IngestResult, delivery_topics, ingest_mapped
@@ -71,6 +72,7 @@ class CurrentVersions:
         self._kind = kind
         self._infers_deletes = infers_deletes
         self._started_at = started_at
+        self._has_suspicions = False
         self._confirms = confirms
         self._for_command = for_command
         self._pending: dict[str, MappedObservation] = {}
@@ -127,8 +129,16 @@ class CurrentVersions:
             await self._ingest([record for record in records if not record.observation.inferred], VERIFY)
             raise
         await self._ingest(records, VERIFY, limit)
+        if missing and not (self._confirms or self._has_suspicions):
+            await self._keep_count(sorted(missing))
         if self._confirms:  # the first transaction has only counted the older versions
             await self._ingest([record for record in records if not record.observation.gone], VERIFY)
+
+    async def _keep_count(self, refs: list[str]) -> None:
+        """Use the count of the first deletions, which may be that of another pass, for all later ones."""
+        started_at = await self._poller.database.read(partial(suspicions.pass_of, kind=self._kind, refs=refs))
+        self._has_suspicions = started_at is not None
+        self._started_at = started_at or self._started_at
 
     async def require_witness(self, missing: set[str]) -> Limit | None:
         poller = self._poller

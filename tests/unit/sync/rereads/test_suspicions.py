@@ -388,6 +388,28 @@ async def test_overlapping_passes_share_one_count(tmp_path):
         assert await stops(world) == ["MM-BRAKE-DELETES"]
 
 
+async def test_a_pass_does_not_move_to_the_count_of_another(tmp_path):
+    async with synchronized(tmp_path, 30) as world:
+        clock = world.env.context.clock
+        long_pass = world.verification.collector("result")
+        clock.skipped_seconds += 10
+
+        async def find_deleted(records, numbers):
+            for number in numbers:
+                del world.clinic.tables["results"][str(number)]
+            await records.read([str(number) for number in numbers])
+            await records.finish()
+
+        await find_deleted(long_pass, range(12))
+        clock.skipped_seconds += MAX_WAIT_SECONDS
+        await world.verification.confirm_due()
+        await find_deleted(world.verification.collector("result"), [12])
+        await find_deleted(long_pass, range(13, 25))
+        clock.skipped_seconds += MAX_WAIT_SECONDS
+        await world.verification.confirm_due()
+        assert await stops(world) == ["MM-BRAKE-DELETES"]
+
+
 async def test_access_that_returns_during_a_confirmation_confirms_nothing(tmp_path):
     async with synchronized(tmp_path, 3) as world:
         clinic = world.clinic

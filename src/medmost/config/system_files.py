@@ -19,6 +19,7 @@ from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import DataClass
 from medmost.mapping.load import KindFolders
 from medmost.mapping.overlay import ONLY_REMARKS
+from medmost.mapping.restrictions import CONNECTOR_LABEL
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import SHIPPED, find_system, shipped
 from medmost.systems.adapter.record import ADDED, metadata_paths
@@ -197,7 +198,7 @@ def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Ite
             ).format(kind=kind, title=field.title)
         prefix, __, name = path.at.partition(".")
         names = system.added_paths
-        if prefix == ADDED and name not in names and path.at != ONLY_REMARKS:
+        if prefix == ADDED and name not in names and path.at not in (ONLY_REMARKS, CONNECTOR_LABEL):
             available = ", ".join(f"{ADDED}.{member}" for member in names) or "–"
             yield _(
                 '{at} is not defined, but the field {field} of "{kind}" reads it; defined: {available}'

@@ -115,7 +115,7 @@ class KindMapping:
                 return Reading(self._readable_fields(side, doc), (problem_of(None),))
             return Reading(reading.fields, (problem_of(doc[HELD]),)) if HELD in doc else reading
 
-        return with_restrictions(read_or_hold, rule) if side is rule.source is Side.EMIAS else read_or_hold
+        return with_restrictions(read_or_hold, rule) if side is Side.EMIAS else read_or_hold
 
     def _readable_fields(self, side: Side, doc: Doc) -> Fields:
         """Read each field separately, so that the key and the patient are known if another field fails."""

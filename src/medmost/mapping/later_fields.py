@@ -13,8 +13,8 @@ from medmost.domain.record import BOTH
 from medmost.domain.values import paths
 from medmost.domain.values.path_writer import Keys, keys_of, overlaps
 
-LATER_FIELDS: Final = {"visit": frozenset({"visit_form", "patient_instructions"})}
-"""The optional fields by kind. Add every new built-in field here, unless it withholds records."""
+LATER_FIELDS: Final = {"visit": frozenset({"visit_form", "patient_instructions", "access_label"})}
+"""The optional fields by kind. Add every new built-in field here."""
 _DOCTOR = ("doctor_snils", "doctor_last_name", "doctor_first_name", "doctor_patronymic", "doctor_post")
 DOCUMENT_FIELDS: Final = {
     "result": frozenset({*_DOCTOR, "study_code", "specimen", "device", "cancel_reason"}),

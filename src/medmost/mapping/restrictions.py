@@ -9,10 +9,12 @@ from typing import Any, Protocol
 
 from msgspec.structs import replace
 
-from medmost.domain.record import Doc, Reading
+from medmost.domain.record import Doc, Reading, Side
 from medmost.mapping.clinical_parts import ADDED
 from medmost.mapping.language import KindRule, RowField
 
+CONNECTOR_LABEL = f"{ADDED}.confidentiality"
+"""The path at which the FHIR connector puts the strictest security label of a visit."""
 _SERVICE_FIELDS = ("code", "study_code")
 """The fields of a result, and of its rows, that identify the service or the test."""
 _CODE_SEPARATOR = re.compile("[;,]")
@@ -43,6 +45,11 @@ class CodeList:
         )
 
 
+def can_withhold(rule: KindRule) -> bool:
+    """Return whether the clinic decides about the records. It does for a visit, although both can edit it."""
+    return rule.source is Side.EMIAS or (rule.source is None and rule.kind == "visit")
+
+
 def with_restrictions(read: Callable[[Doc], Reading], rule: KindRule) -> Callable[[Doc], Reading]:
     """Wrap a reader so that it marks a record as restricted if a field has one of its `withhold` values.
 
@@ -55,7 +62,7 @@ def with_restrictions(read: Callable[[Doc], Reading], rule: KindRule) -> Callabl
         for column in field.rows
         if column.withhold
     }
-    if not fields and not columns:
+    if not (fields or columns) or not can_withhold(rule):
         return read
     services = [listed for name, listed in fields.items() if name in _SERVICE_FIELDS]
     services += [listed for (_, name), listed in columns.items() if name in _SERVICE_FIELDS]

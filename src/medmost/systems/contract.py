@@ -110,6 +110,13 @@ class MayHideDeletes(Protocol):
 
 
 @runtime_checkable
+class MayHideOrders(Protocol):
+    """A system whose results inherit the restrictions of their orders, if the server provides them."""
+
+    async def provides_orders(self) -> bool: ...
+
+
+@runtime_checkable
 class ReservesSlots(Protocol):
     """A system in which medmost reserves a slot separately from creating the visit."""
 

@@ -379,3 +379,31 @@ def test_a_doctor_who_only_becomes_known_does_not_decline_a_move():
     pair = visit(ELEVEN, DOCTOR, agreed={"doctor_snils": None})
     pair.gosuslugi.gaps = (Problem("doctor_snils", "missing", "missing"),)
     assert outcome(pair) == ({Side.EMIAS: ELEVEN, Side.GOSUSLUGI: DOCTOR}, [])
+
+
+@pytest.mark.parametrize(
+    ("channel", "portal", "clinic", "writes"),
+    [
+        ("exchange", {}, {}, {Side.GOSUSLUGI: "delete"}),
+        ("exchange", DELETED, {}, {}),
+        ("fer", {}, {}, {}),
+        ("fer", CANCELLED, {}, {Side.EMIAS: CANCELLED}),
+        ("fer", {}, CANCELLED, {Side.GOSUSLUGI: ENDED_BY_CLINIC}),
+    ],
+)
+def test_restriction_is_not_a_cancellation(channel, portal, clinic, writes):
+    kind = replace(VISIT, channel=channel)
+    pair = visit(portal, clinic)
+    pair.emias.restricted = True
+    assert writes_of(plan_retractions(pair, kind, visibility(pair, kind, Consent.GIVEN), BEFORE)) == writes
+
+
+@pytest.mark.parametrize(
+    ("consent", "writes"), [(Consent.GIVEN, {Side.GOSUSLUGI: "delete"}), (Consent.MISSING, {})]
+)
+def test_restricted_visit_that_was_never_synchronized_is_withdrawn_only_with_consent(consent, writes):
+    pair = visit()
+    pair.emias.baseline = None
+    pair.gosuslugi.baseline = None
+    pair.emias.restricted = True
+    assert writes_of(plan_retractions(pair, VISIT, visibility(pair, VISIT, consent), BEFORE)) == writes

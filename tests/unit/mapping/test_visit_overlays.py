@@ -134,3 +134,10 @@ def test_every_field_since_the_first_release_gives_way_unless_it_withholds_recor
         if field.name not in {*LATER_FIELDS.get(kind, ()), *DOCUMENT_FIELDS.get(kind, ()), "access_label"}
     ]
     assert len(original) == FIELDS_OF_FIRST_RELEASE, "add the new field to LATER_FIELDS"
+
+
+@pytest.mark.parametrize(("name", "path"), [("access_label", "access"), ("secrecy", "confidentialityCode")])
+def test_own_field_can_have_the_name_or_the_path_of_the_label(tmp_path, name, path):
+    mapping = with_overlay(tmp_path, own_field(name, "Доступ", path) + "    withhold: [закрыт]")
+    assert at_portal(mapping, **{path: "открыт"})["Доступ"] == "открыт"
+    assert mapping.read(Side.EMIAS, mapping.rule.sample.emias | {path: "закрыт"}).restricted

@@ -24,7 +24,7 @@ from medmost.features.checks.schemas import Severity
 from medmost.features.mappings.coverage import absence_warning, coverage_of
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
-from medmost.systems.contract import Health, MayHideDeletes, Page, System, complete_record
+from medmost.systems.contract import Health, MayHideDeletes, MayHideOrders, Page, System, complete_record
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -105,6 +105,8 @@ async def _check_system(
         findings.findings += sample_findings.findings
     if isinstance(system, MayHideDeletes):
         await asyncio.gather(*(_check_deletes(findings, system, mapping) for mapping in mappings.values()))
+    if isinstance(system, MayHideOrders) and "result" in mappings:
+        await _check_orders(findings, system)
     if subscribe is not None:
         await _check_webhooks(findings, system, subscribe)
     if limits:
@@ -144,6 +146,15 @@ async def _check_deletes(findings: FindingsBuilder, system: MayHideDeletes, mapp
             findings.add("DELETES", "warning", message, kind=kind.name)
     except MedmostError as error:
         findings.add_error("DELETES", error, message, kind=kind.name)
+
+
+async def _check_orders(findings: FindingsBuilder, system: MayHideOrders) -> None:
+    message = _("orders (ServiceRequest) cannot be read, so their restrictions do not apply to results")
+    try:
+        if not await system.provides_orders():
+            findings.add("ORDERS", "warning", message, kind="result")
+    except MedmostError as error:
+        findings.add_error("ORDERS", error, _("orders (ServiceRequest) cannot be read"), kind="result")
 
 
 def _check_signer(findings: FindingsBuilder, health: Health, environment: str) -> None:

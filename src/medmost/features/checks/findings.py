@@ -54,6 +54,7 @@ ADVICE: Final[dict[str, Message]] = {
         "see the fields and reasons above: fix individual records in the system itself; "
         "if most records are invalid, change the data type's mapping in kinds/ (medmost mapping try)"
     ),
+    "ORDERS": _("let medmost read and search ServiceRequest, or put labels and service codes on the results"),
     "DELETES": _(
         "enable _history on the server, or mark records as entered-in-error instead of deleting them"
     ),

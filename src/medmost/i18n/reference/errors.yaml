@@ -2361,6 +2361,13 @@ check:
       ru:
         - Ожидает ли изменённое сопоставление полей утверждения.
         - Выполните `medmost mapping diff`, затем `medmost mapping apply`.
+    MM-CHECK-ORDERS:
+      en:
+        - The FHIR server does not provide orders, so a label or a service code that is only on the order does not withhold a result.
+        - Let medmost read and search ServiceRequest, or put labels and service codes on the results.
+      ru:
+        - Сервер FHIR не отдаёт направления, поэтому метка или код услуги, указанные только в направлении, не скрывают результат.
+        - Разрешите medmost чтение и поиск ServiceRequest или указывайте метки и коды услуг в результатах.
     MM-CHECK-SMEV:
       en:
         - Whether SMEV 3 responds, if it is used for [request statuses](smev.md).

@@ -15,6 +15,7 @@ from medmost.mapping.compiler import lens_of
 from medmost.mapping.formats import LENSES
 from medmost.mapping.language import DataClass, FieldRule, Place, RowField
 from medmost.mapping.overlay import LayeredSource
+from medmost.mapping.restrictions import can_withhold
 from medmost.translation import gettext as _
 from medmost.translation import join, pgettext, verbatim
 
@@ -92,7 +93,7 @@ def _check_related_fields(errors: RuleErrors, field: FieldRule, where: str) -> I
 
 
 def _check_outcomes(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fatal]:
-    if field.withhold and errors.rule.source is not Side.EMIAS and errors.source.own(f"{where}.withhold"):
+    if field.withhold and not can_withhold(errors.rule) and errors.source.own(f"{where}.withhold"):
         yield errors.error(f"{where}.withhold", field.name, _("`withhold` requires `source: emias`"))
     if field.codes:
         yield from errors.codes(field, field.withhold, f"{where}.withhold")

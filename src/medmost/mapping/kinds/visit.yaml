@@ -199,6 +199,19 @@ fields:
       - {value: registry, gosuslugi: Регистратура, emias: REGISTRY}
       - {value: doctor, gosuslugi: Врач, emias: DOCTOR}
 
+  - name: access_label
+    title: {ru: Конфиденциальность, en: Confidentiality}
+    fhir: Appointment.meta.security
+    data: health
+    nsi: 1.2.643.5.1.13.13.99.2.285
+    emias: {at: confidentialityCode}
+    codes:
+      normal: {gosuslugi: Обычный доступ, emias: {writes: N, reads: [U, L, M]}}
+      restricted: {gosuslugi: Ограниченный доступ, emias: R}
+      very_restricted: {gosuslugi: Крайне ограниченный доступ, emias: V}
+      not_for_patient: {gosuslugi: Не для пациента, emias: NOPAT}
+    withhold: [restricted, very_restricted, not_for_patient]
+
 sample:
   gosuslugi:
     Номер полиса: "7756410834123459"

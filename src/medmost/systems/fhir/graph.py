@@ -15,13 +15,17 @@ from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import element, elements, string
 from medmost.systems.fhir.terminology import Terminology
 
+ORDER = "ServiceRequest"
 _LITERAL = re.compile(r"(?:(.*)/)?([A-Z][A-Za-z]+)/([^/?#,|\s]+)(?:/_history/([^/?#\s]+))?")
 
 
 class Lookup(NamedTuple):
-    """A query for resources of one type: by ID, version, identifier, beneficiary or another reference."""
+    """A query for resources of one type: by ID, version, identifier, beneficiary or another reference.
 
-    by: Literal["id", "version", "identifier", "beneficiary", "reference"]
+    `origin` is a query by ID that also records why a resource is missing (see `normalize.origins`).
+    """
+
+    by: Literal["id", "origin", "version", "identifier", "beneficiary", "reference"]
     type: str
     value: str
     qualifier: str = ""  # the version, the identifier's system, or the member that contains the reference
@@ -52,6 +56,8 @@ class Graph:
     ignored_modifiers: tuple[str, ...] = ()
     loaded: dict[Lookup, list[Doc]] = field(default_factory=dict)
     wanted: set[Lookup] = field(default_factory=set)
+    deleted: set[Lookup] = field(default_factory=set)  # the origins that no longer exist
+    denied: set[Lookup] = field(default_factory=set)  # the origins that medmost may not read
     owners: dict[str, set[str]] = field(default_factory=dict)  # see `normalize.owners`
     terms: Terminology = field(default_factory=Terminology)
     _misses: int = 0

@@ -40,6 +40,7 @@ fields:
   - {name: patient_instructions, emias: {at: patientInstruction}}
   - name: booked_by
     emias: {at: "appointmentType.coding[system=urn:medmost:booked-by].code"}
+  - {name: access_label, emias: {at: medmost.confidentiality}} # from meta.security
 sample:
   emias:
     resourceType: Appointment

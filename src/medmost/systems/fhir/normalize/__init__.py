@@ -16,9 +16,14 @@ from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants, elements
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.normalize import directory, immunization, patient, report, standalone
-from medmost.systems.fhir.normalize.owners import add_other_owners
+from medmost.systems.fhir.normalize.origins import restricting_resources
 from medmost.systems.fhir.normalize.references import identify_all
-from medmost.systems.fhir.normalize.security import CONFIDENTIALITY, confidentiality, service_codes
+from medmost.systems.fhir.normalize.security import (
+    CONFIDENTIALITY,
+    UNRESTRICTED,
+    confidentiality,
+    service_codes,
+)
 
 _NORMALIZERS: dict[str, Callable[[Normalized, Graph], None]] = {
     "Appointment": directory.appointment,
@@ -68,13 +73,17 @@ def normalize(resource: Doc, graph: Graph, *, as_report: bool = False) -> Normal
 def _add_restrictions(record: Normalized, resource: Doc, graph: Graph) -> None:
     """Add the strictest label and all service and test codes of a record, from which the mapping decides."""
     type_ = record.doc.get("resourceType")
+    if type_ == "Appointment" and (level := confidentiality([resource])):
+        record.doc.setdefault(ADDED, {})["confidentiality"] = level  # an extension could be written back
     if type_ not in ("DiagnosticReport", "Immunization"):
         return
-    if type_ == "DiagnosticReport" and not record.withdrawn:
-        add_other_owners(record, resource, graph)
-    sources = [resource, *record.parts, *record.quoted]
-    if type_ == "DiagnosticReport" and (codes := service_codes(sources)):
+    is_result = type_ == "DiagnosticReport" and not record.withdrawn
+    owners, origins = restricting_resources(record, resource, graph) if is_result else ([], [])
+    sources = [resource, *record.parts, *record.quoted, *owners]
+    if type_ == "DiagnosticReport" and (codes := service_codes([*sources, *origins])):
         record.doc.setdefault(ADDED, {})["codes"] = codes
+    if confidentiality(origins) not in UNRESTRICTED:  # an ordinary label on an order changes no result
+        sources += origins
     if level := confidentiality(sources):
         label = {"url": CONFIDENTIALITY, "valueCode": level}
         record.doc["extension"] = [label, *elements(record.doc, "extension")]

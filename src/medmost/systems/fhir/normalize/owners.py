@@ -15,7 +15,7 @@ from urllib.parse import unquote
 
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import descendants
-from medmost.systems.fhir.graph import Graph, Lookup, Normalized
+from medmost.systems.fhir.graph import ORDER, Graph, Lookup, Normalized
 
 REF_PREFIX = "Observation:"
 """The prefix of an Observation's record ID. A FHIR ID cannot contain a colon, so no report has the same."""
@@ -38,7 +38,7 @@ def lookup_of(ref: str) -> Lookup:
 def keys_of(observation: Doc) -> set[str]:
     """Return every key by which an owner can refer to a stored Observation."""
     keys = {ref_of(observation)}
-    for identifier in _objects(observation.get("identifier")):
+    for identifier in objects(observation.get("identifier")):
         keys.add(_identifier_key(identifier.get("system"), identifier.get("value")))
         keys.add(_identifier_key("", identifier.get("value")))
     return keys
@@ -79,10 +79,13 @@ def logical_members(owner: Doc, graph: Graph) -> list[Doc]:
     return found
 
 
-def add_other_owners(record: Normalized, resource: Doc, graph: Graph) -> None:
-    """Make a result inherit the restrictions of the other reports and panels that include its values."""
-    level = [entry for entry in (resource, *record.parts) if entry.get("resourceType") == "Observation"]
-    visited = {ref_of(entry) for entry in (resource, *record.parts)}
+def other_owners(record: Normalized, members: list[Doc], visited: set[str], graph: Graph) -> list[Doc]:
+    """Return the reports and panels that include these Observations, and add them to `visited`.
+
+    They are returned without their contained values. Former owners are only added to `record.related`.
+    """
+    level = [entry for entry in members if entry.get("resourceType") == "Observation"]
+    found = []
     related: dict[str, Doc] = {}
     while level:
         observation = level.pop()
@@ -94,19 +97,22 @@ def add_other_owners(record: Normalized, resource: Doc, graph: Graph) -> None:
             related[ref] = owner
             if owner.get("status") != "entered-in-error" and member_keys(owner) & keys_of(observation):
                 visited.add(ref)
-                record.quoted.append({name: value for name, value in owner.items() if name != "contained"})
+                contained = objects(owner.get("contained"))
+                found.append(owner | {"contained": [r for r in contained if r.get("resourceType") == ORDER]})
                 level += [owner] if ref.startswith(REF_PREFIX) else []
     record.related += related.values()
+    return found
 
 
 def _members(owner: Doc) -> Iterator[Doc]:
     """Yield the references to members. Malformed resources are read too, because a held one still counts."""
     for _, part in descendants(owner):
         for name in ("result", "hasMember"):
-            yield from _objects(part.get(name))
+            yield from objects(part.get(name))
 
 
-def _objects(value: Any) -> list[Doc]:
+def objects(value: Any) -> list[Doc]:
+    """Return the objects in a member that may be malformed."""
     return [entry for entry in (value if isinstance(value, list) else [value]) if isinstance(entry, dict)]
 
 

@@ -11,11 +11,12 @@ from medmost.systems.fhir.terminology import SNOMED, STUDIES, TESTS, system_name
 CONFIDENTIALITY = "urn:medmost:confidentiality"
 _LEVELS = ("U", "L", "M", "N", "R", "V", "NOPAT")
 """From the least to the most restrictive."""
+UNRESTRICTED = ("", *_LEVELS[: _LEVELS.index("R")])
 _NOT_FOR_PATIENT = ("NOPAT", "TBOO")
 _NSI_SYSTEMS = ("1.2.643.5.1.13.13.99.2.285", "1.2.643.5.1.13.13.11.1116")
 _NSI_IDS = {"1": "N", "2": "R", "3": "V"}
 _LEVEL_SYSTEMS = (*_NSI_SYSTEMS, "Confidentiality", "2.16.840.1.113883.5.25")
-_CODED_TYPES = ("DiagnosticReport", "Observation", None)  # a component has no type
+_CODED_TYPES = ("DiagnosticReport", "Observation", "ServiceRequest", None)  # a component has no type
 
 
 def confidentiality(resources: Iterable[Doc]) -> str:
@@ -33,7 +34,7 @@ def confidentiality(resources: Iterable[Doc]) -> str:
 
 
 def service_codes(resources: Iterable[Doc]) -> list[str]:
-    """Return every code that identifies these reports and Observations, their contents and their components.
+    """Return every code that identifies these reports, Observations and orders, and their contents.
 
     A number from a local code system is omitted, because it could coincide with that of an official test.
     """
@@ -42,7 +43,7 @@ def service_codes(resources: Iterable[Doc]) -> list[str]:
         for _, part in descendants(resource):
             if part.get("status") == "entered-in-error" or part.get("resourceType") not in _CODED_TYPES:
                 continue
-            for _, coding in descendants([part.get("code"), part.get("category")]):
+            for _, coding in descendants([part.get("code"), part.get("category"), part.get("orderDetail")]):
                 code = coding.get("code")
                 system = system_name(str(coding.get("system") or ""))
                 is_official = system in ("", SNOMED) or TESTS in system or STUDIES in system

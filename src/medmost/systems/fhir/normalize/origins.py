@@ -1,0 +1,66 @@
+"""The origins of a result: the orders that it is `basedOn` and the Observations that it is `derivedFrom`.
+
+A result shows nothing of its origins, but it inherits their restrictions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from medmost.domain.placeholders import HELD
+from medmost.domain.record import Doc
+from medmost.systems.fhir.graph import ORDER, Graph, Lookup, Normalized
+from medmost.systems.fhir.normalize.owners import objects, other_owners, ref_of
+
+_LINKS = {"basedOn": ORDER, "derivedFrom": "Observation"}
+"""Member -> the type of the targets that are followed."""
+
+
+def restricting_resources(record: Normalized, resource: Doc, graph: Graph) -> tuple[list[Doc], list[Doc]]:
+    """Return the other owners of a result's values, and the origins of all of them at any depth.
+
+    The origins include their own owners. They are also added to `record.related`.
+    """
+    own = [resource, *record.parts]
+    visited = {ref_of(entry) for entry in own}
+    owners = other_owners(record, own, visited, graph)
+    pending = [*own, *owners]
+    seen = {(entry.get("resourceType"), entry.get("id")) for entry in pending}
+    origins: list[Doc] = []
+    while pending:
+        for name, query in _queries(pending.pop(), graph):
+            if query.by == "origin" and (query.type, query.value) in seen:
+                continue
+            found = graph.lookup(query)
+            if query in graph.deleted:  # its deletion may have ended a restriction
+                record.incomplete = True
+            if query in graph.denied or any(HELD in origin for origin in found):
+                record.unread.append(name)
+            for origin in found:
+                if (key := (query.type, origin.get("id"))) not in seen:
+                    seen.add(key)
+                    record.related.append(origin)
+                    inherited = [origin, *other_owners(record, [origin], visited, graph)]
+                    origins += inherited
+                    pending += inherited
+    return owners, origins
+
+
+def _queries(resource: Doc, graph: Graph) -> Iterator[tuple[str, Lookup]]:
+    """Yield the member and the query for each stored origin of a resource and its contained resources."""
+    for holder in (resource, *objects(resource.get("contained"))):
+        for name, type_ in _LINKS.items():
+            for reference in objects(holder.get(name)):
+                if (query := _query(reference, type_, graph)) is not None:
+                    yield name, query
+
+
+def _query(reference: Doc, type_: str, graph: Graph) -> Lookup | None:
+    literal = str(reference.get("reference") or "")
+    if (target := graph.target({"reference": literal})) is not None:
+        return Lookup("origin", type_, target.id) if target.type == type_ else None
+    identifier = next(iter(objects(reference.get("identifier"))), {})
+    has_type = str(reference.get("type") or type_).rpartition("/")[2] == type_
+    if has_type and not literal.startswith("#") and identifier.get("system") and identifier.get("value"):
+        return Lookup("identifier", type_, str(identifier["value"]), str(identifier["system"]))
+    return None

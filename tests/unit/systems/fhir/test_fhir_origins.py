@@ -1,0 +1,185 @@
+"""A result inherits the restrictions of its orders and of the Observations that it is derived from."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.errors import MedmostError
+from medmost.domain.record import Side
+from medmost.features.checks.connectivity import check
+from medmost.mapping.load import with_in_person_services
+from medmost.systems.fhir.terminology import SERVICES
+from support.memory.fhir import BASE, Resource
+from support.memory.fhir_clinic import MAPPINGS, Clinic, coded, observation, patient, ref, report
+
+HIV = "A26.06.049"
+NOPAT = {"meta": {"security": [{"code": "NOPAT"}]}}
+LISTED = {"code": coded(HIV, f"urn:oid:{SERVICES}")}
+RESULT = with_in_person_services(MAPPINGS, [HIV])["result"]
+ORDERED = {"basedOn": [ref("ServiceRequest/s")]}
+DERIVED = {"derivedFrom": [ref("Observation/source")]}
+NUMBER = {"system": "urn:orders", "value": "7"}
+
+
+def order(id_: str = "s", **members) -> Resource:
+    usual = {"status": "completed", "code": coded("A09.05.023"), "identifier": [NUMBER]}
+    return {"resourceType": "ServiceRequest", "id": id_} | usual | members
+
+
+def value(id_: str = "o", **members) -> Resource:
+    return (
+        observation(id_, valueInteger=5, category=[coded("laboratory")], subject=ref("Patient/p")) | members
+    )
+
+
+def answer(**members) -> Resource:
+    return report(conclusion="Обнаружены", **ORDERED | members)
+
+
+async def is_restricted(clinic: Clinic) -> bool:
+    reading = RESULT.read(Side.EMIAS, (await clinic.record("result", "r")).doc or {})
+    assert reading.problems == ()
+    return reading.restricted
+
+
+def respond(clinic: Clinic, path: str, status: int) -> None:
+    clinic.server.before = lambda request: clinic.server.reject(status, "no") if path in request.url else None
+
+
+ROUTES = {
+    "order": lambda mark: [order(**mark), answer()],
+    "absolute": lambda mark: [order(**mark), answer(basedOn=[ref(f"{BASE}/ServiceRequest/s/_history/1")])],
+    "logical": lambda mark: [order(**mark), answer(basedOn=[{"identifier": NUMBER}])],
+    "contained": lambda mark: [answer(basedOn=[ref("#s")], contained=[order(**mark)])],
+    "parent order": lambda mark: [order("top", **mark), order(basedOn=[ref("ServiceRequest/top")]), answer()],
+    "order of a value": lambda mark: [order(**mark), value(**ORDERED), report("Observation/o")],
+    "order of a contained value": lambda mark: [order(**mark), report("#o", contained=[value(**ORDERED)])],
+    "order of another owner": lambda mark: [
+        order(**mark),
+        value(),
+        report("Observation/o"),
+        report("Observation/o", id="other", **ORDERED),
+    ],
+    "source": lambda mark: [value("source", **mark), value(**DERIVED), report("Observation/o")],
+    "report of a source": lambda mark: [
+        value("source"),
+        report("Observation/source", id="other") | {"code": coded("X") | {"text": "Анализ"}} | mark,
+        value(**DERIVED),
+        report("Observation/o"),
+    ],
+    "cycle": lambda mark: [
+        order(**ORDERED | mark),
+        value("far", derivedFrom=[ref("Observation/o"), ref("Observation/source")], **ORDERED),
+        value("source", derivedFrom=[ref("Observation/far")]),
+        value(**DERIVED),
+        report("Observation/o"),
+    ],
+}
+
+
+@pytest.mark.parametrize("route", ROUTES)
+async def test_label_and_code_reach_the_result(tmp_path: Path, route: str) -> None:
+    clinic = Clinic(patient(), *ROUTES[route]({}))
+    async with clinic.synchronized(tmp_path):
+        version = 0
+        for mark in ({}, NOPAT, {}, LISTED):
+            clinic.put(*ROUTES[route](mark))
+            assert await is_restricted(clinic) == bool(mark)
+            assert version < (version := (await clinic.record("result", "r")).version)
+
+
+async def test_change_to_the_order_alone_is_a_new_version_of_the_result() -> None:
+    clinic = Clinic(patient(), order(), answer())
+    versions = [(await clinic.record("result", "r")).version]
+    clinic.put(order(**NOPAT))
+    versions.append((await clinic.record("result", "r")).version)
+    clinic.server.remove("ServiceRequest", "s")
+    versions.append((await clinic.record("result", "r")).version)
+    assert versions == sorted(set(versions))
+    assert not await is_restricted(clinic)
+
+
+async def test_standalone_value_follows_its_source(tmp_path: Path) -> None:
+    clinic = Clinic(patient(), value("source", **NOPAT), value(**DERIVED), value("other"))
+    clinic.server.now += timedelta(days=1)
+    async with clinic.synchronized(tmp_path) as app:
+        assert await app.states("result") == {"withheld": 2, "level": 1}
+
+
+@pytest.mark.parametrize(
+    "based_on",
+    [
+        [ref("ServiceRequest/missing")],
+        [ref("CarePlan/s")],
+        [ref("https://elsewhere.invalid/ServiceRequest/s")],
+        [{"type": "CarePlan", "identifier": NUMBER}],
+        [{"display": "Направление"}],
+        [ref("#missing")],
+        [ref("ServiceRequest/ordinary")],
+        "ServiceRequest/s",
+    ],
+)
+async def test_other_links_change_nothing(based_on) -> None:
+    ordinary = order("ordinary", meta={"security": [{"code": "N"}]}, reasonCode=[LISTED["code"]])
+    clinic = Clinic(patient(), order(**NOPAT), ordinary, answer(basedOn=None))
+    expected = await clinic.fields("result", "r")
+    clinic.put(answer(basedOn=based_on))
+    first = await clinic.record("result", "r")
+    assert not await is_restricted(clinic)
+    assert await clinic.fields("result", "r") == expected
+    assert (await clinic.record("result", "r")).version == first.version
+
+
+@pytest.mark.parametrize("status", [200, 400, 403, 404, 405, 501])
+async def test_server_without_orders_delivers_and_check_warns(tmp_path: Path, status: int) -> None:
+    clinic = Clinic(patient(), order(), answer())
+    if status != 200:
+        respond(clinic, "/ServiceRequest", status)
+    async with clinic.synchronized(tmp_path) as app:
+        assert await app.states("result") == {"level": 1}
+        findings = (await check(MAPPINGS, {Side.EMIAS: clinic.system})).findings
+    assert [f.severity for f in findings if f.code == "MM-CHECK-ORDERS"] == ["warning"] * (status != 200)
+
+
+@pytest.mark.parametrize(
+    ("path", "status"),
+    [
+        ("/ServiceRequest", 503),
+        ("/ServiceRequest/_search", 500),
+        ("/ServiceRequest/_search", 400),
+        ("?_id", 404),
+    ],
+)
+async def test_failure_is_not_taken_for_an_unrestricted_order(path: str, status: int) -> None:
+    clinic = Clinic(patient(), order(**NOPAT), answer())
+    respond(clinic, path, status)
+    with pytest.raises(MedmostError):
+        await clinic.record("result", "r")
+    clinic.server.before = lambda _: None
+    assert await is_restricted(clinic)
+
+
+async def test_lost_permission_does_not_lift_a_restriction() -> None:
+    clinic = Clinic(patient(), order(**NOPAT), answer())
+    assert await is_restricted(clinic)
+    respond(clinic, "/ServiceRequest", 403)
+    with pytest.raises(MedmostError):
+        await clinic.record("result", "r")
+
+
+async def test_order_that_alone_is_denied_holds_its_result() -> None:
+    clinic = Clinic(patient(), answer())
+    respond(clinic, "/ServiceRequest/s", 403)
+    assert await clinic.held_for("result", "r") == ["basedOn"]
+
+
+async def test_orders_are_read_in_batches() -> None:
+    clinic = Clinic(patient(), page_size=200)
+    clinic.server.page_size = 200
+    for number in range(100):
+        clinic.put(order(f"s{number}"), answer(id=f"r{number}", basedOn=[ref(f"ServiceRequest/s{number}")]))
+    assert len([r async for page in clinic.system.everything("result") for r in page.observations]) == 100
+    assert sum("ServiceRequest" in url for url in clinic.server.requested_urls) == 3

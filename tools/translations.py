@@ -49,7 +49,7 @@ RUSSIAN_DATA = {
         features/booking/book features/booking/channel features/documents/remd/callbacks
         features/insurance/client systems/fhir/datatypes systems/fhir/normalize/observations
         systems/fhir/normalize/vocabulary systems/fhir/normalize/context systems/fhir/normalize/categories
-        domain/marks features/links/row_dates
+        domain/marks domain/record features/links/row_dates
         systems/fhir/normalize/report systems/fhir/normalize/immunization
     """,
     "documents in Russian, and texts that show both languages at once": """

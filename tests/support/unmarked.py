@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from medmost.domain.marks import without_marks
+from medmost.domain.marks import CONCLUSION, ROWS
+from medmost.domain.record import Side
 
 
 def read_unmarked(mapping, side, doc):
     reading = mapping.read(side, doc)
-    return replace(reading, fields=without_marks(mapping.kind, reading.fields))
+    if side is not Side.EMIAS or not mapping.remarks.has_marks:
+        return reading
+    unmarked = mapping.remarks.statement(doc).unmarked
+    return replace(reading, fields=reading.fields | {name: unmarked[name] for name in (CONCLUSION, ROWS)})

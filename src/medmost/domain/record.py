@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from enum import Enum
 from typing import Any, Final, Literal
 
 import msgspec
@@ -77,6 +78,8 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     superseded: bool = False  # a tombstone of a record whose content has moved into another record
     may_be_revised: bool = False  # the content can change while the version stays the same
     inferred: bool = False  # a tombstone whose only evidence is that a read did not find the record
+    # The version without the orders from which a result inherits restrictions, as release 0.5.0 stored it.
+    own_version: int | None = None
 
     @property
     def modified_ms(self) -> int | None:
@@ -146,6 +149,8 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         False  # the status of an appointment is unreadable or has been called into question
     )
     number: bytes | None = None  # the blind index of the policy number under which the version is filed
+    findings: bytes | None = None  # the digest of a result's `Findings`; None if an earlier release stored it
+    unmarked_digest: bytes | None = None  # of a result's clinical content without medmost's marks
 
 
 class Edit(msgspec.Struct, frozen=True):
@@ -322,6 +327,41 @@ class Suspicion(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     is_listed: bool = False  # it has a task: it would undo one of medmost's writes, or the ID is unknown
 
 
+class Findings(msgspec.Struct, frozen=True, array_like=True):
+    """The digests of a result's findings (`domain.findings`)."""
+
+    rows: tuple[bytes, ...]  # sorted
+    lines: tuple[bytes, ...]  # of the clinic's own text, in its order
+
+
+class Change(Enum):
+    """The sort of a correction. The value is stored, and is the word that the citizen reads."""
+
+    CORRECTED = "исправлен"
+    EXTENDED = "дополнен"
+
+
+class Correction(msgspec.Struct, frozen=True, array_like=True):
+    """The line of the conclusion that marks a result as corrected."""
+
+    line: str
+    position: int
+    findings: bytes | None = None  # the digest of the findings that it was made for, if they are known
+
+
+class Shown(msgspec.Struct, frozen=True, array_like=True):
+    """The last final version of a result that the citizen was shown (`domain.corrections`)."""
+
+    findings: Findings | None = None
+    correction: Correction | None = None
+    at: datetime | None = None  # its modification time
+    difference: Change | None = None  # how `findings` already differ from the copy
+
+    @property
+    def is_known(self) -> bool:
+        return self.findings is not None or self.difference is not None
+
+
 class Pair(msgspec.Struct, kw_only=True):
     """The two records that represent one object.
 
@@ -359,6 +399,8 @@ class Pair(msgspec.Struct, kw_only=True):
     suspicion: Suspicion | None = None
     replaced: tuple[bytes, ...] = ()  # the digests of earlier contents of the clinic's current version
     written_at: float = 0.0  # the time of a write to the clinic that no read has shown yet
+    correction: Correction | None = None  # the mark in `emias.current`
+    shown: Shown | None = None  # it survives a withdrawal of the copy or of consent
     # The citizen's deletion was not sent, because the clinic's record was taken for deleted.
     unsent_deletion: bool = False
     # The held fields that may have changed at the clinic, because its record has changed during the hold.

@@ -12,7 +12,6 @@ import msgspec
 
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Field, Kind
-from medmost.domain.marks import without_marks
 from medmost.domain.record import Fields, Observation, Problem, Reading, SideState, Summary
 from medmost.domain.states import Presence
 
@@ -87,7 +86,6 @@ def _is_cancelled(kind: Kind, fields: Fields) -> bool:
 
 def digest_of(kind: Kind, fields: Fields) -> bytes:
     """Return the digest of the clinical content. For an appointment, it identifies the slot."""
-    fields = without_marks(kind, fields)
     values = {
         field.name: field.comparable(fields.get(field.name)) for field in kind.fields if _matters(kind, field)
     }
@@ -108,13 +106,15 @@ def _matters(kind: Kind, field: Field) -> bool:
     return field.is_clinical and field.only is None and field.name not in kind.parents
 
 
-def apply_summary(kind: Kind, state: SideState, observation: Observation, reading: Reading | None) -> None:
+def apply_summary(
+    state: SideState, observation: Observation, reading: Reading | None, summary: Summary | None
+) -> None:
     """Replace the stored version of a side with the summary of a new read."""
     state.version = observation.version
     state.origin = observation.origin or state.origin
     state.current = None
     state.presence = Presence.GONE if reading is None else Presence.HERE
     if reading is not None:
-        state.summary = summarize(kind, state, observation.version, reading)
+        state.summary = summary
         state.problems = reading.problems
         state.restricted = reading.restricted

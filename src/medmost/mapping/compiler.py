@@ -38,7 +38,7 @@ from medmost.mapping.formats import (
 from medmost.mapping.gaps import is_omissible, with_gaps
 from medmost.mapping.language import Constant, FieldRule, KindRule, Place, RowField
 from medmost.mapping.lists import LastRowField, ListPlan, append_rows, read_list, replace_list
-from medmost.mapping.remarks import with_remarks
+from medmost.mapping.remarks import Remarks
 from medmost.mapping.restrictions import with_restrictions
 from medmost.mapping.value_errors import BadValue, missing, no_record
 from medmost.translation import Message
@@ -79,8 +79,10 @@ class KindMapping:
         self.rule = rule
         self.kind = kind_of(rule)
         compiled = {side: _compile(rule.fields, side, rule.constants, rule.key) for side in BOTH}
-        self._gosuslugi = self._holding(compiled[Side.GOSUSLUGI][0], rule, Side.GOSUSLUGI)
-        self._emias = self._holding(compiled[Side.EMIAS][0], rule, Side.EMIAS)
+        remarks = {side: Remarks(compiled[side][0], rule, side) for side in BOTH}
+        self.remarks = remarks[Side.EMIAS]
+        self._gosuslugi = self._holding(remarks[Side.GOSUSLUGI].reader, rule, Side.GOSUSLUGI)
+        self._emias = self._holding(remarks[Side.EMIAS].reader, rule, Side.EMIAS)
         self._write = {side: compiled[side][1] for side in BOTH}
         self._source = {side: compiled[side][2] for side in BOTH}
         self._single_fields: dict[tuple[str, Side], Reader] = {}
@@ -102,7 +104,7 @@ class KindMapping:
 
     def _holding(self, compiled: Reader, rule: KindRule, side: Side) -> Reader:
         """Return a reader that reports a placeholder, or a document that causes an exception, as invalid."""
-        read = fail_closed(with_gaps(with_remarks(compiled, rule, side), rule, side), rule, side)
+        read = fail_closed(with_gaps(compiled, rule, side), rule, side)
         if self.kind.rejected_move_field is not None:
             read = _without_notes(read, self.kind.rejected_move_field)
 

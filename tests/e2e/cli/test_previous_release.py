@@ -1,6 +1,6 @@
-"""Test that `medmost restore` lets the previous release run again after an upgrade.
+"""Test an upgrade from the previous release, and that `medmost restore` lets that release run again.
 
-`make test-rollback` builds the previous release with its own dependencies and runs this test.
+`make test-rollback` builds the previous release with its own dependencies and runs these tests.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import sqlite3
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 
 import aiohttp
@@ -97,16 +98,91 @@ def schema_revision(systems: Systems) -> str:
         return connection.execute("SELECT version_num FROM alembic_version").fetchone()[0]
 
 
+async def write_links(
+    systems: Systems, path: Path, count: int, consent: str = "согласие на бумаге"
+) -> list[str]:
+    """Write a list of the first citizens with a trusted account, and return their policy numbers."""
+    linked = [person for person in await systems.citizens() if person["trusted"]][:count]
+    with path.open("w", newline="") as file:
+        writer = csv.writer(file)
+        writer.writerow(["oid", "policy_number", "consent"])
+        writer.writerows([person["oid"], person["policy_number"], consent] for person in linked)
+    return [person["policy_number"] for person in linked]
+
+
+async def test_upgrade_keeps_marked_results_and_corrects_a_missed_change(tmp_path: Path) -> None:
+    """Any write of a result would need a new signature if the results went to REMD."""
+    async with previous_release(tmp_path) as previous:
+        systems = previous.systems
+
+        async def conclusions() -> dict[str, str]:
+            copies = (await systems.export("gosuslugi", "results")).values()
+            return {
+                copy["Номер документа"]: copy["Заключение"]
+                for copy in copies
+                if copy.get("Номер документа") in refs
+            }
+
+        async def run(*arguments: str) -> str:
+            result = await command(systems, *arguments)
+            assert result.code == 0, str(result)
+            return result.out
+
+        def potassium(value: float) -> list[dict]:
+            return [{"name": "Калий", "value": value, "unit": "ммоль/л", "interpretation": "HH"}]
+
+        withdrawn, linked = await write_links(systems, tmp_path / "links.csv", 2)
+        usual = {
+            "type": "LAB",
+            "title": "Калий",
+            "status": "FINAL",
+            "specimen": "Моча",
+            "observations": potassium(7),
+        }
+        refs = {}
+        for name, number in (("withdrawn", withdrawn), ("linked", linked), ("missed", linked)):
+            text = "Гемолиза нет" if name == "withdrawn" else "Биоматериал: слева"
+            own = {"documentId": name, "policyNumber": number, "conclusion": text}
+            refs[name] = str((await systems.as_user("emias", "POST", "results", usual | own))["id"])
+        await previous.run("link", "import", str(tmp_path / "links.csv"))
+        await previous.run("migrate")
+        for name in ("withdrawn", "linked"):
+            await systems.change("emias", "results", refs[name], observations=potassium(8))
+        await systems.change("emias", "results", refs["missed"], conclusion="Биоматериал: справа")
+        await previous.run("sync")
+        await previous.run("link", "revoke", "1")
+        before = await conclusions()
+        assert ["исправлен" in before[name] for name in refs] == [True, True, False]
+        assert "слева" in before["missed"]
+        last_effect = await systems.last_effect("gosuslugi")
+
+        await run("sync")
+        for name in ("withdrawn", "linked"):
+            await systems.change("emias", "results", refs[name], ehrId="saved again")
+        await run("sync")
+        await command(systems, "audit", "--kind", "result", "--repair")
+        await write_links(
+            systems, tmp_path / "links.csv", 1, f"новое согласие от {datetime.now(UTC):%d.%m.%Y}"
+        )
+        await run("link", "import", str(tmp_path / "links.csv"))
+        await run("sync")
+        await run("audit", "--kind", "result")
+        after = await conclusions()
+        assert after | {"missed": before["missed"]} == before
+        assert "справа" in after["missed"]
+        assert "исправлен" in after["missed"]
+        assert len(await systems.effects("gosuslugi", last_effect, "medmost")) == 1
+        assert "MM-BRAKE" not in await run("safety-stops", "list")
+
+        await systems.change("emias", "results", refs["withdrawn"], observations=potassium(9))
+        await run("sync")
+        assert "Калий 9" in (await conclusions())["withdrawn"]
+
+
 async def test_previous_release_works_after_rollback(tmp_path: Path) -> None:
     async with previous_release(tmp_path) as previous:
         systems = previous.systems
-        linked = [person for person in await systems.citizens() if person["trusted"]][:5]
-        with (tmp_path / "links.csv").open("w", newline="") as file:
-            writer = csv.writer(file)
-            writer.writerow(["oid", "policy_number", "consent"])
-            writer.writerows(
-                [person["oid"], person["policy_number"], "согласие на бумаге"] for person in linked
-            )
+        await write_links(systems, tmp_path / "links.csv", 5)
         await previous.run("migrate")
         await previous.run("link", "import", str(tmp_path / "links.csv"))
         await previous.run("sync")

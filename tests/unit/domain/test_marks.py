@@ -7,71 +7,135 @@ from datetime import UTC, datetime
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain import marks
+from medmost.domain import corrections, marks
 from medmost.domain.consent_papers import without_dates
+from medmost.domain.findings import Statement, compare, compare_wordings, digest, line_digests
+from medmost.domain.pairing import record_pending_write
 from medmost.domain.preparations import is_passive_immunization
-from medmost.domain.record import Pair, Rejection, Side, SideState, packed
+from medmost.domain.record import Change, Correction, Findings, Pair, Rejection, Shown, Side, SideState
 from medmost.domain.states import Presence
 from support.memory.app import mappings
 
-RESULT, VISIT = (mappings()[name].kind for name in ("result", "visit"))
+RESULT = mappings()["result"].kind
 AT = datetime(2026, 12, 1, 9, tzinfo=UTC)
 CORRECTED = "Результат исправлен 01.12.2026 12:00"
 EXTENDED = "Результат дополнен 01.12.2026 12:00"
+EARLIER = Correction("Результат исправлен 01.11.2026 08:00", 0, b"earlier")
 
 
-def result(*values, conclusion=None, status="final"):
-    rows = [{"name": f"Тест {number}", "value": value} for number, value in enumerate(values)]
-    return {"status": status, "conclusion": conclusion, "observations": rows}
+def findings(rows="", lines=""):
+    return Findings(tuple(sorted(map(digest, rows))), line_digests(lines))
 
 
-def worded(findings):
-    return {} if findings is None else {"medmost": {"findings": findings}}
+def result(*rows, conclusion=None, status="final"):
+    cells = [dict(zip(("name", "value", "unit"), row, strict=False)) for row in rows]
+    return {"status": status, "conclusion": conclusion, "observations": cells}
 
 
-def delivered(fields, findings=None, **flags):
-    source = SideState(presence=Presence.HERE, current=fields, packed_doc=packed(worded(findings)))
+def delivered(**flags):
+    source = SideState(presence=Presence.HERE, current=result(), baseline=result())
     return Pair(id=1, kind="result", emias=source, gosuslugi=SideState(presence=Presence.HERE), **flags)
 
 
 @pytest.mark.parametrize(
-    ("old_findings", "new_findings", "new", "line"),
+    ("after", "change"),
     [
-        (None, None, result("2.1"), ""),
-        (None, None, result("12.1"), CORRECTED),
-        (None, None, result("2.1", "5"), EXTENDED),
-        (None, None, result("12.1", status="cancelled"), ""),
-        (None, "b", result("2.1", conclusion="другие слова"), ""),
-        ("a", "a", result("2.1", conclusion="другие слова"), ""),
-        ("a", "b", result("12.1"), CORRECTED),
-        ("a", "b", result("2.1", "5"), EXTENDED),
+        (findings("ba", "xy"), None),
+        (findings("ab", ["x ", "", " y"]), None),
+        (findings("abb", "xy"), Change.EXTENDED),
+        (findings("ab", "zxzy"), Change.EXTENDED),
+        (findings("acd", "xy"), Change.CORRECTED),
+        (findings("ab", "yx"), Change.CORRECTED),
+        (findings("ab", "x"), Change.CORRECTED),
     ],
 )
-def test_only_changed_findings_of_a_final_result_are_a_correction(old_findings, new_findings, new, line):
-    pair = delivered(result("2.1"), old_findings)
-    assert marks.correction_of(marks.with_marks(RESULT, pair, worded(new_findings), new, AT)) == line
+def test_findings_are_compared_without_the_order_of_rows(after, change):
+    assert compare(findings("ab", "xy"), after) is change
 
 
-@pytest.mark.parametrize("superseded", [False, True])
-def test_first_copy_is_a_correction_only_if_an_outdated_one_was_withdrawn(superseded):
-    pair = Pair(id=1, kind="result", superseded=superseded)
-    assert bool(marks.correction_of(marks.with_marks(RESULT, pair, {}, result("1"), AT))) is superseded
+@pytest.mark.parametrize(
+    ("copy", "new", "change"),
+    [
+        (result(("Калий", "5")), result(("Кровь: Калий", "5.0", "ммоль/л")), None),
+        (result(("Калий (Моча) (02.11.2026)", "5")), result(("Калий", "5")), None),
+        (result(("Калий", "5"), ("Калий общий", "5")), result(("Калий общий", "5"), ("Калий", "5")), None),
+        (result(("МПК", "8"), conclusion="МПК: устойчив"), result(("МПК — устойчив", "8")), None),
+        (result(("Калий", "5")), result(("Калий", "5"), ("Натрий", "5")), Change.EXTENDED),
+        (result(("Калий", "5")), result(("Калий", "6")), Change.CORRECTED),
+        (result(("Калий", "5", "г")), result(("Калий", "5", "мг")), Change.CORRECTED),
+        (result(("Candida: МПК", "8")), result(("МПК", "8"), ("Посев", "Candida")), Change.CORRECTED),
+        (result(conclusion="слева"), result(conclusion="справа"), Change.CORRECTED),
+    ],
+)
+def test_new_wording_only_adds_or_moves_context(copy, new, change):
+    assert compare_wordings(copy, new, Statement(findings(), context=["Биоматериал: моча"])) is change
 
 
-def test_other_kinds_have_no_marks():
-    fields = {"conclusion": CORRECTED}
-    assert marks.with_marks(VISIT, delivered(result("1")), {}, fields, AT) is fields
-    assert marks.without_marks(VISIT, fields) is fields
+def test_clinics_line_that_a_copy_lacks_is_not_wording():
+    statement = Statement(findings(lines=["Биоматериал: мазок"]))
+    assert compare_wordings(result(), result(conclusion="Биоматериал: мазок"), statement) is Change.EXTENDED
 
 
-def test_removing_the_marks_restores_the_clinics_result():
-    plain = result("7.0", conclusion="гемолиза нет")
-    lines = [marks.headline("Тест 0", "7.0", "ммоль/л"), "гемолиза нет", marks.SPECIMEN + "моча"]
-    marked = marks.with_lines(plain, lines)
-    marked["observations"] = [{"name": marks.critical_name("Тест 0", "критически высокое"), "value": "7.0"}]
-    assert marked["conclusion"].startswith("Внимание, критическое значение: Тест 0 7,0 ммоль/л")
-    assert marks.without_marks(RESULT, marked) == plain
-    assert marks.without_marks(RESULT, result(conclusion=CORRECTED)) == result()
+@pytest.mark.parametrize(
+    ("shown", "rows", "status", "line"),
+    [
+        (None, "b", "final", None),
+        (Shown(), "b", "final", None),
+        (Shown(findings("a")), "a", "final", None),
+        (Shown(findings("a"), EARLIER), "a", "final", EARLIER.line),
+        (Shown(findings("a"), EARLIER), "b", "preliminary", EARLIER.line),
+        (Shown(findings("a"), EARLIER), "b", "final", CORRECTED),
+        (Shown(findings("a")), "ab", "final", EXTENDED),
+        (Shown(findings("a"), difference=Change.EXTENDED), "a", "final", EXTENDED),
+        (Shown(findings("a"), difference=Change.CORRECTED), "ab", "final", CORRECTED),
+        (Shown(difference=Change.CORRECTED), "a", "final", CORRECTED),
+    ],
+)
+def test_only_changed_findings_of_a_final_result_are_a_correction(shown, rows, status, line):
+    pair = delivered(shown=shown, correction=shown and shown.correction)
+    correction = corrections.correction_for(pair, result(status=status), Statement(findings(rows)), AT)
+    assert (correction and correction.line) == line
+
+
+@pytest.mark.parametrize(("rows", "line"), [("b", EARLIER.line), ("c", CORRECTED), ("a", None)])
+def test_undelivered_correction_keeps_its_date_until_the_findings_change_again(rows, line):
+    pair = delivered(shown=Shown(findings("a")), correction=replace(EARLIER, findings=digest(findings("b"))))
+    correction = corrections.correction_for(pair, result(), Statement(findings(rows)), AT)
+    assert (correction and correction.line) == line
+
+
+def test_mark_follows_the_warnings_and_does_not_repeat_the_sources_own():
+    pair = delivered(shown=Shown(findings("a")))
+    fields = result(conclusion="Внимание\nТекст")
+    correction = corrections.correction_for(pair, fields, Statement(findings("b"), headlines=1), AT)
+    marked = marks.with_correction(fields, correction)
+    assert marked["conclusion"] == f"Внимание\n{CORRECTED}\nТекст"
+    assert marks.without_correction(marked, correction) == fields
+    assert marks.without_correction(fields, correction) is marks.with_correction(fields, None) is fields
+    assert (
+        corrections.correction_for(pair, fields, Statement(findings("b"), correction="исправлен"), AT) is None
+    )
+
+
+def test_line_of_an_earlier_release_is_not_confused_with_the_clinics_own():
+    copy = result(conclusion=f"Текст\n{EXTENDED}\n{CORRECTED}")
+    assert marks.written_correction(copy, [EXTENDED]) == Correction(CORRECTED, 2)
+    assert marks.written_correction(copy, [EXTENDED, CORRECTED]) is None
+
+
+def test_unconfirmed_write_counts_as_delivered():
+    pair = delivered()
+    pair.emias.current = result(conclusion="новое")
+    assert not corrections.has_same_content(corrections.delivered_fields(pair), pair.emias.current)
+    fields = {"conclusion": "новое"}
+    record_pending_write(pair, Side.GOSUSLUGI, op="put", fields=fields, doc={}, key="k", origin=None, until=1)
+    assert corrections.has_same_content(corrections.delivered_fields(pair), pair.emias.current)
+    assert corrections.delivered_fields(Pair(id=2, kind="result")) is None
+
+
+def test_critical_value_is_stated_with_a_decimal_comma():
+    assert marks.headline("Калий", "7.0", "") == "Внимание, критическое значение: Калий 7,0"
+    assert marks.marked_name("Калий", "критически высокое") == "Калий — критически высокое"
 
 
 def test_title_mentions_a_specimen_in_any_grammatical_case():
@@ -79,26 +143,12 @@ def test_title_mentions_a_specimen_in_any_grammatical_case():
     assert not marks.mentions("Мочевина", "моча")
 
 
-@pytest.mark.parametrize(
-    ("stored", "findings", "new", "expected"),
-    [
-        ("a", "a", result("1", conclusion="иначе"), True),
-        (None, "a", result("1", conclusion="иначе"), True),
-        ("a", "b", result("1"), False),
-        ("a", None, result("1"), False),
-        ("a", "a", result("1", status="cancelled"), False),
-    ],
-)
-def test_rewording_leaves_the_findings_unchanged(stored, findings, new, expected):
-    assert marks.is_reworded(delivered(result("1"), stored).emias, worded(findings), new) is expected
-    assert marks.is_worded(worded(findings)) is (findings is not None)
-
-
 def test_only_a_signed_document_keeps_its_wording():
     signed = replace(RESULT, sole_writer_sides=(Side.GOSUSLUGI,))
-    assert marks.keeps_wording(signed, delivered(result("1")))
-    assert not marks.keeps_wording(RESULT, delivered(result("1")))
-    assert not marks.keeps_wording(signed, delivered(result("1"), rejection=Rejection("gosuslugi", "X")))
+    assert corrections.keeps_wording(signed, delivered())
+    assert not corrections.keeps_wording(RESULT, delivered())
+    assert not corrections.keeps_wording(signed, delivered(rejection=Rejection("gosuslugi", "X")))
+    assert not corrections.keeps_wording(signed, Pair(id=2, kind="result"))
 
 
 def test_immunoglobulin_is_not_a_vaccine():

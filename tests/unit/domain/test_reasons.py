@@ -17,7 +17,7 @@ from medmost.domain.reasons import (
 )
 from medmost.domain.record import Observation, Pair, Reading, Rejection, Side, SideState
 from medmost.domain.states import Hold, Presence
-from medmost.domain.summaries import apply_summary
+from medmost.domain.summaries import apply_summary, summarize
 from medmost.domain.visibility import shows_wrong_copy
 from support.memory.app import mappings
 
@@ -97,8 +97,9 @@ def test_new_read_replaces_the_stored_version_with_its_summary():
     kind = mappings()["result"].kind
     state = SideState(version=1, origin="ours", presence=Presence.HERE, current={"status": "final"})
     read = Observation(side=Side.EMIAS, kind="result", ref="1", version=2, doc={})
-    apply_summary(kind, state, read, Reading({"status": "cancelled"}, restricted=True))
+    reading = Reading({"status": "cancelled"}, restricted=True)
+    apply_summary(state, read, reading, summarize(kind, state, 2, reading))
     assert (state.current, state.origin, state.restricted) == (None, "ours", True)
     assert (state.summary.version, state.summary.is_cancelled) == (2, True)
-    apply_summary(kind, state, read, None)
+    apply_summary(state, read, None, None)
     assert state.presence == Presence.GONE

@@ -10,7 +10,7 @@ from medmost.domain.appointments.answers import CANCELLED_BY_CLINIC
 from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, Side, SideState
 from medmost.domain.retractions import plan_retractions
 from medmost.domain.states import Hold, Presence
-from medmost.domain.summaries import apply_summary, summary_of
+from medmost.domain.summaries import apply_summary, summarize, summary_of
 from medmost.domain.visibility import Consent, shows_outdated_copy, shows_wrong_copy, visibility
 from support.memory.app import mappings
 
@@ -173,9 +173,8 @@ def test_missing_consent_withholds_a_record_but_an_invalid_value_does_not():
 )
 def test_new_read_replaces_the_stored_version_with_its_summary(reading, writes):
     pair = delivered(VISIT)
-    apply_summary(
-        VISIT, pair.emias, Observation(side=Side.EMIAS, kind="visit", ref="e", version=3, doc=None), reading
-    )
+    observation = Observation(side=Side.EMIAS, kind="visit", ref="e", version=3, doc=None)
+    apply_summary(pair.emias, observation, reading, reading and summarize(VISIT, pair.emias, 3, reading))
     assert (pair.emias.current, outcome(pair, VISIT)[1]) == (None, {Side.GOSUSLUGI: writes})
 
 

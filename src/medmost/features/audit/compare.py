@@ -49,7 +49,7 @@ from medmost.systems.contract import System
 
 Progress = Callable[[str, int, int | None], None]
 """A callback that receives the kind, the number of records read and the total, if the systems report one."""
-DIGEST_VERSION = 2
+DIGEST_VERSION = 3
 """The version of the digest format. Increment it when the format changes, to invalidate cached digests."""
 MAX_RECHECKS = 2_000
 """The maximum number of pending suspects. If most of so many persist, the systems are clearly out of sync."""

@@ -30,6 +30,7 @@ from medmost.sync.pairs.authorization import consent_of, visibility_of
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import update_owner
+from medmost.sync.pairs.rewording import is_rewording, summary_of_read
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import System
 
@@ -162,7 +163,11 @@ def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservati
         update_owner(work, row)
     pair = Pair(id=0, kind=kind.name) if row is None else deepcopy(row.pair)
     for record in filter(None, (copy, source)):
-        apply_summary(kind, pair.side(record.observation.side), record.observation, record.reading)
+        is_reworded = is_rewording(work.context, pair, record)
+        summary = (
+            summary_of_read(work.context, pair, record, is_reworded=is_reworded) if record.reading else None
+        )
+        apply_summary(pair.side(record.observation.side), record.observation, record.reading, summary)
     owner = None if source is None else source.patient_index
     if (
         was_synchronized(pair)

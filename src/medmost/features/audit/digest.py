@@ -17,7 +17,6 @@ import orjson
 
 from medmost.domain.horizon import Horizon, end_of_life
 from medmost.domain.kinds import Field, Kind, Owner, Style
-from medmost.domain.marks import without_marks
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
 
 DIGEST_BYTES = 8
@@ -121,7 +120,6 @@ class Digester:
         """Return the concatenated digests of all synchronized fields. An empty field has all zeros."""
         salt = (key if key is not None and self._salted else 0).to_bytes(DIGEST_BYTES)
         parts = []
-        fields = without_marks(self.kind, fields)
         for name, normalize, secret in self._fields:
             value = normalize(fields.get(name))
             parts.append(bytes(DIGEST_BYTES) if value is None else _digest(secret + salt + value))
@@ -129,8 +127,6 @@ class Digester:
 
     def differing(self, a: Fields, b: Fields) -> list[str]:
         """Return the names of the fields in which two records differ."""
-        a = without_marks(self.kind, a)
-        b = without_marks(self.kind, b)
         return [
             name for name, normalize, _ in self._fields if normalize(a.get(name)) != normalize(b.get(name))
         ]

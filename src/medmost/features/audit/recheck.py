@@ -28,11 +28,11 @@ from medmost.features.audit.known_state import (
     one_sided_category,
     refine_finding_type,
 )
+from medmost.features.audit.marked_results import differing_fields
 from medmost.features.audit.schemas import MISSING_AT, AuditFinding, What
 from medmost.store.database import Database
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.marking import is_rewording, needs_no_repair
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import System
 
@@ -221,13 +221,12 @@ class Rechecker:
         if invalid_fields:
             return "invalid", list(dict.fromkeys(invalid_fields))
         if len(present) == 2:
-            differing = digester.differing(*(_fields(present[side]) for side in BOTH))
+            compare = partial(differing_fields, context=self._context, digester=digester, records=present)
+            differing = await self._database.read(partial(compare, pair_id=known_pair and known_pair.pair))
             if kind.patient in differing and present[Side.EMIAS].patient_index in await self._numbers_of(
                 present[Side.GOSUSLUGI]
             ):
                 differing.remove(str(kind.patient))
-            if differing and await self._has_signed_wording(kind, known_pair, present[Side.EMIAS]):
-                return "level", []
             return ("differing", differing) if differing else ("level", [])
         (side, only), *_ = present.items()
         if is_valid_alone(kind, side, _fields(only)):
@@ -238,18 +237,6 @@ class Rechecker:
         if unknown and cannot_be_created(kind, side.other):
             return "foreign", []
         return MISSING_AT[side.other], []
-
-    async def _has_signed_wording(
-        self, kind: Kind, known_pair: KnownPair | None, source: MappedObservation
-    ) -> bool:
-        """Return whether a registered document is current, although medmost would word it differently now."""
-        if not kind.sole_writer_sides or known_pair is None or known_pair.state != PairState.IN_SYNC:
-            return False
-        rows = await self._database.read(lambda tx: self._context.load_pairs(tx, [known_pair.pair]))
-        return any(
-            is_rewording(kind, row.pair, source) and needs_no_repair(kind, row.pair, source)
-            for row in rows.values()
-        )
 
     async def _check_duplicates(
         self, suspect: Suspect, known: Mapping[RecordLocation, KnownPair]

@@ -14,6 +14,7 @@ from medmost.domain.record import Observation, Side
 from medmost.features.audit.copies import CopyChecker
 from medmost.features.audit.digest import Digester, RecordDigest
 from medmost.features.audit.known_state import paired_refs, stored_documents
+from medmost.features.audit.marked_results import marked_copies, remove_corrections
 from medmost.features.audit.scratch_db import in_thread
 from medmost.features.audit.sql_compare import SqlComparison
 from medmost.store.database import Database
@@ -160,6 +161,8 @@ class RecordLoader:
         records = await in_thread(self._context.map_page, [observation for observation, _ in uncached])
         restricted = {item.observation.ref for item in records if item.reading and item.reading.restricted}
         await self._copies.collect([record.observation for record in records], restricted)
+        if copies := marked_copies(records):
+            await self._database.read(partial(remove_corrections, context=self._context, copies=copies))
         linked: set[bytes] = set()
         if digester.kind.personal or self._context.cipher.has_erasures:
             linked = await self._database.read(partial(self._linked_patients, records=records))

@@ -18,6 +18,7 @@ from medmost.domain.states import PairState, Presence
 from medmost.features.audit.compare import Classifier
 from medmost.features.audit.digest import Digester, is_valid_alone
 from medmost.features.audit.known_state import one_sided_category
+from medmost.features.audit.marked_results import has_signed_wording
 from medmost.features.audit.schemas import MISSING_AT, KindCounts
 from medmost.features.audit.sql_compare import BATCH, ComparedObject
 from medmost.features.runs.slices.store import Slice
@@ -148,6 +149,7 @@ class RangeVerifier:
     def _check_paired(self, record: Observation, reading: Reading, row: PairRow) -> Verdict:
         """Compare a listed record with the stored copy of its counterpart."""
         other = row.pair.side(self._side.other)
+        reading = self._context.stored_form(row.pair, self._side, reading)
         if self._context.is_past(record.kind, reading.fields, self._context.clock.now()):
             return "expired"
         if self._is_counted_elsewhere(row) and _is_stored(record, reading, row.pair.side(self._side)):
@@ -158,7 +160,9 @@ class RangeVerifier:
             if is_valid_alone(self._kind, self._side, reading.fields):
                 return one_sided_category(self._kind)
             return self._difference(MISSING_AT[self._side.other], record, row)
-        if reading.fields == other.current:
+        if reading.fields == other.current or has_signed_wording(
+            self._kind, row, {self._side: reading.fields}
+        ):
             return "level"
         fields = self._digester.differing(reading.fields, other.current or {})
         return self._difference("differing", record, row, fields) if fields else "level"

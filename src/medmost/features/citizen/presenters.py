@@ -11,7 +11,6 @@ from typing import Any, Final
 
 import msgspec
 
-from medmost.domain import marks
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW, moscow_time
 from medmost.features.citizen.choices import (
@@ -131,9 +130,9 @@ def record_of(record: SentRecord, lang: Lang, titles: Titles) -> SentRecordView:
 
 def _remark(record: SentRecord, lang: Lang) -> str:
     parts = [FIELD_VALUE_LABELS[lang].get(f"{record.kind}_status_{record.fields.get('status')}", "")]
-    if record.kind == marks.RESULT and marks.is_critical(record.fields):
+    if record.is_critical:
         parts.append(CitizenLabel("contains a critical value").text(lang))
-    if record.kind == marks.RESULT and (day := _DAY.search(marks.correction_of(record.fields))):
+    if day := _DAY.search(record.correction):
         parts.append(CitizenLabel("changed by the clinic on {date}").text(lang).format(date=day[0]))
     return ", ".join(filter(None, parts))
 

@@ -196,7 +196,8 @@ class DraftBuilder:
         doc = row.pair.emias.doc
         if doc is None:
             raise _no_document_error(_("the patient is not linked, or the record was deleted"))
-        record = context.mappings[kind].read(Side.EMIAS, doc).fields | (sent_fields or {})
+        reading = context.stored_form(row.pair, Side.EMIAS, context.mappings[kind].read(Side.EMIAS, doc))
+        record = reading.fields | (sent_fields or {})
         created = self._time(created_at)
         registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
         if (edition := self._edition(tx, kind, record, created.date(), registered)) is None:

@@ -92,7 +92,8 @@ def _remap_invalid_records(work: UnitOfWork, side_kind: SideKind) -> None:
             reading = work.context.mappings[kind].read(side, doc)
             adjusted = work.context.schema_watch.with_held_values(side_kind, reading, work.rows[id_])
             state.problems = adjusted.problems
-            state.current = None if adjusted.problems else adjusted.fields
+            fields = work.context.stored_form(work.rows[id_].pair, side, adjusted).fields
+            state.current = None if adjusted.problems else fields
             replan(work, work.rows[id_])
 
 

@@ -10,16 +10,18 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
+from enum import Enum, auto
 from itertools import compress
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple, TypeVar
 
+from medmost.domain.corrections import keeps_wording
 from medmost.domain.pairing import apply_version, has_become_valid
 from medmost.domain.reassignment import end_quarantine
 from medmost.domain.record import BOTH, Fields, ListedVersions, Observation, Reading, Sent, Side, SideState
 from medmost.domain.rereads import Verdict
 from medmost.domain.retractions import was_synchronized
-from medmost.domain.states import DeliveryState, Hold, Presence
+from medmost.domain.states import DeliveryState, Hold, PairState, Presence
 from medmost.domain.visibility import Consent
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import cursors, refs, unknown_keys
@@ -30,7 +32,7 @@ from medmost.sync.double_entry import compare
 from medmost.sync.drift import schema_drift
 from medmost.sync.drift.held_fields import apply_field_holds
 from medmost.sync.identity.filing import file_record
-from medmost.sync.inbound import marking, suspicions
+from medmost.sync.inbound import suspicions
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
 from medmost.sync.inbound.references import keep_references
 from medmost.sync.inbound.repair import reset_if_content_changed
@@ -50,6 +52,8 @@ from medmost.sync.matching.restored_records import reconcile_history
 from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.result_marks import accept_wording
+from medmost.sync.pairs.rewording import is_rewording
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
 from medmost.sync.stops.safety_stops import PassCount
 from medmost.systems.adapter.record import unreadable_references
@@ -72,6 +76,14 @@ MAX_SAMPLE_STEP = 50
 """Unchanged records are sampled for schema drift: about 10 per page, or every 50th on a large page."""
 _NO_COUNTS: Final[Mapping[tuple[Side, str], int]] = MappingProxyType({})
 T = TypeVar("T")
+
+
+class _Rewording(Enum):
+    """Whether a read only words the stored record differently, and whether the copy gets that wording."""
+
+    NONE = auto()
+    SENT = auto()
+    KEPT_FROM_COPY = auto()  # the copy is a signed document
 
 
 class IngestResult(NamedTuple):
@@ -199,7 +211,7 @@ def _differing_fields(work: UnitOfWork, records: Sequence[MappedObservation]) ->
         row = work.rows.get(_pair_id(work, record.observation) or 0)
         if row is not None and record.reading is not None:
             state = row.pair.side(record.observation.side)
-            fields = record.reading.fields
+            fields = work.context.stored_form(row.pair, record.observation.side, record.reading).fields
             if state.current and record.observation.version > state.version:
                 differences[row.pair.id] = [
                     name for name in fields if fields[name] != state.current.get(name)
@@ -349,10 +361,9 @@ def _ingest_admitted(work: UnitOfWork, record: MappedObservation, verdict: Verdi
     row.pair.requested = row.pair.requested or record.requested
     readable = consent_of(work, record.patient_index or row.patient_index, row.pair) is Consent.GIVEN
     is_newer = observation.version > state.version
-    if work.action == REPAIR and not marking.needs_no_repair(
-        work.context.kind(row.pair.kind), row.pair, record
-    ):
-        reset_if_content_changed(row.pair, record)
+    rewording = _prepare_for_new_content(work, row, record)
+    if work.action == REPAIR:
+        reset_if_content_changed(work.context, row.pair, record)
     is_stored_version = observation.version == state.version and state.presence == Presence.HERE
     revised = is_stored_version and verdict is not Verdict.UNCHANGED and bool(record.requested_at)
     other_patient = patient.refers_to_other_patient(work, row, record)
@@ -379,6 +390,7 @@ def _ingest_admitted(work: UnitOfWork, record: MappedObservation, verdict: Verdi
         if (correct_row := _move_to_correct_patient(work, row, record, verdict)) is None:
             return True
         row = correct_row
+        rewording = _Rewording.NONE
         is_newer = True
         other_patient = False
     # Any other change of patient is an incident, and none of the data is stored (rule: patient-stays).
@@ -391,7 +403,21 @@ def _ingest_admitted(work: UnitOfWork, record: MappedObservation, verdict: Verdi
         row.pair.unread_fields = unread_fields
     if revised:  # a version is applied again if its document is missing
         row.pair.side(observation.side).doc = None
-    return _store_version(work, row, record, readable=readable, is_newer=is_newer)
+    return _store_version(work, row, record, rewording, readable=readable, is_newer=is_newer)
+
+
+def _prepare_for_new_content(work: UnitOfWork, row: PairRow, record: MappedObservation) -> _Rewording:
+    """Derive what needs the stored document and the baselines, before a read replaces them."""
+    pair = row.pair
+    context = work.context
+    if record.observation.side is Side.EMIAS and was_synchronized(pair):
+        context.marks(pair.kind).remember_shown(pair, record.observation)
+    if not is_rewording(context, pair, record):
+        return _Rewording.NONE
+    is_signed = row.state == PairState.IN_SYNC and keeps_wording(context.kind(pair.kind), pair)
+    return (
+        _Rewording.KEPT_FROM_COPY if is_signed and record.observation.side is Side.EMIAS else _Rewording.SENT
+    )
 
 
 def _move_to_correct_patient(
@@ -407,7 +433,13 @@ def _move_to_correct_patient(
 
 
 def _store_version(
-    work: UnitOfWork, row: PairRow, record: MappedObservation, *, readable: bool, is_newer: bool
+    work: UnitOfWork,
+    row: PairRow,
+    record: MappedObservation,
+    rewording: _Rewording,
+    *,
+    readable: bool,
+    is_newer: bool,
 ) -> bool:
     """Store a version of the pair's current record and plan the resulting deliveries.
 
@@ -419,19 +451,24 @@ def _store_version(
     file_record(work, row, record, readable=readable)
     if row.patient_index is None:
         work.index_patient(row, record.patient_index)
-    update_summary(work, row, record, readable=readable)
+    is_reworded = rewording is not _Rewording.NONE
+    reading = _marked_reading(work, row, record) if readable else None
+    update_summary(work, row, record, readable=readable, is_reworded=is_reworded)
     old_fields = state.current
     old_presence = state.presence
     pending_write = state.sent
     was_known = state.version >= 0
-    is_rewording = marking.is_rewording(kind, row.pair, record)
     changed = apply_version(
         row.pair,
         kind,
         observation,
-        marking.marked_reading(kind, row.pair, record, work.now) if readable else None,
+        reading,
         in_flight=work.is_in_flight(row.pair.id, observation.side),
     )
+    if rewording is _Rewording.KEPT_FROM_COPY and old_fields and state.current:
+        accept_wording(
+            row.pair, [name for name, value in state.current.items() if value != old_fields.get(name)]
+        )
     row.pair.side(observation.side).mismatched = False
     if record.reading is not None and observation.version == state.version:
         state.restricted = record.reading.restricted  # it also applies if the body must not be stored
@@ -443,7 +480,7 @@ def _store_version(
         work,
         row,
         observation,
-        old_fields=None if is_rewording else old_fields,
+        old_fields=None if is_reworded else old_fields,
         old_presence=old_presence,
         pending_write=pending_write,
     )
@@ -462,6 +499,19 @@ def _store_version(
         compare.record_entry(work, row, observation, old_fields, old_presence)
     work.count(observation.side, observation.kind, row.state if changed else "unchanged")
     return changed
+
+
+def _marked_reading(work: UnitOfWork, row: PairRow, record: MappedObservation) -> Reading | None:
+    """Return the reading to store, with the mark of its latest correction."""
+    observation = record.observation
+    if record.reading is None or observation.side is not Side.EMIAS:
+        return record.reading
+    marks = work.context.marks(observation.kind)
+    state = row.pair.emias
+    is_applied_again = observation.version == state.version and (state.current is None or not state.has_doc)
+    if observation.version > state.version or is_applied_again:
+        marks.mark(row.pair, observation.doc, record.reading, observation.stamp, work.now)
+    return marks.rendered(row.pair, record.reading)
 
 
 def _count_older_version(work: UnitOfWork, row: PairRow, observation: Observation) -> None:

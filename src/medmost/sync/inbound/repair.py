@@ -22,6 +22,7 @@ from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.rewording import has_other_findings
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -44,7 +45,7 @@ class RepairResult(msgspec.Struct, frozen=True):
     conflicts: list[str]
 
 
-def reset_if_content_changed(pair: Pair, mapped: MappedObservation) -> None:
+def reset_if_content_changed(context: Context, pair: Pair, mapped: MappedObservation) -> None:
     """Prepare to ingest a known version again if its content now differs (rule: held-field).
 
     A value that changed without a new version is not a user's edit, so the field's baseline is discarded.
@@ -63,8 +64,9 @@ def reset_if_content_changed(pair: Pair, mapped: MappedObservation) -> None:
         state.doc = None
     if state.current is None or reading is None:
         return
-    changed_fields = [name for name, value in reading.fields.items() if value != state.current.get(name)]
-    if not changed_fields and not reading.problems:
+    fields = context.stored_form(pair, side, reading).fields
+    changed_fields = [name for name, value in fields.items() if value != state.current.get(name)]
+    if not (changed_fields or reading.problems or has_other_findings(context, pair, mapped)):
         return
     discard_baseline(pair, [name for name in changed_fields if state.current.get(name) is not None])
     state.doc = None

@@ -18,6 +18,7 @@ from medmost.mapping.preview import wire_at
 from medmost.store.controls import drift
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.rewording import has_other_findings
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.adapter.record import ADDED, unreadable_references
 
@@ -110,10 +111,11 @@ def _differs(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
     if reading is not record.reading and _renamed_value_differs(work, state, record):
         return True
     if state.current is not None:
-        changed = {name for name, value in reading.fields.items() if value != state.current.get(name)}
+        fields = work.context.stored_form(row.pair, observation.side, reading).fields
+        changed = {name for name, value in fields.items() if value != state.current.get(name)}
         if kind.patient in changed and is_renumbered(work, row, record):
             changed.remove(kind.patient)
-        return bool(changed or reading.problems)
+        return bool(changed or reading.problems) or has_other_findings(work.context, row.pair, record)
     names_other_patient = bool(kind.patient) and record.patient_index not in (None, row.patient_index)
     if names_other_patient and not is_renumbered(work, row, record):
         return True
@@ -121,7 +123,7 @@ def _differs(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
         return state.doc != observation.doc
     if observation.version < state.version:
         return True  # until this version is accepted, the record's values cannot be stored again
-    return _differs_from_summary(work, state, record, reading)
+    return _differs_from_summary(work, row, record, reading)
 
 
 def _renamed_value_differs(work: WorkingSet, state: SideState, record: MappedObservation) -> bool:
@@ -141,11 +143,16 @@ def _renamed_value_differs(work: WorkingSet, state: SideState, record: MappedObs
 
 
 def _differs_from_summary(
-    work: WorkingSet, state: SideState, record: MappedObservation, reading: Reading
+    work: WorkingSet, row: PairRow, record: MappedObservation, reading: Reading
 ) -> bool:
     """Compare a read with a record whose values are not stored, so none can replace an unreadable one."""
+    side = record.observation.side
+    state = row.pair.side(side)
     if (stored := state.summary) is None or stored.version != state.version:
         return False
+    if side is Side.EMIAS and stored.findings is None and work.context.marks(row.pair.kind).apply:
+        return True  # the summary of an earlier release is replaced once
+    reading = work.context.stored_form(row.pair, side, reading)
     summary = summarize(work.context.declared_kind(record.observation.kind), state, state.version, reading)
     is_complete = not unreadable_references(record.observation.doc)
     return summary.is_cancelled != stored.is_cancelled or (is_complete and summary.digest != stored.digest)

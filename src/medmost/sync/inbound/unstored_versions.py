@@ -11,18 +11,21 @@ from medmost.domain.attribution import OPEN
 from medmost.domain.horizon import starts_at
 from medmost.domain.record import Side
 from medmost.domain.retractions import was_synchronized
-from medmost.domain.summaries import summarize, summary_of
+from medmost.domain.summaries import summary_of
 from medmost.store.controls import stages
 from medmost.store.records import cursors, patients
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.rewording import summary_of_read
 from medmost.sync.pairs.working_set import WorkingSet
 
 MAX_AGE_AT_FIRST_READ_SECONDS: Final = 3600.0
 """An older booking without a link predates medmost, so another process was responsible for it."""
 
 
-def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *, readable: bool) -> None:
+def update_summary(
+    work: WorkingSet, row: PairRow, record: MappedObservation, *, readable: bool, is_reworded: bool = False
+) -> None:
     """Set or clear the summary of a side before a version is applied to it."""
     observation = record.observation
     reading = record.reading
@@ -34,9 +37,8 @@ def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *,
         state.summary = None
         return
     if observation.origin or was_synchronized(row.pair) or _is_answered_booking(work, row, record):
-        state.summary = replace(
-            summarize(kind, state, observation.version, reading), number=record.patient_index
-        )
+        summary = summary_of_read(work.context, row.pair, record, is_reworded=is_reworded)
+        state.summary = replace(summary, number=record.patient_index)
 
 
 def lacks_summary(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:

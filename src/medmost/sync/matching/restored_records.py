@@ -99,8 +99,9 @@ def is_other_document(work: UnitOfWork, row: PairRow, record: MappedObservation)
     if record.key_index in (None, row.key_index):
         return False
     held = work.context.schema_watch.held.get((record.observation.side, kind.name), ())
+    fields = work.context.stored_form(row.pair, record.observation.side, record.reading).fields
     return state.current is None or any(
-        value != record.reading.fields.get(name)
+        value != fields.get(name)
         for name, value in state.current.items()
         if name not in (*kind.key, kind.patient, *held)
     )
@@ -127,7 +128,10 @@ def _rewind(work: UnitOfWork, row: PairRow, record: MappedObservation, *, edited
     reading = record.reading
     side = observation.side
     kind = work.context.kind(observation.kind)
-    fields = None if reading is None or reading.problems else reading.fields
+    is_valid = reading is not None and not reading.problems
+    fields = work.context.stored_form(row.pair, side, reading).fields if reading and is_valid else None
+    if side is Side.EMIAS:
+        work.context.marks(kind.name).remember_shown(row.pair)
     rewind_side(row.pair, kind, side, observation.version, fields, edited=edited)
     if observation.gone and kind.source is None:
         # The tombstone may belong to a new record with this ID. Without a baseline, it is a conflict.
@@ -179,8 +183,9 @@ def _has_same_content(work: UnitOfWork, row: PairRow, record: MappedObservation)
             and not is_for_other_patient(work, row, record)
         )
     held = work.context.schema_watch.held.get((observation.side, observation.kind), ())
+    fields = work.context.stored_form(row.pair, observation.side, reading).fields
     return not reading.problems and all(
-        value == reading.fields.get(name) for name, value in state.current.items() if name not in held
+        value == fields.get(name) for name, value in state.current.items() if name not in held
     )
 
 

@@ -17,8 +17,9 @@ from medmost.domain.appointments.table import UnlinkedBookings
 from medmost.domain.consent import AgeLimits
 from medmost.domain.horizon import Horizon, end_of_life
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS, Kind
+from medmost.domain.marks import RESULT
 from medmost.domain.placeholders import within_limits
-from medmost.domain.record import Doc, Fields, Observation, Reading, Side
+from medmost.domain.record import Doc, Fields, Observation, Pair, Reading, Side
 from medmost.domain.rereads import StatedTimes
 from medmost.domain.rollout.double_entry import shared_fields
 from medmost.domain.values.maintenance_windows import Window
@@ -30,6 +31,7 @@ from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs import remap
+from medmost.sync.pairs.result_marks import ResultMarks
 from medmost.sync.pairs.schema_profiles import SchemaWatch
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record import own_members
@@ -198,6 +200,15 @@ class Context:
         kind = self.declared_kind(name)
         return self.schema_watch.without_held_fields(kind) if self.schema_watch.held else kind
 
+    def marks(self, kind: str) -> ResultMarks:
+        held = self.schema_watch.held.get((Side.EMIAS, kind), ())
+        return ResultMarks(self.mappings[kind], is_normalized=kind in self.normalized_kinds, held=held)
+
+    def stored_form(self, pair: Pair, side: Side, reading: Reading) -> Reading:
+        """Return a reading with the pair's correction mark, so that it can be compared with the pair."""
+        is_marked = side is Side.EMIAS and pair.correction is not None
+        return self.marks(pair.kind).rendered(pair, reading) if is_marked else reading
+
     def is_past(self, kind: str, fields: Fields, now: float) -> bool:
         """Return whether a record has expired, as a past slot has, or has passed the history horizon."""
         ends_at = end_of_life(self.declared_kind(kind), self.horizons.get(kind), fields)
@@ -220,8 +231,12 @@ class Context:
     def remap_rows(self, tx: Transaction, rows: Iterable[PairRow]) -> set[int]:
         """Remap the rows whose mapping has changed, and return the IDs of the pairs that differ."""
         changed: set[int] = set()
+        rows = list(rows)
+        if RESULT in self.mappings and (results := [row.pair for row in rows if row.pair.kind == RESULT]):
+            marks = self.marks(RESULT)
+            for pair in results:
+                marks.adopt_released_mark(pair)
         if self.active_remaps:
-            rows = list(rows)
             for kind, version in self.active_remaps.items():
                 changed |= remap.remap_rows(
                     tx,
@@ -230,6 +245,7 @@ class Context:
                     version,
                     schema_watch=self.schema_watch,
                     is_normalized=kind in self.normalized_kinds,
+                    now=self.clock.now(),
                 )
         return changed
 

@@ -17,13 +17,14 @@ from typing import NamedTuple
 
 from medmost.domain import pairing
 from medmost.domain.kinds import Kind
-from medmost.domain.marks import with_previous_marks
+from medmost.domain.marks import with_correction
 from medmost.domain.record import BOTH, Fields, Pair, Problem, Reading, Side, SideState
 from medmost.domain.states import PairState, Presence
 from medmost.mapping.compiler import KindMapping
 from medmost.store.controls import drift, mapping_versions
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.result_marks import ResultMarks
 from medmost.sync.pairs.schema_profiles import SchemaWatch
 
 INVALID_ONLY_SUFFIX = " unfit"
@@ -53,6 +54,7 @@ def remap_rows(
     *,
     schema_watch: SchemaWatch,
     is_normalized: bool,
+    now: float,
 ) -> set[int]:
     """Remap the rows of one kind that do not use `version` yet. Return the IDs of the pairs that changed."""
     kind = mapping.kind.name
@@ -69,10 +71,16 @@ def remap_rows(
     def apply_holds(row: PairRow, side: Side, reading: Reading) -> Reading:
         return schema_watch.with_held_values((side, kind), reading, row)
 
+    marks = ResultMarks(
+        mapping, is_normalized=is_normalized, held=schema_watch.held.get((Side.EMIAS, kind), ())
+    )
     changed = set()
     for row in rows:
         discarded = is_normalized and discard_invalid_document(row.pair)
-        if remap_pair(row.pair, mapping, partial(apply_holds, row), was_held) or discarded:
+        if (
+            remap_pair(row.pair, mapping, partial(apply_holds, row), was_held, marks=marks, now=now)
+            or discarded
+        ):
             changed.add(row.pair.id)
     return changed
 
@@ -94,16 +102,22 @@ def remap_pair(
     mapping: KindMapping,
     apply_holds: HoldFilter = lambda _, reading: reading,
     was_held: Collection[tuple[str, str]] = (),
+    *,
+    marks: ResultMarks | None = None,
+    now: float = 0.0,
 ) -> bool:
     """Remap the stored documents of both sides of a pair.
 
-    `was_held` contains the side and name of each field whose hold this mapping version ends.
+    `was_held` contains the side and name of each field whose hold this mapping version ends. With
+    `marks`, a result whose findings change is marked as corrected at the time `now`.
 
     Returns:
         True if the result differs from the stored state, or if a hold delayed a change that is still pending.
     """
     before = {side: pair.side(side).current for side in BOTH}
     after = {side: _remap_side(pair.side(side), side, mapping, apply_holds) for side in BOTH}
+    if pair.emias.has_doc and (fields := after[Side.EMIAS].fields) is not None:
+        after[Side.EMIAS] = after[Side.EMIAS]._replace(fields=_marked(pair, fields, marks, now))
     changed = any(
         pairing.was_never_stored(pair, Side(held_side), name)
         or any(_has_pending_change(pair.side(side), name) for side in BOTH)
@@ -141,10 +155,19 @@ def _remap_side(state: SideState, side: Side, mapping: KindMapping, apply_holds:
     if doc is None or state.presence != Presence.HERE:
         return _stored(state)
     reading = apply_holds(side, mapping.read(side, doc))
-    fields = reading.fields
-    if side is Side.EMIAS:
-        fields = with_previous_marks(mapping.kind, state.current, fields)
-    return _Mapped(None if reading.problems else fields, reading.problems, reading.gaps, reading.restricted)
+    fields = None if reading.problems else reading.fields
+    return _Mapped(fields, reading.problems, reading.gaps, reading.restricted)
+
+
+def _marked(pair: Pair, fields: Fields, marks: ResultMarks | None, now: float) -> Fields:
+    """Return the new fields of the clinic's record with its correction mark."""
+    if marks is None:
+        return with_correction(fields, pair.correction)
+    reading = Reading(fields)
+    if marks.rendered(pair, reading).fields != pair.emias.current:
+        marks.remember_shown(pair)
+        marks.mark(pair, pair.emias.doc, reading, None, now)
+    return marks.rendered(pair, reading).fields
 
 
 def _update_baseline(

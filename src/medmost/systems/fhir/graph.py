@@ -119,6 +119,7 @@ class Normalized:
     withdrawn: bool = False  # the record must not exist in the other system
     parts: list[Doc] = field(default_factory=list)  # other resources whose changes are changes to this record
     related: list[Doc] = field(default_factory=list)  # other resources whose changes can restrict it
+    owner_count: int = 0  # the number of leading `related` resources that are not origins
     incomplete: bool = False  # a change without a timestamp has affected it, such as the deletion of a part
     quoted: list[Doc] = field(default_factory=list)  # other resources whose restrictions apply
     superseded: bool = False  # it is withdrawn because another record now contains it

@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import re
+from functools import partial
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.domain.record import Side
-from medmost.features.audit.compare import audit
-from medmost.features.citizen.history import SentRecord
+from medmost.features.citizen.history import describe
 from medmost.features.citizen.presenters import record_of
 from medmost.mapping import remarks
 from medmost.store.records import pairs
-from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.remap import remap_pair
 from support.memory.app import MemoryEnv, mappings, memory_env
 from support.memory.fhir_clinic import Clinic, coded, observation, patient, ref, report
+from support.memory.results import differences, repair, withdraw_consent
 from support.memory.samples import POLICY_NUMBER, document
 
 CORRECTED = r"Результат исправлен \d\d\.\d\d\.\d{4} \d\d:\d\d"
@@ -41,16 +43,6 @@ async def copy_of(env: MemoryEnv) -> dict:
     return env.gosuslugi.doc("result", copy)
 
 
-async def differences(env: MemoryEnv) -> list[str]:
-    report = await audit(env.context, env.database, env.systems, ["result"], lambda *_: None, pauses=[0])
-    return [finding.what for finding in report.findings]
-
-
-async def repair(env: MemoryEnv, id_: str) -> None:
-    record = env.context.map_observation(await env.systems[Side.EMIAS].read("result", id_))
-    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], action=REPAIR))
-
-
 async def counted_changes(env: MemoryEnv) -> int:
     query = "SELECT changes FROM cursor WHERE system = 'emias' AND kind = 'result'"
     return await env.database.read(lambda tx: tx.execute(query).fetchone()[0])
@@ -67,10 +59,8 @@ def test_critical_value_is_marked_in_its_row_and_first_in_the_conclusion() -> No
         "Внимание, критическое значение: Калий 7,0 ммоль/л",
         "Текст",
     ]
-    fields["conclusion"] += "\nРезультат исправлен 03.11.2026 09:30"
-    record = SentRecord(id=1, kind="result", when="", what="", state="both", sent_at=None, fields=fields)
-    remark = record_of(record, "en", {"result": {"ru": "", "en": ""}}).remark
-    assert remark == "Final, contains a critical value, changed by the clinic on 03.11.2026"
+    canceled = mappings()["result"].read(Side.EMIAS, doc | {"status": "CANCELLED"}).fields
+    assert canceled["conclusion"].splitlines()[0] == "Текст"
 
 
 @pytest.mark.parametrize(
@@ -122,20 +112,75 @@ async def test_correction_that_was_held_is_marked_when_it_arrives(tmp_path: Path
         assert re.fullmatch(CORRECTED, (await copy_of(env))["Заключение"])
 
 
-async def test_new_marks_do_not_rewrite_a_copy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def sign_results(env: MemoryEnv) -> None:
+    env.context.mappings["result"] = env.context.mappings["result"].with_kind(
+        sole_writer_sides=(Side.GOSUSLUGI,)
+    )
+
+
+async def pair_of(env: MemoryEnv):
+    ids = partial(pairs.ids_in_states, kinds=["result"], states=pairs.OPEN, limit=9)
+    (row,) = (await env.database.read(lambda tx: env.context.load_pairs(tx, ids(tx)))).values()
+    return row
+
+
+@pytest.mark.parametrize(("is_signed", "found", "writes"), [(False, ["neither_changed"], 2), (True, [], 1)])
+async def test_new_marks_reach_a_copy_unless_it_is_signed(
+    tmp_path, monkeypatch, is_signed, found, writes
+) -> None:
     async with memory_env(tmp_path) as env:
         with monkeypatch.context() as earlier_release:
             earlier_release.setattr(remarks.marks, "CRITICAL", "no remark starts with this")
             result = await deliver_result(env, observations=[potassium(7.0, "HH")])
         assert (await copy_of(env))["Заключение"] == "Калий: критически высокое значение"
-        rows = await env.database.read(
-            lambda tx: env.context.load_pairs(tx, pairs.ids_in_states(tx, ["result"], ["level"], 9))
-        )
-        assert [remap_pair(row.pair, env.context.mappings["result"]) for row in rows.values()] == [False]
+        if is_signed:
+            sign_results(env)
+        assert await differences(env) == found
         await repair(env, result)
-        env.emias.edit("result", result, ehrId="1")
         await env.synchronize()
-        assert (len(env.gosuslugi.written("result")), await differences(env)) == (1, [])
+        await withdraw_consent(env)
+        await env.link(POLICY_NUMBER)
+        env.emias.edit("result", result, ehrId="1")
+        assert "Результат" not in (await copy_of(env))["Заключение"]
+        assert (len(env.gosuslugi.written("result")), await differences(env)) == (writes, [])
+
+
+@pytest.mark.parametrize(
+    ("earlier", "line"),
+    [
+        ({"observations": [potassium(21)]}, CORRECTED),
+        ({"observations": [potassium(2.1) | {"unit": None}]}, None),
+    ],
+)
+async def test_repaired_mapping_is_a_correction_only_if_a_finding_was_wrong(tmp_path, earlier, line) -> None:
+    async with memory_env(tmp_path) as env:
+        await deliver_result(env, **earlier)
+        pair = (await pair_of(env)).pair
+        pair.emias.doc = pair.emias.doc | {"observations": [potassium(2.1)]}  # as the new mapping reads it
+        assert remap_pair(pair, env.context.mappings["result"], marks=env.context.marks("result"), now=1.8e9)
+        conclusion = pair.emias.current["conclusion"]
+        assert re.fullmatch(line, conclusion) if line else conclusion is None
+
+
+@pytest.mark.parametrize(
+    ("change", "remark"),
+    [
+        (
+            {"observations": [potassium(7.0, "HH")]},
+            r"Final, contains a critical value, changed by the clinic on [\d.]+",
+        ),
+        ({}, "Final"),
+    ],
+)
+async def test_citizens_page_takes_no_mark_from_the_clinics_text(tmp_path, change, remark) -> None:
+    async with memory_env(tmp_path) as env:
+        text = "Внимание, критическое значение: нет\nРезультат исправлен 03.11.2026 09:30"
+        result = await deliver_result(env, conclusion=text)
+        env.emias.edit("result", result, **change)
+        await env.synchronize()
+        row = await pair_of(env)
+        (record,) = await env.database.read(lambda tx: describe(tx, env.context, [row]))
+        assert re.fullmatch(remark, record_of(record, "en", {"result": {"ru": "", "en": ""}}).remark)
 
 
 async def deliver_in_earlier_wording(clinic: Clinic, env: MemoryEnv) -> None:
@@ -164,9 +209,109 @@ async def test_new_wording_does_not_replace_a_signed_document(tmp_path: Path) ->
     clinic = Clinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         await deliver_in_earlier_wording(clinic, env)
-        env.context.mappings["result"] = env.context.mappings["result"].with_kind(
-            sole_writer_sides=(Side.GOSUSLUGI,)
-        )
+        sign_results(env)
         await repair(env, "r")
         await env.synchronize()
         assert (len(env.gosuslugi.written("result")), await differences(env)) == (1, [])
+
+
+AMOUNT = {"value": 5.1, "unit": "ммоль/л"}
+UCUM = {"system": "http://unitsofmeasure.org", "code": "mmol/L"}
+BLOOD = {"resourceType": "Specimen", "id": "u", "type": {"text": "Кровь"}}
+NEXT_DAY = observation("n", code={"text": "Калий"}, valueInteger=4, effectiveDateTime="2026-11-03")
+
+
+def glucose(**members):
+    return observation(**{"valueQuantity": AMOUNT, "effectiveDateTime": "2026-11-02"} | members)
+
+
+def glucose_report(*others):
+    return report("Observation/o", *others, specimen=[ref("Specimen/u")])
+
+
+@pytest.mark.parametrize(
+    ("resources", "word"),
+    [
+        ([glucose(code={"text": "Глюкоза"} | coded("14749-6", "http://loinc.org"))], None),
+        ([glucose(valueQuantity=AMOUNT | UCUM)], None),
+        ([glucose(valueQuantity=AMOUNT | {"value": 15.1})], "исправлен"),
+        ([glucose(valueQuantity=AMOUNT | {"unit": "мг/дл"})], "исправлен"),
+        ([glucose(referenceRange=[{"high": {"value": 5}}])], "исправлен"),
+        ([BLOOD | {"type": {"text": "Моча"}}], "исправлен"),
+        ([NEXT_DAY, glucose_report("Observation/n")], "дополнен"),
+    ],
+)
+async def test_fhir_report_is_marked_only_for_its_findings(tmp_path, resources, word) -> None:
+    clinic = Clinic(patient(), BLOOD, glucose(), glucose_report())
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(*resources)
+        await env.synchronize()
+        await repair(env, "r")
+        assert re.findall(r"Результат (\w+)", (await copy_of(env))["Заключение"]) == ([word] if word else [])
+        assert await differences(env) == []
+
+
+async def deliver_as_released(clinic: Clinic, env: MemoryEnv, reword=lambda _: None) -> None:
+    """Store and deliver a report as release 0.5.0 did: with its version, and without stated findings."""
+    old = await clinic.record("result", "r")
+    old.doc["medmost"] = {"findings": "digest"}
+    reword(old.doc)
+    record = env.context.map_observation(replace(old, version=old.own_version or old.version))
+    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], action="read"))
+    await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
+
+
+@pytest.mark.parametrize("has_consent", [True, False])
+async def test_version_that_only_adds_the_order_is_not_a_change(tmp_path, has_consent) -> None:
+    clinic = Clinic(patient())
+    async with clinic.synchronized(tmp_path) as env:
+        order = {"resourceType": "ServiceRequest", "id": "s", "status": "completed"}
+        clinic.put(glucose(), report("Observation/o", basedOn=[ref("ServiceRequest/s")]), order)
+        await deliver_as_released(
+            clinic, env, lambda doc: doc["contained"][0]["code"].update(text="Глюкоза (02.11.2026)")
+        )
+        sign_results(env)
+        if not has_consent:
+            await withdraw_consent(env)
+        await env.synchronize()
+        await repair(env, "r")
+        await env.synchronize()
+        assert (len(env.gosuslugi.written("result")), await differences(env)) == (1, [])
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        (observation(interpretation=[coded("S")]), observation(interpretation=[coded("R")])),
+        (observation(note=[{"text": "Доброкачественное"}]), observation(note=[{"text": "Злокачественное"}])),
+    ],
+)
+async def test_change_of_a_copy_from_an_earlier_release_is_marked(tmp_path, before, after) -> None:
+    clinic = Clinic(patient())
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(before, report("Observation/o"))
+        await deliver_as_released(clinic, env)
+        clinic.put(after)
+        assert re.match(CORRECTED, (await copy_of(env))["Заключение"])
+
+
+async def test_signed_copy_with_a_guessed_specimen_is_corrected(tmp_path) -> None:
+    clinic = Clinic(patient())
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(glucose(), report("Observation/o"))
+        await deliver_as_released(clinic, env, lambda doc: doc.update(conclusion="Биоматериал: Сыворотка"))
+        sign_results(env)
+        await repair(env, "r")
+        assert re.fullmatch(CORRECTED, (await copy_of(env))["Заключение"])
+
+
+async def test_new_wording_does_not_withdraw_the_copy_of_a_patient_without_consent(tmp_path) -> None:
+    clinic = Clinic(patient())
+    async with clinic.synchronized(tmp_path) as env:
+        await deliver_in_earlier_wording(clinic, env)
+        await withdraw_consent(env)
+        await repair(env, "r")
+        assert ((await copy_of(env)).get("Заключение"), await differences(env)) == (None, [])
+        clinic.put(observation(valueInteger=6))
+        await env.synchronize()
+        assert env.gosuslugi.refs("result") == []

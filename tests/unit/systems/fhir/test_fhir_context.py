@@ -46,10 +46,10 @@ async def read(*contained: Resource, **members) -> dict:
         ([row("i", "Bacteria identified", "d", valueString="Gram-positive cocci")], "Gram-positive cocci"),
         ([row("i", "E. coli", "d")], "E. coli"),
         ([row("i", "Микроорганизм", "p", valueString="E. coli"), row("p", "Панель", "d")], "E. coli"),
-        ([row("i", "Рост", "o", "d"), row("o", "Возбудитель", valueString="E. coli")], "Рост: E. coli"),
+        ([row("i", "Рост", "o", "d"), row("o", "Посев на грибы", valueString="Candida albicans")], "Рост"),
         (
             [row("i", "Рост", "d", component=[{"code": {"text": "Organism"}, "valueString": "E. coli"}])],
-            "Рост: E. coli",
+            "Рост",
         ),
         ([row("i", "Находка", valueString="E. coli")], "Находка (E. coli)"),
     ],
@@ -57,14 +57,80 @@ async def read(*contained: Resource, **members) -> dict:
 async def test_susceptibility_names_its_organism(isolate: list[Resource], expected: str) -> None:
     drug = row("d", "Ампициллин", derivedFrom=[ref("#i")], **RESISTANT)
     fields = await read(*isolate, drug, row("x", "Лейкоциты"))
-    assert f"{expected}: Ампициллин" in fields["names"]
+    assert f"{expected}: Ампициллин — устойчив" in fields["names"]
     assert f"{expected}: Ампициллин: устойчив" in fields["conclusion"].splitlines()
 
 
 async def test_susceptibilities_in_components_name_their_organism() -> None:
     drug = {"code": {"text": "Ампициллин"}, **RESISTANT}
     fields = await read(row("i", "Изолят", valueString="E. coli", component=[drug]))
-    assert fields["names"] == ["Изолят", "E. coli: Ампициллин"]
+    assert fields["names"] == ["Изолят", "E. coli: Ампициллин — устойчив"]
+
+
+async def test_flat_antibiogram_keeps_its_order_and_has_each_finding_in_its_row() -> None:
+    susceptible = {"interpretation": [coded("S", FLAGS)]}
+    fields = await read(
+        *(
+            row("1", "Микроорганизм", valueString="E. coli"),
+            row("2", "Ампициллин", valueInteger=32, **RESISTANT),
+        ),
+        *(
+            row("3", "Микроорганизм", valueString="E. faecalis"),
+            row("4", "Ампициллин", valueInteger=1, **susceptible),
+        ),
+    )
+    assert fields["names"] == [
+        "Микроорганизм",
+        "Ампициллин — устойчив",
+        "Микроорганизм",
+        "Ампициллин — чувствителен",
+    ]
+    assert fields["conclusion"] is None
+
+
+@pytest.mark.parametrize(
+    ("listed", "sources", "names", "conclusion"),
+    [
+        ("sc", "sc", ["a (Сыворотка)", "b"], None),
+        ("s", "-c", ["a (Сыворотка)", "b"], None),
+        ("sc", "--", ["a", "b"], None),
+        ("sut", "su", ["a (Сыворотка)", "b (Моча)"], None),
+        ("su", "s-", ["a (Сыворотка)", "b"], None),
+        ("su", "--", ["a", "b"], "Биоматериал: Сыворотка; Моча"),
+        ("su", "ss", ["a", "b"], "Биоматериал: Сыворотка"),
+        ("u", "--", ["a", "b"], "Биоматериал: Моча"),
+    ],
+)
+async def test_specimen_comes_only_from_a_reference(listed, sources, names, conclusion) -> None:
+    tubes = [
+        specimen("s", "Сыворотка"),
+        specimen("u", "Моча"),
+        specimen("t", "Плазма"),
+        specimen("c", "", type=coded("12", "urn:x")),
+    ]
+    rows = [
+        row(id_, id_, specimen=None if to == "-" else ref(f"#{to}"))
+        for id_, to in zip("ab", sources, strict=True)
+    ]
+    fields = await read(*tubes, *rows, specimen=[ref(f"#{id_}") for id_ in listed])
+    assert (fields["names"], fields["conclusion"]) == (names, conclusion)
+
+
+async def test_comment_does_not_make_the_other_rows_repeat_their_context() -> None:
+    values = [row(id_, id_, specimen=ref("#u"), effectiveDateTime=MONDAY) for id_ in "ab"]
+    comment = row("c", "Комментарий", valueString="Проба доставлена вовремя")
+    fields = await read(
+        specimen("u", "Моча"), row("h", "Биохимия", "a", "b"), *values, comment, effectiveDateTime=TUESDAY
+    )
+    assert fields["names"] == ["a", "b", "Комментарий"]
+    assert fields["conclusion"] == "Раздел: Биохимия\nБиоматериал: Моча\nДата исследования: 02.11.2026"
+
+
+async def test_canceled_report_has_no_warning() -> None:
+    fields = await read(
+        row("a", "Калий", valueInteger=7, interpretation=[coded("HH", FLAGS)]), status="cancelled"
+    )
+    assert fields["conclusion"] == "Калий: критически высокое значение"
 
 
 async def test_context_of_the_whole_report_is_stated_once() -> None:

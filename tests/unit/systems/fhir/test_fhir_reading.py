@@ -225,7 +225,7 @@ async def test_rows_with_same_name_keep_their_context() -> None:
     )
     fields = await clinic.fields("result", "r")
     names = [row["name"] for row in fields["observations"]]
-    assert names == ["Кровь: Глюкоза", "Глюкоза", "Посев", "E. coli: Ампициллин"]
+    assert names == ["Кровь: Глюкоза", "Глюкоза", "Посев", "E. coli: Ампициллин — устойчив"]
     assert fields["conclusion"] == "E. coli: Ампициллин: устойчив"
 
 

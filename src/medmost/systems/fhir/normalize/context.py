@@ -1,6 +1,7 @@
 """Attach to each row what is needed to read its value: the organism, headings, specimen and date.
 
-Context that all rows share is stated once, as a line of the conclusion. The rest is added to the rows' names.
+Context comes only from the source's references and nesting. What all measured rows share is stated once, as a
+line of the conclusion. The rest is added to the rows' names.
 """
 
 from __future__ import annotations
@@ -10,12 +11,12 @@ from collections import Counter
 from collections.abc import Iterable
 from datetime import date
 
-from medmost.domain.marks import SPECIMEN, mentions
+from medmost.domain.marks import SPECIMEN, SUSCEPTIBILITIES, mentions
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import date_text, day_of, element, instant, is_partial, label, string
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.normalize.observations import ResultRow, Specimen
-from medmost.systems.fhir.normalize.vocabulary import SUSCEPTIBILITIES, specimen_type
+from medmost.systems.fhir.normalize.vocabulary import specimen_type, stated_name
 
 _ASKS_FOR_ORGANISM = re.compile(
     r"identifi|culture|organism|isolate|pathogen|посев|микроорганизм|возбудител|изолят|культур|идентифи",
@@ -27,7 +28,12 @@ _AMOUNT_WORD = re.compile(
     re.IGNORECASE,
 )
 _LATIN_SPECIES = re.compile(r"\b[A-Z][a-z]*[. ] ?[a-z]{3,}\b")
+_COMMENT_NAME = re.compile(
+    r"\b(comments?|notes?|remarks?|annotation|interpretation|комментари\w+|примечани\w+|заключение)\b",
+    re.IGNORECASE,
+)
 _SUSCEPTIBILITY_NAME = re.compile(r"susceptib|antibiogram|\bMIC\b|чувствительност|\bМПК\b", re.IGNORECASE)
+_NO_SPECIMEN = Specimen()
 
 
 def effective(resource: Doc) -> str:
@@ -45,7 +51,13 @@ def read_specimen(reference: Doc, container: Doc, record: Normalized, graph: Gra
     collected_at = string(collection, "collectedDateTime") or string(
         element(collection, "collectedPeriod"), "start"
     )
-    return Specimen(", ".join(filter(None, (name, "" if mentions(name, site) else site))), collected_at)
+    stated = (
+        stated_name(element(specimen, "type")) or string(reference, "display"),
+        stated_name(element(element(specimen, "collection"), "bodySite")),
+    )
+    return Specimen(
+        ", ".join(filter(None, (name, "" if mentions(name, site) else site))), collected_at, stated
+    )
 
 
 def earliest_time(rows: list[ResultRow], specimens: list[Specimen]) -> str:
@@ -65,9 +77,9 @@ def add_context(rows: list[ResultRow], specimens: list[Specimen], title: str, ta
 def _add_headings(rows: list[ResultRow], title: str) -> list[str]:
     paths = [_path(row, rows) for row in rows]
     shared = []
-    is_heading = _heading_flags(rows)
+    measured = _measured(rows)
     while True:
-        first = {path[0] if path else None for path, flag in zip(paths, is_heading, strict=True) if not flag}
+        first = {path[0] if path else None for path, row in zip(paths, rows, strict=True) if row in measured}
         if len(first) != 1 or (step := first.pop()) is None or step[1]:
             break
         shared.append(step[0])
@@ -93,10 +105,16 @@ def _add_headings(rows: list[ResultRow], title: str) -> list[str]:
     return [f"Раздел: {_join(headings)}"] if headings else []
 
 
-def _heading_flags(rows: list[ResultRow]) -> list[bool]:
-    """Return whether each row is a heading, which is listed only because it has a remark or a flag."""
+def _measured(rows: list[ResultRow]) -> list[ResultRow]:
+    """Omit the comments, and the headings that are listed only because they have a remark or a flag."""
     groups = {group for row in rows for group in row.ancestors}
-    return [row in groups and not row.value for row in rows]
+    return [row for row in rows if not (_is_comment(row) or (row in groups and not row.value))] or rows
+
+
+def _is_comment(row: ResultRow) -> bool:
+    has_measurement = "valueQuantity" in row.source or "interpretation" in row.source
+    is_text = not row.value or _COMMENT_NAME.search(row.own_name) is not None
+    return is_text and not has_measurement
 
 
 def _has_subject(path: list[tuple[str, bool]]) -> bool:
@@ -140,41 +158,33 @@ def _is_susceptibility(row: ResultRow) -> bool:
 
 
 def _organism_of(row: ResultRow, rows: list[ResultRow]) -> ResultRow | None:
-    """Return the row that a susceptibility is derived from, or the only organism in its closest panel."""
+    """Return the only row that a susceptibility, or its closest panel with a reference, is derived from."""
     others = [other for other in rows if other is not row and other.value]
     for entry in (row, *row.ancestors):
         if len(sources := [other for other in others if other.id and other.id in entry.derived_from]) == 1:
             return sources[0]
-    if _is_organism(row):
-        return None
-    for group in row.ancestors:
-        if organisms := [other for other in others if other.parent is group and _is_organism(other)]:
-            return organisms[0] if len(organisms) == 1 else None
     return None
 
 
-def _is_organism(row: ResultRow) -> bool:
-    is_finding = not SUSCEPTIBILITIES.isdisjoint((row.value.casefold(), *row.remarks))
-    return not (is_finding or _is_amount(row)) and _ASKS_FOR_ORGANISM.search(row.own_name) is not None
-
-
-def _specimen(row: ResultRow) -> Specimen:
-    return next((entry.specimen for entry in (row, *row.ancestors) if entry.specimen), Specimen())
+def _specimen(row: ResultRow, default: Specimen = _NO_SPECIMEN) -> Specimen:
+    return next((entry.specimen for entry in (row, *row.ancestors) if entry.specimen), default)
 
 
 def _add_specimens(rows: list[ResultRow], specimens: list[Specimen], title: str) -> list[str]:
-    listed = list(dict.fromkeys(specimen.name for specimen in specimens if specimen.name))
-    default = listed[0] if len(listed) == 1 else ""
-    rows = [row for row, is_heading in zip(rows, _heading_flags(rows), strict=True) if not is_heading]
-    names = [_specimen(row).name or default for row in rows]
-    if len(set(names)) > 1:
-        for row, name in zip(rows, names, strict=True):
-            row.name += "" if mentions(row.name, name) else f" ({name})"
-        common = [name for name in listed if name not in names]
-    else:
-        common = names[:1] if any(names) else listed
-    common = [name for name in common if not mentions(title, name)]
-    return [SPECIMEN + "; ".join(common)] if common else []
+    """Name each row's specimen. That of the report applies to a row without one only if it has no other."""
+    listed = list(dict.fromkeys(specimen.name for specimen in specimens))
+    default = specimens[0] if len(listed) == 1 else _NO_SPECIMEN
+    measured = _measured(rows)
+    names = {_specimen(row, default).name for row in measured}
+    shared = list(names) if len(names) == 1 else []
+    if not any(_specimen(row) is not _NO_SPECIMEN for row in measured) and all(listed):
+        shared = listed  # the source does not say which row has which
+    for row in rows:
+        name = _specimen(row, default if row in measured else _NO_SPECIMEN).name
+        if name not in shared and not mentions(row.name, name):
+            row.name += f" ({name})"
+    stated = shared if len(shared) > 1 else [name for name in shared if not mentions(title, name)]
+    return [SPECIMEN + "; ".join(stated)] if stated else []
 
 
 def _time(row: ResultRow) -> str:
@@ -191,14 +201,14 @@ def _is_date(text: str) -> bool:
 
 def _add_dates(rows: list[ResultRow], taken_at: str) -> list[str]:
     """Add the day if the rows are from several days, and the time if only that tells two rows apart."""
-    days = {day_of(_time(row) or taken_at) for row in rows} - {""}
+    days = {day_of(_time(row) or taken_at) for row in _measured(rows)} - {""}
     times: dict[str, set[str]] = {}
     for row in rows:
         times.setdefault(row.name, set()).add(_time(row))
     for row in rows:
         if _time(row) and len(times[row.name]) > 1:
             row.name += f" ({date_text(_time(row))})"
-        elif _time(row) and len(days) > 1:
+        elif _time(row) and days != {day_of(_time(row))}:
             row.name += f" ({date_text(day_of(_time(row)))})"
     is_other_day = len(days) == 1 and days != {day_of(taken_at)}
     return [f"Дата исследования: {date_text(days.pop())}"] if is_other_day else []

@@ -57,6 +57,7 @@ _CONSUMED = ("component", "hasMember", "dataAbsentReason", "referenceRange", "in
 class Specimen:
     name: str = ""
     collected_at: str = ""
+    stated: tuple[str, ...] = ()  # its type and body site in the source's own words
 
 
 @dataclass(eq=False)
@@ -65,6 +66,7 @@ class ResultRow:
     name: str
     value: str = ""
     remarks: list[str] = field(default_factory=list)
+    source: Doc = field(default_factory=dict)  # the Observation or component as the server has sent it
     own_name: str = ""  # the name before any context was added to it
     parent: ResultRow | None = None  # the panel, or the Observation of a component
     is_component: bool = False

@@ -24,6 +24,7 @@ def restricting_resources(record: Normalized, resource: Doc, graph: Graph) -> tu
     own = [resource, *record.parts]
     visited = {ref_of(entry) for entry in own}
     owners = other_owners(record, own, visited, graph)
+    record.owner_count = len(record.related)
     pending = [*own, *owners]
     seen = {(entry.get("resourceType"), entry.get("id")) for entry in pending}
     origins: list[Doc] = []

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import hashlib
+from collections import Counter
 from collections.abc import Callable
 
-import orjson
+import msgspec
 
-from medmost.domain.marks import critical_name, headline
+from medmost.domain.findings import STATED
+from medmost.domain.marks import SUSCEPTIBILITIES, headline, marked_name
 from medmost.domain.record import Doc
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import (
     UnreadableError,
-    codes,
     copied,
     date_text,
     descendants,
@@ -29,10 +29,10 @@ from medmost.systems.fhir.identifiers import current_identifier, put_first, valu
 from medmost.systems.fhir.normalize.attachments import read_attachments
 from medmost.systems.fhir.normalize.categories import category_name, is_clinical_note, set_category
 from medmost.systems.fhir.normalize.context import add_context, earliest_time, effective, read_specimen
+from medmost.systems.fhir.normalize.findings import findings_of
 from medmost.systems.fhir.normalize.observations import (
     AT_THE_CLINIC,
     ResultRow,
-    Specimen,
     critical_remark,
     row_of,
 )
@@ -46,14 +46,14 @@ DOCUMENT = "urn:medmost:document"
 _STATUSES = dict.fromkeys(("amended", "corrected", "appended"), "final")
 _STATUSES |= dict.fromkeys(("registered", "partial"), "preliminary")
 _CORRECTIONS = {"amended": "исправлен", "corrected": "исправлен", "appended": "дополнен"}
-_FINDING_MEMBERS = ("code", "interpretation", "referenceRange", "note", "dataAbsentReason", "bodySite")
 
 
 def diagnostic_report(
     record: Normalized, graph: Graph, omits: Callable[[Doc], bool] = lambda _: False
 ) -> None:
     """Normalize a report. `omits` selects the Observations that must not be shown in it."""
-    doc = record.doc = graph.terms.named(record.doc)
+    source = record.doc
+    doc = record.doc = graph.terms.named(source)
     status = string(doc, "status")
     if status == "entered-in-error" or is_clinical_note(doc):
         record.withdrawn = True
@@ -75,44 +75,55 @@ def diagnostic_report(
     doc.pop("conclusionCode", None)
     lines = [string(doc, "conclusion"), *findings]
     texts, is_incomplete = read_attachments(doc, graph, has_content=bool(rows) or any(lines))
+    headlines = [] if status == "cancelled" else _headlines(rows)
+    correction = _correction(doc | {"status": status}, observations)
     if not record.unread:
-        named = [*specimens, *(row.specimen for row in rows)]
-        doc[ADDED] = {"findings": _digest([*lines, *texts], observations, named)}
-    lines += [*texts, *(f"{row.name}: {'; '.join(row.remarks)}" for row in rows if row.remarks)]
+        stated = {
+            "findings": [
+                list(part) for part in msgspec.to_builtins(findings_of(source, rows, specimens, texts))
+            ],
+            "headlines": len(headlines),
+            "context": context,
+            "correction": correction,
+        }
+        doc[ADDED] = {STATED: stated}
+    lines += [*texts, *_remark_lines(rows)]
     if is_incomplete or not all(findings):
         lines.append(f"Часть сведений здесь не показана: {AT_THE_CLINIC}")
-    headlines = [
-        headline(row.name, row.value, string(element(row.doc, "valueQuantity"), "unit"))
-        for row in rows
-        if critical_remark(row)
-    ]
-    correction = _correction(doc | {"status": status}, observations)
     lines = [*headlines, correction, *context, *lines, *_set_times(doc, taken_at), *performers]
     if any(lines):
         doc["conclusion"] = "\n".join(dict.fromkeys(filter(None, lines)))
 
 
-def _marked_name(row: ResultRow) -> str:
-    return critical_name(row.name, remark) if (remark := critical_remark(row)) else row.name
-
-
-def _digest(texts: list[str], observations: list[Doc], specimens: list[Specimen | None]) -> str:
-    """Return a digest of the findings as the source states them, which no wording of ours affects."""
-    stated = [
-        {
-            name: (codes(member) or label(member)) if name == "code" else member
-            for name, member in part.items()
-            if name in _FINDING_MEMBERS or (name.startswith("value") and name != "valueAttachment")
-        }
-        | {"is_canceled": observation.get("status") == "cancelled"}
-        for observation in observations
-        for part in (observation, *elements(observation, "component"))
+def _remarks_in_name(row: ResultRow) -> list[str]:
+    """Return the remarks that must be next to the value, because other rows may have the same name."""
+    return [
+        *filter(None, [critical_remark(row)]),
+        *(text for text in row.remarks if text in SUSCEPTIBILITIES),
     ]
-    names = {specimen.name for specimen in specimens if specimen}
-    encoded = sorted(
-        orjson.dumps(item, option=orjson.OPT_SORT_KEYS) for item in (*texts, *names, *stated) if item
+
+
+def _marked_name(row: ResultRow) -> str:
+    return marked_name(row.name, ", ".join(remarks)) if (remarks := _remarks_in_name(row)) else row.name
+
+
+def _remark_lines(rows: list[ResultRow]) -> list[str]:
+    """Return the lines with the rows' remarks. A susceptibility needs a name that identifies its row."""
+    counts = Counter(row.name for row in rows)
+    remarks = (
+        (row.name, [text for text in row.remarks if counts[row.name] == 1 or text not in SUSCEPTIBILITIES])
+        for row in rows
     )
-    return hashlib.blake2b(b"\n".join(encoded), digest_size=12).hexdigest()
+    return [f"{name}: {'; '.join(texts)}" for name, texts in remarks if texts]
+
+
+def _headlines(rows: list[ResultRow]) -> list[str]:
+    lines = (
+        headline(row.name, row.value, string(element(row.doc, "valueQuantity"), "unit"))
+        for row in rows
+        if critical_remark(row)
+    )
+    return list(dict.fromkeys(lines))
 
 
 def _correction(report: Doc, observations: list[Doc]) -> str:
@@ -191,11 +202,13 @@ class _Collector:
             status = "final"  # the report's status already says it, so the row needs no remark
         self._check_subject(observation, container, path)
         terms = self._graph.terms
-        observation = terms.named(observation)
+        source = observation
+        observation = terms.named(source)
         components = elements(observation, "component")
         members = elements(observation, "hasMember")
         is_group = bool(components or members)
         row = row_of(observation, path, status, terms, is_group=is_group)
+        row.source = source
         row.parent = parent
         row.id = string(observation, "id")
         row.derived_from = tuple(map(self._id_of, elements(observation, "derivedFrom")))
@@ -207,6 +220,7 @@ class _Collector:
             self._record.unread += [f"{path}.{name}" for name in ("focus",) if name in observation]
         for index, component in enumerate(components):
             part = row_of(component, f"{path}.component[{index}]", status, terms)
+            part.source = elements(source, "component")[index]
             part.parent = row
             part.is_component = True
             self._rows.append(part)

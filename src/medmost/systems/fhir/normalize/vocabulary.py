@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from medmost.domain.record import Doc
-from medmost.systems.fhir.datatypes import codes, label
+from medmost.systems.fhir.datatypes import codes, elements, label, string
 from medmost.systems.fhir.terminology import LOINC, SNOMED, system_name
 
 INTERPRETATION_SYSTEM = re.compile(
@@ -51,7 +51,6 @@ FINDINGS = {
     "UNE": "неожиданный результат",
 }
 """Interpretations that a row's flag cannot express. "Positive", for example, is not always abnormal."""
-SUSCEPTIBILITIES = frozenset(FINDINGS[code] for code in ("S", "SDD", "I", "MS", "VS", "R", "NS"))
 _INTERPRETATIONS = FINDINGS | {"N": "норма", "A": "отклонение от нормы", "H": "выше нормы", "L": "ниже нормы"}
 _INTERPRETATIONS |= {"HU": "значительно выше нормы", "LU": "значительно ниже нормы"}
 _ANSWERS = (  # the English name, the Russian name, and the SNOMED CT and LOINC codes
@@ -151,6 +150,17 @@ _RANGE_TYPES = {
 
 def is_russian(text: str) -> bool:
     return re.search("[а-яё]", text, re.IGNORECASE) is not None
+
+
+def stated_name(concept: Doc) -> str:
+    """Return what a concept means, in a form that stays the same if a standard code is added to it."""
+    codings = sorted(elements(concept, "coding"), key=_is_international)
+    names = (string(coding, "display") or str(coding.get("code", "")) for coding in codings)
+    return string(concept, "text") or next(names, "")
+
+
+def _is_international(coding: Doc) -> bool:
+    return system_name(string(coding, "system")) in (LOINC, SNOMED)
 
 
 def answer(concept: Doc) -> str:

@@ -1,0 +1,66 @@
+"""Decide whether a result is marked as corrected (rule: marks-are-not-changes). The functions are pure.
+
+A result is corrected if its findings differ from the last final ones that the citizen was shown.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Final
+
+from msgspec.structs import replace
+
+from medmost.domain.findings import Statement, compare, digest
+from medmost.domain.kinds import Kind
+from medmost.domain.marks import CONCLUSION, ROWS, correction_line
+from medmost.domain.record import Change, Correction, Fields, Pair, Shown, Side
+from medmost.domain.states import Presence
+
+FINAL: Final = "final"
+_CONTENT: Final = ("status", CONCLUSION, ROWS)
+
+
+def delivered_fields(pair: Pair) -> Fields | None:
+    """Return the clinic's fields that the copy has received last. An unconfirmed write counts."""
+    sent = pair.gosuslugi.sent
+    if sent is None and pair.gosuslugi.presence == Presence.NEVER:
+        return None
+    return (pair.emias.baseline or {}) | (sent.source if sent else {}) or None
+
+
+def has_same_content(fields: Fields | None, other: Fields | None) -> bool:
+    """Return whether two results have the same status, conclusion and rows."""
+    return fields is not None and other is not None and all(fields.get(n) == other.get(n) for n in _CONTENT)
+
+
+def correction_for(
+    pair: Pair, fields: Fields, statement: Statement | None, at: datetime
+) -> Correction | None:
+    """Return the mark for a new reading. `at` is the time of the change, if there is one."""
+    shown = pair.shown
+    if shown is None or not shown.is_known:
+        correction = pair.correction
+    elif statement is None or fields.get("status") != FINAL or not (change := _change(shown, statement)):
+        correction = shown.correction
+    else:
+        findings = digest(statement.findings)
+        pending = pair.correction if pair.correction != shown.correction else None
+        is_marked = pending is not None and pending.findings in (None, findings)
+        line = pending.line if pending and is_marked else correction_line(change.value, at)
+        correction = Correction(line, 0, findings)
+    if correction is None or statement is None:
+        return correction
+    return None if statement.correction else replace(correction, position=statement.headlines)
+
+
+def _change(shown: Shown, statement: Statement) -> Change | None:
+    if shown.findings is None:
+        return shown.difference
+    change = compare(shown.findings, statement.findings)
+    return Change.CORRECTED if Change.CORRECTED in (change, shown.difference) else change or shown.difference
+
+
+def keeps_wording(kind: Kind, pair: Pair) -> bool:
+    """Return whether new wording would need another signature. A rejected document needs one in any case."""
+    has_copy = pair.gosuslugi.presence == Presence.HERE and pair.gosuslugi.sent is None
+    return Side.GOSUSLUGI in kind.sole_writer_sides and pair.rejection is None and has_copy

@@ -1,0 +1,104 @@
+"""The findings of a result, and whether they have changed (rule: marks-are-not-changes).
+
+Findings are the tests, values, units, ranges, flags, specimen, organism and the clinic's own text. Added
+codes, medmost's wording and the order of rows are not findings. The functions are pure.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from hashlib import blake2b
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from medmost.domain.marks import ROWS, lines_of, mentions
+from medmost.domain.record import Change, Fields, Findings
+from medmost.domain.values.normalize import amount
+
+STATED: Final = "stated"
+"""The member of `medmost` in which a connector that words a result itself provides its `Statement`."""
+DIGEST_BYTES: Final = 6
+_CELLS: Final = ("value", "unit", "low", "high", "flag")
+_DATE_IN_NAME: Final = re.compile(r" \(\d\d\.\d\d\.\d{4}[\d :]*\)")
+
+
+class Statement(NamedTuple):
+    """What the clinic's document states, before medmost has worded it.
+
+    Attributes:
+        headlines: The number of lines about critical values with which the conclusion starts.
+        context: The lines of the conclusion that apply to every row.
+        correction: The line in which the source itself reports a correction.
+        unmarked: The fields without any mark, unless a connector has worded them.
+    """
+
+    findings: Findings
+    headlines: int = 0
+    context: Sequence[str] = ()
+    correction: str = ""
+    unmarked: Fields | None = None
+
+
+def digest(finding: Any) -> bytes:
+    return blake2b(msgspec.json.encode(finding, order="sorted"), digest_size=DIGEST_BYTES).digest()
+
+
+def line_digests(texts: Iterable[str]) -> tuple[bytes, ...]:
+    """Return the digest of each line that is not empty. Spacing does not count."""
+    lines = (line.split() for text in texts for line in unicodedata.normalize("NFC", text).splitlines())
+    return tuple(digest(words) for words in lines if words)
+
+
+def cells_of(row: Fields) -> list[Any]:
+    return [amount(row.get(name)) for name in _CELLS]
+
+
+def compare(before: Findings, after: Findings) -> Change | None:
+    """Return how the findings have changed. The order of the clinic's own lines counts."""
+    remaining_lines = iter(after.lines)
+    keeps_lines = all(line in remaining_lines for line in before.lines)
+    if not keeps_lines or Counter(before.rows) - Counter(after.rows):
+        return Change.CORRECTED
+    is_longer = len(after.rows) > len(before.rows) or len(after.lines) > len(before.lines)
+    return Change.EXTENDED if is_longer else None
+
+
+def compare_wordings(copy: Fields, fields: Fields, statement: Statement) -> Change | None:
+    """Return how a reading differs from a copy that another release or mapping has worded.
+
+    New wording adds context or moves it. A copy is therefore wrong if the reading no longer says all of it.
+    """
+    context = " ".join([str(fields.get("title") or ""), *statement.context])
+    unmatched = _measured_rows(fields)
+    # The longest names come first, because a shorter one may be part of several.
+    for row in sorted(_measured_rows(copy), key=lambda row: -len(_name(row))):
+        counterparts = (other for other in unmatched if _restates(other, row, context))
+        if (counterpart := min(counterparts, key=lambda other: len(_name(other)), default=None)) is None:
+            return Change.CORRECTED
+        unmatched.remove(counterpart)
+    lines = lines_of(fields)
+    texts = [*lines, *(f"{_name(row)} {row.get('value') or ''}" for row in fields.get(ROWS) or ()), ""]
+    for line in set(lines_of(copy)) - set(lines):
+        if not any(mentions(f"{text} {context}", _DATE_IN_NAME.sub("", line)) for text in texts):
+            return Change.CORRECTED
+    has_new_lines = not set(statement.findings.lines) <= set(line_digests(lines_of(copy)))
+    return Change.EXTENDED if unmatched or has_new_lines else None
+
+
+def _measured_rows(fields: Fields) -> list[Fields]:
+    return [row for row in fields.get(ROWS) or () if row.get("value") is not None or row.get("flag")]
+
+
+def _name(row: Fields) -> str:
+    return str(row.get("name") or "")
+
+
+def _restates(row: Fields, earlier: Fields, context: str) -> bool:
+    """Return whether a row has all values and words of an earlier one. A date is not a finding."""
+    cells = zip(cells_of(earlier), cells_of(row), strict=True)
+    has_values = all(old in (None, new) for old, new in cells)
+    return has_values and mentions(f"{_name(row)} {context}", _DATE_IN_NAME.sub("", _name(earlier)))

@@ -1,0 +1,33 @@
+"""Keep what a citizen was shown of a result when its copy is removed or replaced."""
+
+from __future__ import annotations
+
+from medmost.domain.marks import RESULT
+from medmost.domain.retractions import was_synchronized
+from medmost.domain.states import Presence
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.planning import Plan
+from medmost.sync.pairs.working_set import WorkingSet
+
+
+def carry_marks(work: WorkingSet, row: PairRow) -> None:
+    """Carry the correction mark over a copy that is deleted, matched anew or created for a new ID."""
+    pair = row.pair
+    if pair.kind != RESULT:
+        return
+    marks = work.context.marks(RESULT)
+    has_history = was_synchronized(pair) or (pair.shown is not None and pair.shown.is_known)
+    if pair.gosuslugi.presence == Presence.GONE:
+        marks.remember_shown(pair)
+    elif pair.gosuslugi.presence == Presence.HERE:
+        marks.match_copy(pair)
+    elif pair.emias.current is not None and not has_history:
+        deleted = work.closed_with_key(RESULT, row.key_index)
+        if deleted and deleted.pair.shown and work.same_patient(deleted.patient_index, row.patient_index):
+            marks.inherit(pair, deleted.pair, work.now)
+
+
+def remember_before_retraction(work: WorkingSet, row: PairRow, plan: Plan) -> None:
+    """Store the findings of a blocked result, whose copy or stored document may be removed next."""
+    if row.pair.kind == RESULT and plan.is_blocked and was_synchronized(row.pair):
+        work.context.marks(RESULT).remember_shown(row.pair)

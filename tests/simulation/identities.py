@@ -60,6 +60,14 @@ def holder_of(person: TruePerson) -> EsiaPolicyHolder:
     )
 
 
+def first_name_of(number: int) -> str:
+    """Return a first name that is no spelling variant of another.
+
+    A card that gets a new last name and such a variant looks exactly like a marriage and a corrected typo.
+    """
+    return "".join(random.Random(number).sample("бвгджзклмнпрстфхцчшщ", 8)).title()
+
+
 class IdentityProcess(Process):
     def consent(self, person: TruePerson, *, by_parent: bool) -> None:
         """Link a person who has been verified through ESIA."""
@@ -181,7 +189,7 @@ class IdentitySimulation(Simulation):
         check = sum(int(digit) * (9 - position) for position, digit in enumerate(digits)) % 101 % 100
         unique = {
             "last_name": f"Зна{letters(self.count)}",
-            "first_name": (letters(self.count) * 3).title(),  # a single differing letter would be a typo
+            "first_name": first_name_of(self.count),
             "birth_date": f"{1930 + self.count % 70}-0{1 + self.count // 70}-15",
             "snils": f"{digits}{check:02d}",
             "number": number,

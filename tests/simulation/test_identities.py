@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from itertools import combinations
 from pathlib import Path
 
 import pytest
 
+from medmost.domain.identity import Person, compare_with_consenter
 from medmost.sync import commit
 from medmost.sync.pairs import authorization
 from simulation.database import memory_directory
 from simulation.faults import CARD_EVENTS, IDENTITY_EVENTS
+from simulation.identities import first_name_of
 from simulation.runner import campaign_plan, random_plan, run_plan
 
 PLAN = replace(random_plan(1), forced_faults=IDENTITY_EVENTS, idle_seconds=60.0)
@@ -38,6 +41,11 @@ def test_no_record_is_sent_to_wrong_patient_or_without_consent(directory: Path) 
     assert all(result.faults[event] for event in IDENTITY_EVENTS)
     assert result.synced["create"] > 40
     assert result.synced["booking"] > 5
+
+
+def test_no_simulated_person_has_a_name_that_looks_like_a_correction_of_another() -> None:
+    cards = [Person(first_name=first_name_of(n), birth_date="1980-01-15", snils="1") for n in range(200)]
+    assert not [pair for pair in combinations(cards, 2) if compare_with_consenter(*pair).answer == "same"]
 
 
 def test_links_that_are_never_reviewed_break_both_invariants(

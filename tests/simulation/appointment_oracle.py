@@ -31,6 +31,13 @@ def check_clinic_write(history: RecordHistory, effect: Effect) -> Iterator[str]:
             yield f"not-asked: visits {effect.ref} was moved at emias to a slot that no citizen chose"
 
 
+def is_move_at_clinic(effect: Effect) -> bool:
+    """Return whether a write gives a visit in EMIAS another slot, which has its own room and doctor."""
+    if (effect.side, effect.collection) != ("emias", "visits") or not (effect.before and effect.after):
+        return False
+    return slot_of("emias", effect.before)[1:] != slot_of("emias", effect.after)[1:]
+
+
 def clinic_versions(history: RecordHistory, copy_ref: str) -> list[Effect]:
     """Return all versions of the clinic's records that correspond to a portal record."""
     related = history.related(("gosuslugi", "visits", copy_ref))

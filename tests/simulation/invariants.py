@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from typing import Any
 
-from simulation.appointment_oracle import clinic_versions, was_overruled
+from simulation.appointment_oracle import clinic_versions, is_move_at_clinic, was_overruled
 from simulation.documents import (
     BOTH,
     ENDED,
@@ -508,7 +508,8 @@ class _Checker:
                 continue  # the portal's edits are withdrawn with the outdated copy
             entry = self.log.tokens[previous]
             other = OTHER[effect.side]
-            must_not_lose = any(
+            is_chosen_with_slot = is_move_at_clinic(effect) and self._was_entered_at(other, current)
+            must_not_lose = not is_chosen_with_slot and any(
                 tracked.name == name and tracked.owner in ("person", effect.side)
                 for tracked in TRACKED_FIELDS[effect.collection]
             )
@@ -526,6 +527,9 @@ class _Checker:
             where = f"{effect.collection} {effect.ref} at {effect.side}"
             problems.append(f"conflict: {name} {previous!r} of {where} was wrongly replaced by {current!r}")
         return problems
+
+    def _was_entered_at(self, side: str, value: str | None) -> bool:
+        return value in self.log.tokens and self.log.tokens[value].side == side
 
     def check_unnecessary_conflicts(self) -> list[str]:
         """Check that no conflict concerns a field that changed in only one system.

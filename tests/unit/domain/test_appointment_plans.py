@@ -10,6 +10,7 @@ from medmost.domain.appointments import answers
 from medmost.domain.appointments.plans import answer_blocked, merge_appointment
 from medmost.domain.appointments.values import retained_baseline, unknown_sides
 from medmost.domain.kinds import Owner, Review
+from medmost.domain.merge import AutoResolution
 from medmost.domain.reasons import Reason
 from medmost.domain.record import (
     BOTH,
@@ -140,6 +141,13 @@ def test_declined_move_is_explained(pair, kind, reason):
 )
 def test_only_a_request_gets_a_note(portal, clinic):
     assert merge_appointment(visit(portal, clinic), VISIT, BEFORE).writes[Side.GOSUSLUGI].note is None
+
+
+def test_clinic_edit_that_a_move_replaces_is_recorded():
+    move = ELEVEN | {"room": "1", "doctor_name": "Новая А."}
+    merged = merge_appointment(visit(move, {"room": "2"}), VISIT, BEFORE)
+    assert writes_of(merged.writes) == {Side.EMIAS: move}
+    assert merged.decided == [AutoResolution("room", Side.GOSUSLUGI, "2")]
 
 
 def test_note_replaces_the_previous_one_and_is_not_part_of_the_comment():

@@ -163,7 +163,10 @@ def _has_pending_decision(pair: Pair, name: str) -> bool:
 
 
 def _grant(pair: Pair, kind: Kind, names: list[str], result: MergeResult) -> None:
-    """Send the portal's values together, unless the mapping requires a review of one of them."""
+    """Send the portal's values together, unless the mapping requires a review of one of them.
+
+    The clinic's edits that they replace, such as a new room for the previous slot, are recorded.
+    """
     portal = pair.gosuslugi.current or {}
     clinic = pair.emias.current or {}
     reviewed = [
@@ -173,6 +176,8 @@ def _grant(pair: Pair, kind: Kind, names: list[str], result: MergeResult) -> Non
         result.conflicts[name] = (portal.get(name), clinic.get(name))
     for name in () if reviewed else names:
         result.add_write(Side.EMIAS, name, portal.get(name))
+        if changed(pair.emias, name):
+            result.decided.append(AutoResolution(name, Side.GOSUSLUGI, clinic.get(name)))
 
 
 def _show(pair: Pair, kind: Kind, names: list[str], result: MergeResult) -> None:

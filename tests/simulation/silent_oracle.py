@@ -143,7 +143,7 @@ class SilentLog(EffectLog):
 
     # ------------------------------------------------------------ comparison of the systems
     def _entered(self) -> Counter[tuple[Key, Any]]:
-        """Return what linked patients should see. Ended visits need no copy."""
+        """Return what linked patients should see. Ended visits have no stated time."""
         assert self.clinic is not None
         docs = (
             (name, self.clinic.doc(name, ref))
@@ -204,6 +204,19 @@ class SilentLog(EffectLog):
             for item in entered | shown
             if shown[item] != entered[item]
         }
+
+    def missing_cancellations(self) -> Iterator[str]:
+        """Yield the clinic's canceled visits that have no copy, unless the citizen has deleted it."""
+        assert self.clinic is not None
+        assert self.portal is not None
+        copies = (self.portal.doc("visits", ref) for ref in self.portal.live_refs("visits"))
+        shown = {key_of("gosuslugi", "visits", doc) for doc in copies}
+        for ref in self.clinic.live_refs("visits"):
+            doc = self.clinic.doc("visits", ref)
+            key = key_of("emias", "visits", doc)
+            is_deleted = any("delete" in self.requests[hour] for hour in self.hours[ref])
+            if doc["status"] == "CANCELLED" and key not in shown and not is_deleted:
+                yield f"out-of-sync: the canceled visit {key[1]} is not shown"
 
     def lost_requests(self) -> Iterator[str]:
         """Yield the citizens' requests that the clinic does not have, although its staff did not object."""

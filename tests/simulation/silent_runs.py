@@ -392,6 +392,7 @@ class SilentSimulation(Simulation):
         unsettled = [row for row in snapshot["pairs"] if row[2] not in settled]
         return [
             *(f"out-of-sync: {text}" for text in self.log.differences().values()),
+            *self.log.missing_cancellations(),
             *self.log.lost_requests(),
             *(f"operator: pair {row[0]} of {row[7]} is {row[2]}" for row in unsettled),
             *(violation for system in self.systems.values() for violation in system.violations),

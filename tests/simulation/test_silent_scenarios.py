@@ -233,6 +233,20 @@ def test_a_cancellation_does_not_undo_an_unannounced_move_while_doctors_are_unre
     play(script)
 
 
+def test_a_canceled_visit_that_no_poll_lists_is_awaited_and_shown(play):
+    def script(run):
+        run._enter_visit()
+        ref = run.clinic.live_refs("visits")[-1]
+        doc = run.clinic.doc("visits", ref) | {"status": "CANCELLED"}
+        run.clinic.update_silently("visits", ref, doc, seconds_earlier=600.0)
+        run.run_for(UPCOMING / 4)
+        assert [problem for problem in run._check_invariants() if "canceled visit" in problem]
+        run.run_for(AUDIT.verify_all)
+        assert len(run.portal.live_refs("visits")) == 5
+
+    play(script)
+
+
 def test_a_deletion_is_sent_when_a_visit_that_was_taken_for_deleted_returns(play):
     def script(run):
         before = set(run.portal.live_refs("visits"))

@@ -115,6 +115,13 @@ class StatedTimes(msgspec.Struct, frozen=True, kw_only=True):
         is_recent = now - (pair.emias.modified_ms or 0) / 1000 <= self.recent_days * DAY_SECONDS
         return min(self.recent, self.any_record) if kind.personal and is_recent else self.any_record
 
+    def pass_interval(self, kind: Kind) -> float:
+        """Return the shortest time between two passes over a kind, or 0 if it has none."""
+        narrowest = (
+            self.upcoming if kind.is_appointment else self.recent if kind.personal else self.any_record
+        )
+        return min(narrowest, self.any_record) / 2 if kind.name in self.kinds else 0.0
+
 
 def confirmation_wait(stated_seconds: float) -> float:
     return min(stated_seconds / WAITS_PER_STATED_TIME, MAX_WAIT_SECONDS)

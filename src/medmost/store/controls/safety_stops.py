@@ -114,6 +114,18 @@ def pass_counter(started_at: float) -> str:
     return f"{_VERIFICATION}{int(started_at):012d}"
 
 
+def deletes_around(tx: Transaction, kind: str, started_at: float, seconds: float) -> dict[str, int]:
+    """Return the deletions by clinic of a pass, and of those that started less than `seconds` from it."""
+    query = (
+        "SELECT clinic, SUM(number) FROM clinic_count WHERE system LIKE ? AND system BETWEEN ? AND ? "
+        "AND kind = ? AND suspect = ? GROUP BY clinic"
+    )
+    margin = max(int(seconds) - 1, 0)
+    names = (pass_counter(started_at - margin), pass_counter(started_at + margin))
+    rows = tx.execute(query, (f"{_VERIFICATION}%", *names, kind, Suspect.DELETES.value))
+    return {clinic: int(number) for clinic, number in rows}
+
+
 def delete_pass_counts(tx: Transaction, kind: str, before: float) -> None:
     """Delete the counts of the passes that started before a time. An empty `kind` matches all kinds."""
     query = "DELETE FROM clinic_count WHERE system LIKE ? AND system < ? AND ? IN ('', kind)"

@@ -91,7 +91,7 @@ def _add_counts(
         by_suspect[OLDER] = Counter({"": older})
         for suspect, by_clinic in by_suspect.items():
             safety_stops.add_clinic_counts(tx, (name, kind, suspect), +by_clinic, restart=False)
-        stored = (safety_stops.clinic_counts(tx, (name, kind, suspect)) for suspect in by_suspect)
+        stored = (_stored_counts(work, side, kind, suspect) for suspect in by_suspect)
         return CycleCounters(*(sum(by_clinic.values()) for by_clinic in stored))
     totals = cursors.add_to_counters(tx, name, kind, CycleCounters(deletes.total(), changes.total(), older))
     for (suspect, by_clinic), total in zip(by_suspect.items(), totals, strict=False):
@@ -99,6 +99,17 @@ def _add_counts(
             is_first = total == by_clinic.total()
             safety_stops.add_clinic_counts(tx, (name, kind, suspect), by_clinic, restart=is_first)
     return totals
+
+
+def _stored_counts(work: UnitOfWork, side: Side, kind: str, suspect: str) -> dict[str, int]:
+    """Return the counts by clinic of the polling cycle or the pass.
+
+    Reads between two passes can find a part of a mass deletion, so their deletions count for both passes.
+    """
+    if work.pass_started_at and work.max_deletes is None and suspect == Suspect.DELETES.value:
+        interval = work.context.stated_times.pass_interval(work.context.declared_kind(kind))
+        return safety_stops.deletes_around(work.tx, kind, work.pass_started_at, interval)
+    return safety_stops.clinic_counts(work.tx, (_counter_name(work, side), kind, suspect))
 
 
 def _suspect_writes(work: UnitOfWork) -> defaultdict[tuple[Side, str, Suspect], Counter[str]]:
@@ -116,7 +127,6 @@ def _hold_suspects(
 ) -> None:
     """Trigger a threshold stop, or extend it to more clinics (rule: stops-hold-suspects)."""
     system = side.value
-    counter = (_counter_name(work, side), kind, suspect.value)
     is_new = safety_stops.hold(
         work.tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=work.now
     )
@@ -126,7 +136,9 @@ def _hold_suspects(
     )
     if not is_new and not stop.held_clinics:
         return  # it already holds all clinics
-    clinics = rules.suspect_clinics(safety_stops.clinic_counts(work.tx, counter), allowed, stop.held_clinics)
+    clinics = rules.suspect_clinics(
+        _stored_counts(work, side, kind, suspect.value), allowed, stop.held_clinics
+    )
     if is_new or clinics != stop.held_clinics:
         safety_stops.set_scope(work.tx, stop, suspect, clinics, verdict.why)
         _report(work, verdict, system, kind)

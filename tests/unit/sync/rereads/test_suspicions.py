@@ -388,6 +388,22 @@ async def test_overlapping_passes_share_one_count(tmp_path):
         assert await stops(world) == ["MM-BRAKE-DELETES"]
 
 
+@pytest.mark.parametrize(("seconds", "expected"), [(HOUR / 4, ["MM-BRAKE-DELETES"]), (HOUR / 2, [])])
+async def test_deletions_found_since_the_previous_pass_count_for_the_next(tmp_path, seconds, expected):
+    async with synchronized(tmp_path, 30) as world:
+        clock = world.env.context.clock
+        for first in (0, 12):
+            refs = [str(n) for n in range(first, first + 12)]
+            for ref in refs:
+                del world.clinic.tables["results"][ref]
+            records = world.verification.collector("result")
+            await records.read(refs)
+            await records.finish()
+            clock.skipped_seconds += seconds
+            await world.verification.confirm_due()
+        assert await stops(world) == expected
+
+
 async def test_a_pass_does_not_move_to_the_count_of_another(tmp_path):
     async with synchronized(tmp_path, 30) as world:
         clock = world.env.context.clock

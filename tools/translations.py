@@ -43,13 +43,14 @@ RUSSIAN_DATA = {
         auth/passwords domain/values/normalize domain/values/parse features/conflicts/similarity
         features/documents/dictionaries/model features/documents/edition_choice features/links/consent_file
         features/links/consent_wording features/schedule/views files/spreadsheets logging
+        domain/consent_dates domain/consent_periods domain/durations features/links/term_columns
         mapping/crosswalk mapping/formats sync/pairs/policy_identity systems/fhir/contacts
     """,
     "values that are exchanged with the systems": """
         features/booking/book features/booking/channel features/documents/remd/callbacks
         features/insurance/client systems/fhir/datatypes systems/fhir/normalize/observations
         systems/fhir/normalize/vocabulary systems/fhir/normalize/context systems/fhir/normalize/categories
-        domain/marks domain/record features/links/row_dates
+        domain/marks domain/record
         systems/fhir/normalize/report systems/fhir/normalize/immunization
     """,
     "documents in Russian, and texts that show both languages at once": """

@@ -14,6 +14,8 @@ from medmost.translation import gettext as _
 SIGNING_DAY = "signing_day"
 LAST_DAY = "last_day"
 """The keys under which a paper consent stores its dates, as YYYY-MM-DD."""
+UNTIL_AGE = "until_age"
+"""The key under which a paper consent stores the patient's age at which it ends."""
 
 
 class Suspension(DescribedEnum):
@@ -70,6 +72,16 @@ def moscow_date(at: float) -> date:
     return datetime.fromtimestamp(at, MOSCOW).date()
 
 
+def has_term(consent: dict[str, Any]) -> bool:
+    return LAST_DAY in consent or UNTIL_AGE in consent
+
+
+def is_outgrown(consent: dict[str, Any], age_now: int) -> bool:
+    """Return whether the patient has reached the age until which a consent was given."""
+    limit = consent.get(UNTIL_AGE)
+    return isinstance(limit, int) and age_now >= limit
+
+
 def has_expired(consent: dict[str, Any], now: float) -> bool:
     """Return whether the last day of a consent has passed."""
     return LAST_DAY in consent and str(consent[LAST_DAY]) < moscow_date(now).isoformat()
@@ -95,4 +107,6 @@ def age_suspension(
         represented = bool(consent.get("representative"))
         if not represented and age_at_consent < limits.own_consent:
             return Suspension.UNDERAGE
-    return Suspension.REPRESENTATION_ENDED if represented and age_now >= limits.representation_ends else None
+    if represented and age_now >= limits.representation_ends:
+        return Suspension.REPRESENTATION_ENDED
+    return Suspension.EXPIRED if is_outgrown(consent, age_now) else None

@@ -8,8 +8,10 @@ from typing import Any
 
 import pytest
 
-from medmost.domain.consent import AgeLimits, Suspension, age, age_suspension, has_expired
-from medmost.domain.consent_papers import dates_in, paper_key, signing_day, stated_dates
+from medmost.domain.consent import AgeLimits, Suspension, age, age_suspension, has_expired, has_term
+from medmost.domain.consent_dates import latest_date
+from medmost.domain.consent_papers import paper_consented_at, paper_key, signing_day
+from medmost.domain.consent_periods import read_period
 from medmost.domain.identity import compare_with_consenter, completed, shares_snils_with_consenter
 from support.people import ALENA, OTHER_SNILS, variant
 
@@ -144,13 +146,39 @@ def test_consent_expires_at_midnight_in_moscow() -> None:
     ],
 )
 def test_dates_are_read_from_the_wording(text: str, days: tuple[int | None, ...]) -> None:
-    assert stated_dates(text) == tuple(day and date(2026, 3, day) for day in days)
+    assert read_period(text)[:3] == tuple(day and date(2026, 3, day) for day in days)
 
 
 def test_date_column_overrides_the_wording() -> None:
     consent = {"text": "№ 5 от 01.03.2026"}
-    assert [signing_day(consent)] == dates_in(consent["text"]) == [date(2026, 3, 1)]
+    assert [signing_day(consent)] == [latest_date(consent["text"])] == [date(2026, 3, 1)]
     assert signing_day(consent | {"signing_day": "2026-04-02"}) == date(2026, 4, 2)
+
+
+@pytest.mark.parametrize(
+    ("text", "years"),
+    [
+        ("№ 5 от 01.03.2026", 17),
+        ("№ 5, 01.03.2026", 17),
+        ("№ 5", 18),
+        ("Иванова 19.11.2008", 18),
+        ("№ 01-03-26", 18),
+        ("№ 5 от 01.03.2006", 18),
+        ("№ 5 от 01.03.2028", 18),
+    ],
+)
+def test_age_counts_at_the_signing_if_that_is_between_birth_and_import(text: str, years: int) -> None:
+    imported_at = datetime(2026, 12, 1, tzinfo=UTC).timestamp()
+    assert age("2008-11-19", paper_consented_at({"text": text}, "2008-11-19", imported_at)) == years
+
+
+def test_consent_until_an_age_expires_at_that_age() -> None:
+    consent = {"until_age": 15}
+    assert has_term(consent)
+    assert [age_suspension(consent, 9, years, AgeLimits()) for years in (14, 15)] == [
+        None,
+        Suspension.EXPIRED,
+    ]
 
 
 def test_spellings_of_one_paper_have_one_key() -> None:

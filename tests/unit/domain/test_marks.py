@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain import corrections, marks
-from medmost.domain.consent_papers import without_dates
+from medmost.domain.consent_dates import without_dates
 from medmost.domain.findings import Statement, compare, compare_wordings, digest, line_digests
 from medmost.domain.pairing import record_pending_write
 from medmost.domain.preparations import is_passive_immunization

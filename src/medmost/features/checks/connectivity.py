@@ -21,6 +21,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
 from medmost.features.checks.findings import CheckReport, FindingsBuilder
 from medmost.features.checks.schemas import Severity
+from medmost.features.checks.time_zones import check_time_zones
 from medmost.features.mappings.coverage import absence_warning, coverage_of
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
@@ -250,6 +251,7 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
     if warning := absence_warning(Message(kind.title_ru, kind.name), coverage):
         absent = {field.field: 0 for field in coverage.fields if field.absent}
         findings.add("COVERAGE", "warning", warning, kind=kind.name, fields=absent)
+    check_time_zones(findings, mapping, records)
     return len(records)
 
 

@@ -26,11 +26,26 @@ from medmost.features.links.create import (
     rejection,
 )
 from medmost.features.links.earlier_consents import existing_links, screen, withdrawn_error
+from medmost.features.links.ended_papers import end_links
 from medmost.features.links.families import is_childs_paper, is_minor
 from medmost.features.links.first_links import open_first_links
 from medmost.features.links.matching import policy_at
-from medmost.features.links.row_dates import NOT_IN_EFFECT, account_of, cell, withdrawn_in_line
-from medmost.features.links.row_validation import ConsentRow, known_policies, read_row, today, verify_row
+from medmost.features.links.row_dates import (
+    NOT_IN_EFFECT,
+    ExpiredConsent,
+    account_of,
+    cell,
+    withdrawn_in_line,
+)
+from medmost.features.links.row_validation import (
+    ConsentRow,
+    age_error,
+    known_policies,
+    listed_request,
+    read_row,
+    today,
+    verify_row,
+)
 from medmost.features.links.schemas import ImportLinks, Linked, RejectedRow
 from medmost.features.links.service import masked
 from medmost.operations.progress import Progress
@@ -76,15 +91,9 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
         valid, rejected = _read(app, part, start)
         rejected |= await _withdrawn_by_account(app, {row.row_number: row for row in valid}, rows)
         valid = [row for row in valid if row.row_number not in rejected]
-        ended = {
-            number: rows[number - 1] for number, error in rejected.items() if error.code == NOT_IN_EFFECT
-        }
-        if ended:
-            rejected |= await app.database.read(
-                partial(_name_active_links, app=app, rows=ended, errors=rejected)
-            )
         valid, errors = await _verify(app, valid, again=request.again)
         rejected |= errors
+        rejected |= await _report_existing_links(app, request, valid, rejected)
         if request.wait:
             unchecked |= {
                 row_number: rejected.pop(row_number)
@@ -135,6 +144,31 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
         would_link=would_link,
         unchecked=unchecked_rows,
     )
+
+
+async def _report_existing_links(
+    app: App, request: ImportLinks, valid: list[ConsentRow], rejected: dict[int, Refused]
+) -> dict[int, Refused]:
+    """Suspend the links whose rows have ended, and return errors that name them or a still active link."""
+    rows = request.rows
+    ended = [row for row in valid if row.has_ended]
+    for number, error in rejected.items():
+        if isinstance(error, ExpiredConsent):
+            listed = msgspec.structs.replace(listed_request(rows[number - 1]), consent=error.consent)
+            ended.append(ConsentRow(row_number=number, link_request=listed, birth_date=None))
+    outgrown = {row.row_number for row in valid if row.has_ended}
+    errors: dict[int, Refused] = {}
+    if ended and request.again:
+        run = app.database.read if request.dry_run else app.database.write
+        errors = await run(partial(end_links, app=app, rows=ended, errors=rejected, request=request))
+    others = {
+        number: rows[number - 1]
+        for number, error in rejected.items()
+        if (error.code == NOT_IN_EFFECT or number in outgrown) and number not in errors
+    }
+    if others:
+        errors |= await app.database.read(partial(_name_active_links, app=app, rows=others, errors=rejected))
+    return errors
 
 
 async def link_waiting(app: App) -> int:
@@ -338,7 +372,9 @@ def _name_active_links(
         ids[position] = next((link.id for link in found if link.suspension is None), None)
     message = _("{error}. Link {id} of this account is still active: revoke it if its consent has ended")
     return {
-        number: rejection(NOT_IN_EFFECT, message.format(error=errors[number], id=id_), errors[number].field)
+        number: rejection(
+            errors[number].code, message.format(error=errors[number], id=id_), errors[number].field
+        )
         for number, row in rows.items()
         if (id_ := ids[number])
     }
@@ -367,6 +403,7 @@ async def _verify(
     row that is already linked.
     """
     new = rows
+    existing: dict[int, links.StoredLink] = {}
     if again:
         existing = await app.database.read(lambda tx: existing_links(tx, app.context.cipher, rows))
         new = [row for row in rows if row.row_number not in existing]
@@ -392,11 +429,22 @@ async def _verify(
                 row, birth_date=known[row.link_request.policy_number]
             )
     now = app.context.clock.now()
-    checked = (verified.get(row.row_number, row) for row in rows)
-    return [
-        msgspec.structs.replace(row, is_child=is_minor(row.paper.birth_date, now, app.context.ages))
-        for row in checked
-    ], errors
+    ages = app.context.ages
+    checked = []
+    for listed in rows:
+        row = verified.get(listed.row_number, listed)
+        consent = row.link_request.consent
+        born = row.paper.birth_date
+        error = None
+        if link := existing.get(row.row_number):
+            error = age_error(consent, link.holder.birth_date if link.holder else None, link.created_at, ages)
+        elif row.row_number in verified:
+            error = age_error(consent, born, now, ages)
+        if error is not None:
+            errors[row.row_number] = error
+        is_child = is_minor(born, now, ages)
+        checked.append(msgspec.structs.replace(row, is_child=is_child, has_ended=error is not None))
+    return checked, errors
 
 
 def add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: ImportLinks) -> ImportResult:

@@ -76,10 +76,14 @@ def import_(
     """
     from medmost.features.links.consent_file import read_consents
     from medmost.features.links.consent_wording import count_statuses, count_wordings
+    from medmost.features.links.row_dates import AMBIGUOUS_COLUMN
 
     with show_progress("file"):
         consents = read_consents(file)
     ignored_columns(consents.unknown)
+    for header in consents.ambiguous:
+        message = _("{advice}. Until then, its dates do not end any link")
+        err.print(localized(message.format(advice=AMBIGUOUS_COLUMN.format(header=header))), markup=False)
     short_rows(consents.short)
     report: dict[str, Any] = {"skipped_sheets": consents.skipped} if consents.skipped else {}
     for sheet in consents.skipped:

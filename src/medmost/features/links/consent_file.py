@@ -16,6 +16,7 @@ import orjson
 from medmost.domain.errors import Fatal
 from medmost.features.links.consent_wording import is_denial, is_withdrawal
 from medmost.features.links.row_dates import ListedWithdrawals
+from medmost.features.links.term_columns import TermColumn, names_other_document, term_column
 from medmost.files.access import reason
 from medmost.files.spreadsheets import SheetRow, Table, TableError, plain_name, stream_table, table_of
 from medmost.translation import Message
@@ -137,6 +138,8 @@ class ConsentList(msgspec.Struct, frozen=True):
     short: list[int]
     skipped: list[dict[str, str]] = []
     """Sheets that were not read: `sheet`, and the reason in `ru` and `en`."""
+    ambiguous: list[str] = []
+    """The headers of term columns that can also refer to the policy."""
     withdrawals: ListedWithdrawals = msgspec.field(default_factory=ListedWithdrawals)
     """The withdrawals in the whole file, including those in hidden rows and on a sheet of withdrawals."""
 
@@ -160,9 +163,14 @@ def _consents_in(file: Path, table: Table) -> ConsentList:
     tables = _tables(table, consents.skipped)
     denied = [other for other in tables if len(tables) > 1 and is_denial(other.sheet)]
     for readable in (other for other in tables if other not in denied):
-        _reject_misspelled(file, readable)
-        consents.unknown.extend(name for name in readable.unknown if name not in consents.unknown)
-        _add_rows(consents, readable, {"sheet": readable.sheet} if table.other_sheets else {})
+        terms = _term_columns(readable)
+        headers = {column.header for column in terms}
+        unknown = [name for name in readable.unknown if name not in headers]
+        _reject_misspelled(file, readable, unknown)
+        consents.unknown.extend(name for name in unknown if name not in consents.unknown)
+        ambiguous = (column.header for column in terms if column.is_ambiguous)
+        consents.ambiguous.extend(name for name in ambiguous if name not in consents.ambiguous)
+        _add_rows(consents, readable, terms, {"sheet": readable.sheet} if table.other_sheets else {})
     after_last = len(consents.rows) + len(consents.rejected_rows) + 1
     for other in denied:
         consents.skipped.append({"sheet": other.sheet, **_DENIED.as_dict()})
@@ -188,11 +196,36 @@ def _tables(first: Table, skipped: list[dict[str, str]]) -> list[Table]:
     return tables
 
 
-def _add_rows(consents: ConsentList, table: Table, sheet: dict[str, str]) -> None:
+def _term_columns(table: Table) -> list[TermColumn]:
+    """Return the columns that state a term. Next to the consent's own, an ambiguous one is the policy's."""
+    main = table.columns.get("expires_on")
+    columns = [
+        column._replace(is_ambiguous=column.is_ambiguous and position != main)
+        for position, header in enumerate(table.head.cells)
+        if (position == main or header.strip() in table.unknown) and (column := term_column(position, header))
+    ]
+    certain = [column for column in columns if not column.is_ambiguous]
+    return certain if certain or main is not None else columns
+
+
+def _terms(table: Table, line: SheetRow, columns: list[TermColumn]) -> dict[str, Any]:
+    cells: dict[str, Any] = {}
+    for column in columns:
+        text = column.text(line.cells)
+        if column.position == table.columns.get("expires_on"):
+            cells["expires_on"] = text
+        elif column.is_ambiguous:
+            cells.setdefault("ambiguous_terms", []).append([column.header, text])
+        else:
+            cells.setdefault("terms", []).append(text)
+    return cells
+
+
+def _add_rows(consents: ConsentList, table: Table, terms: list[TermColumn], sheet: dict[str, str]) -> None:
     for line, following in pairwise(chain(table.lines, [None])):
         assert line is not None
         position = {"row": len(consents.rows) + len(consents.rejected_rows) + 1, "line": line.number, **sheet}
-        row = position | _row(table, line)
+        row = position | _row(table, line) | _terms(table, line, terms)
         consents.withdrawals.collect(row)
         if line.hidden:
             consents.rejected_rows.append(position | _rejected(table, line, _HIDDEN))
@@ -216,13 +249,14 @@ def _is_complete_short_row(table: Table, line: SheetRow, following: SheetRow | N
 
 
 def _column(header: str) -> str | None:
-    return _COLUMNS.get(plain_name(header))
+    name = _COLUMNS.get(plain_name(header))
+    return None if name == "expires_on" and names_other_document(header) else name
 
 
-def _reject_misspelled(file: Path, table: Table) -> None:
+def _reject_misspelled(file: Path, table: Table, unknown: list[str]) -> None:
     """Reject a misspelled header. Ignoring the column would silently skip a check."""
     missing = [name for name in _NAMES if name not in table.columns]
-    for header in table.unknown:
+    for header in unknown:
         if name := _resembled_column(header, missing):
             raise Fatal(
                 "MM-CLI-FILE",
@@ -240,6 +274,8 @@ def _resembled_column(header: str, missing: list[str]) -> str | None:
     if "withdrawn_on" in missing and is_withdrawal(header):
         return "withdrawn_on"
     for name in missing:
+        if name == "expires_on" and names_other_document(header):
+            continue
         cutoff = 0.9 if name in _VALIDITY_COLUMNS else 0.8  # the headers of unrelated dates are similar too
         if get_close_matches(plain_name(header), map(plain_name, _NAMES[name]), 1, cutoff):
             return name

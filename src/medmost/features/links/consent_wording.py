@@ -15,7 +15,9 @@ from datetime import date
 from functools import lru_cache
 from typing import Any, Final
 
-from medmost.domain.consent_papers import TEXT_KEYS, stated_dates, without_dates, wording
+from medmost.domain.consent_dates import without_dates
+from medmost.domain.consent_papers import TEXT_KEYS, wording
+from medmost.domain.consent_periods import read_period
 from medmost.domain.identity import name_key
 from medmost.files.spreadsheets import is_error_value
 
@@ -81,14 +83,6 @@ _WITHDRAWN: Final = _any_of(
     r"отозв\w*|отзыв\w*|отказ\w*|аннулир\w*|отмен\w*|расторг\w+|прекращ\w+|передумал\w*",
     r"withdr[ae]w\w*|revo[kc]\w*|refus\w*|cancel\w*|rescind\w*|otkaz\w*|otozv\w*",
 )
-_NO_DATE: Final = re.compile(
-    r"[\W_0]*|нет|no|none|null|false|ложь|н/[дп]|n/a|не (?:отозван|отзывал|ограничен|указан)\w*|бессрочн\w+"
-    r"|без (?:срока|ограничени).*|до (?:\w+ )?отзыва.*"
-    r"|unlimited|indefinite\w*|never|until (?:withdrawn|revoked)"
-    # The empty dates of 1C and .NET, of SQL Server and of spreadsheets.
-    r"|(?:0?1[./-]0?1[./-](?:0001|1753|1900)|(?:0001|1753|1900)-01-01|30[./]12[./]1899|1899-12-30|00[./]01[./]1900)"
-    r"(?:[ t][0:.]+(?:z|[+-][\d:]+)?)?"
-)
 _AFFIRMATIVE_STATUS: Final = re.compile(
     r"да|есть|имеется|дано|истина|силе|действует|(?:действующ|действител|актив|актуал)\w*"
     r"|(?:подписан|получен|оформлен|зарегистрирован|принят|подтвержден|предоставлен|согласован)[оа]?"
@@ -135,10 +129,10 @@ def is_affirmative_status(text: str) -> bool:
     return bool(words) and all(map(_AFFIRMATIVE_STATUS.fullmatch, words))
 
 
-def is_outside_its_period(consent: dict[str, Any], today: date) -> bool:
-    """Return whether the text says that the consent starts after `today` or has ended before it."""
-    stated = stated_dates(wording(consent))
-    return not (stated.first_day or today) <= today <= (stated.last_day or today)
+def is_current(text: str, today: date) -> bool:
+    """Return whether a text states no term, or a readable term that it does not place outside `today`."""
+    period = read_period(text)
+    return not period.is_unreadable and period.includes(today)
 
 
 @lru_cache(1024)
@@ -147,19 +141,13 @@ def is_withdrawal(text: str) -> bool:
     return _WITHDRAWN.search(_plain(text)) is not None
 
 
-def states_no_date(cell: str) -> bool:
-    """Return whether a date cell is empty or says that there is no such date, as with «бессрочно»."""
-    plain = " ".join(cell.casefold().split()).rstrip(".")
-    return _NO_DATE.fullmatch(plain) is not None and (_TICKS | {"#", "?"}).isdisjoint(plain)
-
-
 def count_wordings(consents: Iterable[dict[str, Any]], today: date) -> list[dict[str, Any]]:
     """Return each distinct wording with its count and whether it is accepted, most frequent first."""
     return [
         {
             "text": text,
             "count": count,
-            "accepted": is_consent({"text": text}) and not is_outside_its_period({"text": text}, today),
+            "accepted": is_consent({"text": text}) and is_current(text, today),
         }
         for text, count in Counter(map(wording, consents)).most_common()
     ]
@@ -171,8 +159,7 @@ def count_statuses(statuses: Iterable[str], today: date) -> list[dict[str, Any]]
         {
             "text": text,
             "count": count,
-            "accepted": not text
-            or (is_affirmative_status(text) and not is_outside_its_period({"text": text}, today)),
+            "accepted": not text or (is_affirmative_status(text) and is_current(text, today)),
         }
         for text, count in Counter(statuses).most_common()
     ]

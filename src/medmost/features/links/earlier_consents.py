@@ -9,8 +9,8 @@ import msgspec
 from msgspec.structs import replace
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.consent import LAST_DAY, SIGNING_DAY
-from medmost.domain.consent_papers import EXPLICIT
+from medmost.domain.consent import LAST_DAY, SIGNING_DAY, has_term, moscow_date
+from medmost.domain.consent_papers import EXPLICIT, paper_key
 from medmost.domain.errors import Refused
 from medmost.features.links.row_dates import NOT_IN_EFFECT
 from medmost.features.links.row_validation import ConsentRow
@@ -79,13 +79,14 @@ def screen(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow], *, again
         request = row.link_request
         if link := existing.get(row.row_number):
             try:
-                consent = _with_listed_dates(link.consent, request.consent)
+                consent = with_listed_dates(link, row)
             except Refused as error:
                 result.rejected[row.row_number] = error
                 continue
             result.present.append(row)
             if consent != link.consent:
-                link.consent, link.age_limited = consent, link.age_limited or LAST_DAY in consent
+                link.consent = consent
+                link.age_limited = link.age_limited or has_term(consent)
                 result.redated[link.id] = link
         elif not history.is_outdated(row.paper):
             result.new.append(row)
@@ -97,8 +98,10 @@ def screen(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow], *, again
     return result
 
 
-def _with_listed_dates(stored: dict[str, Any], listed: dict[str, Any]) -> dict[str, Any]:
+def with_listed_dates(link: StoredLink, row: ConsentRow) -> dict[str, Any]:
     """Return a link's consent with the dates of a repeated row. Only a newer signature extends its term."""
+    stored = link.consent
+    listed = row.link_request.consent
     signed = listed.get(SIGNING_DAY, "")
     signed_before = stored.get(SIGNING_DAY, "")
     if stored.get("by") == "esia" or "" < signed < signed_before:
@@ -106,7 +109,24 @@ def _with_listed_dates(stored: dict[str, Any], listed: dict[str, Any]) -> dict[s
     if signed <= signed_before and listed.get(LAST_DAY, "") > stored.get(LAST_DAY, _NO_LAST_DAY):
         message = _("only a consent with a later date of signing can extend the term of a link")
         raise Refused(NOT_IN_EFFECT, message, field="signed_on")
+    if _may_be_older(link, row):
+        return stored
     return listed if "" < signed_before < signed else stored | listed
+
+
+def _may_be_older(link: StoredLink, row: ConsentRow) -> bool:
+    """Return whether a row may be an earlier paper with the same text, if no dates of signing decide that.
+
+    A text without a number or a date, such as «да», is the same on all papers of a patient.
+    """
+    stored = link.consent
+    listed = row.link_request.consent
+    last_day = listed.get(LAST_DAY, _NO_LAST_DAY)
+    key = paper_key({name: value for name, value in listed.items() if name != SIGNING_DAY})
+    may_differ = has_term(stored) or not any(map(str.isdigit, key))
+    if SIGNING_DAY in stored:
+        return SIGNING_DAY not in listed and (may_differ or last_day < stored[SIGNING_DAY])
+    return may_differ and (row.has_ended or last_day < moscow_date(link.created_at).isoformat())
 
 
 def recreated_links(tx: Transaction, cipher: Cipher) -> list[int]:

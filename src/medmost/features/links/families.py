@@ -26,7 +26,7 @@ def is_minor(birth_date: str | None, at: float, limits: AgeLimits) -> bool:
 
 def is_childs_paper(link: StoredLink, limits: AgeLimits) -> bool:
     born = link.holder.birth_date if link.holder else None
-    return link.consent.get("by") != "esia" and is_minor(born, link.created_at, limits)
+    return link.consent.get("by") != "esia" and is_minor(born, link.consented_at, limits)
 
 
 def is_for_other_person(

@@ -2,34 +2,37 @@
 
 from __future__ import annotations
 
-import calendar
-import re
 import unicodedata
 from datetime import date
 from typing import Any, Final, NamedTuple
 
-from medmost.domain.consent import LAST_DAY, SIGNING_DAY
-from medmost.domain.consent_papers import dates_in, paper_key, signing_day, stated_dates, wording
+from medmost.domain.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE
+from medmost.domain.consent_dates import latest_date, states_no_date
+from medmost.domain.consent_papers import paper_key, signing_day, wording
+from medmost.domain.consent_periods import Period, read_period
 from medmost.domain.errors import Refused
 from medmost.domain.values import parse
-from medmost.features.links.consent_wording import (
-    is_affirmative_status,
-    is_denial,
-    is_outside_its_period,
-    is_withdrawal,
-    states_no_date,
-)
+from medmost.features.links.consent_wording import is_affirmative_status, is_current, is_denial, is_withdrawal
+from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 
 NOT_IN_EFFECT: Final = "MM-LINK-CONSENT"
-_SLASHED_DATE: Final = re.compile(r"(?<![\d/])(\d\d?)/(\d\d?)/\d")
-_TERM: Final = re.compile(
-    r"(?:сроком )?(?:на |в течение |for )?(?P<count>\d{1,3}|[а-яё]+)?(?: \(\w+\))? ?"
-    r"(?:(?P<years>года?|лет|г|years?)|(?P<months>месяц(?:а|ев)?|мес|months?)|день|дня|дней|дн|days?)\.?"
-    r"(?: (?:с|со|от) (?:даты|дня|момента) (?:подписания|подписи)| from signing)?"
+OUTSIDE_PERIOD: Final = _("the consent has expired or has not started yet")
+_UNREADABLE_TERM: Final = _(
+    "the term cannot be read: write a last day as DD.MM.YYYY, a duration such as «5 лет» or "
+    "«5 лет с 20.09.2026», «до совершеннолетия» or «бессрочно»"
 )
-_NUMERALS: Final = {None: 1, "один": 1, "два": 2, "три": 3, "четыре": 4, "пять": 5, "шесть": 6, "десять": 10}
+AMBIGUOUS_COLUMN: Final = _(
+    'The column "{header}" can refer to the consent or to the policy: rename it to «Срок действия согласия» '
+    "or «Срок действия полиса»"
+)
 Row = dict[str, Any]
+
+
+class ExpiredConsent(Refused):
+    """The rejection of a row whose term has ended. `consent` has the dates for the row's existing link."""
+
+    consent: dict[str, Any]
 
 
 def cell(row: Row, name: str) -> str:
@@ -45,9 +48,7 @@ def consent_in_effect(row: Row, today: date) -> dict[str, Any]:
     """Return the row's consent with its dates. Raises Refused if it is not in effect or a date is invalid."""
     if not states_no_date(cell(row, "withdrawn_on")):
         raise Refused(NOT_IN_EFFECT, _("the list shows this consent as withdrawn"), field="withdrawn_on")
-    if (status := cell(row, "status")) and (
-        is_denial(status) or is_outside_its_period({"text": status}, today)
-    ):
+    if (status := cell(row, "status")) and (is_denial(status) or not is_current(status, today)):
         raise Refused(NOT_IN_EFFECT, _("the status shows that the consent is not in effect"), field="status")
     if status and not is_affirmative_status(status):
         message = _('the status is unknown: if the consent is in effect, change the status to "active"')
@@ -55,55 +56,76 @@ def consent_in_effect(row: Row, today: date) -> dict[str, Any]:
     if line := row.get("withdrawn_in"):
         raise withdrawn_in_line(line)
     consent = dict(row.get("consent") or {})
-    signed = _required_date(row, "signed_on")
-    expires = _end_of_term(row, signed or signing_day(consent)) or _required_date(row, "expires_on")
-    for field, is_outside in (
-        ("consent", is_outside_its_period(consent, today)),
-        ("signed_on", (signed or today) > today),
-        ("expires_on", (expires or today) < today),
-    ):
-        if is_outside:
-            raise Refused(NOT_IN_EFFECT, _("the consent has expired or has not started yet"), field=field)
-    last_day = min(filter(None, (expires, stated_dates(wording(consent)).last_day)), default=None)
-    return consent | {
-        key: day.isoformat() for key, day in ((SIGNING_DAY, signed), (LAST_DAY, last_day)) if day
-    }
+    if signed := _signing_date(row, today):
+        consent[SIGNING_DAY] = signed.isoformat()
+    text = read_period(wording(consent))
+    start = signing_day(consent) or text.other_day
+    periods = [("consent", text), ("expires_on", read_period(cell(row, "expires_on"), is_term=True))]
+    periods += [("expires_on", period) for period in _other_terms(row, start, today)]
+    periods.append(("status", read_period(status)))
+    for field, period in periods:
+        if error := _term_error(period, start, today, field):
+            raise error
+    ends = [(day, field) for field, period in periods if (day := period.end(start))]
+    if ages := [period.until_age for __, period in periods if period.until_age]:
+        consent[UNTIL_AGE] = min(ages)
+    if ends:
+        last_day, field = min(ends)
+        consent[LAST_DAY] = last_day.isoformat()
+        if last_day < today:
+            expired = ExpiredConsent(NOT_IN_EFFECT, OUTSIDE_PERIOD, field=field)
+            expired.consent = consent
+            raise expired
+    return consent
+
+
+def _signing_date(row: Row, today: date) -> date | None:
+    text = cell(row, "signed_on")
+    if states_no_date(text):
+        return None
+    day = latest_date(text)
+    if day is None:
+        message = _("the date in the column {name} must have the format DD.MM.YYYY").format(name="signed_on")
+        raise Refused(NOT_IN_EFFECT, message, field="signed_on")
+    if day > today:
+        raise Refused(NOT_IN_EFFECT, OUTSIDE_PERIOD, field="signed_on")
+    return day
+
+
+def _term_error(period: Period, start: date | None, today: date, field: str) -> Refused | None:
+    if period.is_unreadable:
+        return Refused(NOT_IN_EFFECT, _UNREADABLE_TERM, field=field)
+    if period.needs_start and period.end(start) is None:
+        return Refused(NOT_IN_EFFECT, _("a term needs the date of signing"), field="signed_on")
+    if (period.first_day or today) > today:
+        return Refused(NOT_IN_EFFECT, OUTSIDE_PERIOD, field=field)
+    return None
+
+
+def _other_terms(row: Row, start: date | None, today: date) -> list[Period]:
+    """Read the row's additional term columns.
+
+    A date that may be the policy's never becomes the consent's last day, but it rejects the row if it has
+    passed. A policy has no duration, so that is always the consent's.
+    """
+    periods = [read_period(text, is_term=True) for text in row.get("terms") or ()]
+    for header, text in row.get("ambiguous_terms") or ():
+        period = read_period(text, is_term=True)
+        if period.needs_start or period.until_age:
+            periods.append(period)
+        elif period.is_unreadable or not period.includes(today, start):
+            reason = _UNREADABLE_TERM if period.is_unreadable else _("the term does not include today")
+            raise Refused(NOT_IN_EFFECT, _with_advice(reason, header), field="expires_on")
+    return periods
+
+
+def _with_advice(reason: Message, header: str) -> Message:
+    return verbatim("{reason}. {advice}").format(reason=reason, advice=AMBIGUOUS_COLUMN.format(header=header))
 
 
 def withdrawn_in_line(line: str) -> Refused:
     message = _("line {line} shows that this patient withdrew, and this consent is not newer")
     return Refused(NOT_IN_EFFECT, message.format(line=line), field="consent")
-
-
-def _end_of_term(row: Row, signed: date | None) -> date | None:
-    """Return the last day of a term such as «5 лет», or None if the cell contains no term."""
-    term = _TERM.fullmatch(" ".join(cell(row, "expires_on").casefold().split()))
-    if term is None or not (term["count"] in _NUMERALS or term["count"].isdecimal()):
-        return None
-    if signed is None:
-        raise Refused(NOT_IN_EFFECT, _("a term needs the date of signing"), field="signed_on")
-    count = _NUMERALS.get(term["count"]) or int(term["count"])
-    if not (term["years"] or term["months"]):
-        return date.fromordinal(min((signed.toordinal() + count), date.max.toordinal()))
-    year, month = divmod(signed.year * 12 + signed.month - 1 + count * (12 if term["years"] else 1), 12)
-    year = min(year, date.max.year)
-    return date(year, month + 1, min(signed.day, calendar.monthrange(year, month + 1)[1]))
-
-
-def _last_date(text: str) -> date | None:
-    """Return the latest date in a cell. Return None for 03/04/2026, in which the month may come first."""
-    if any(int(day) <= 12 and int(day) != int(month) for day, month in _SLASHED_DATE.findall(text)):
-        return None
-    return (parse.document_date(text, serial=True) or max(dates_in(text), default=None)) if text else None
-
-
-def _required_date(row: Row, name: str) -> date | None:
-    text = cell(row, name)
-    day = _last_date(text)
-    if day is None and not states_no_date(text):
-        message = _("the date in the column {name} must have the format DD.MM.YYYY").format(name=name)
-        raise Refused(NOT_IN_EFFECT, message, field=name)
-    return day
 
 
 class _Withdrawal(NamedTuple):
@@ -128,7 +150,7 @@ class ListedWithdrawals:
         if not (withdrawn or texts) and states_no_date(column):
             return
         column = "" if states_no_date(column) else column
-        day = _last_date(column) or _last_date(" ".join(texts))
+        day = latest_date(column) or latest_date(" ".join(texts))
         if not column and day == signing_day(consent):
             day = None  # the text dates only the consent
         line = f"{row.get('line') or row['row']}" + (f" ({row['sheet']})" if "sheet" in row else "")
@@ -166,7 +188,7 @@ def _identifiers(row: Row) -> list[tuple[str, str]]:
 def _is_newer(row: Row, withdrawal: _Withdrawal) -> bool:
     """Compare the dates. If they do not decide, a newer row is further down and names another document."""
     consent = row.get("consent") or {}
-    signed = _last_date(cell(row, "signed_on")) or signing_day(consent)
+    signed = latest_date(cell(row, "signed_on")) or signing_day(consent)
     if signed and withdrawal.day and signed != withdrawal.day:
         return signed > withdrawal.day
     return row["row"] > withdrawal.row and not set(paper_key(consent).split()) <= set(withdrawal.key.split())

@@ -740,10 +740,10 @@ linking:
         - Исправьте строку.
     MM-LINK-BORN:
       en:
-        - The birth date is invalid, or its year is ambiguous.
+        - The birth date is invalid.
         - Use the format DD.MM.YYYY.
       ru:
-        - Дата рождения неверна, или по ней нельзя определить год.
+        - Дата рождения неверна.
         - Используйте формат ДД.ММ.ГГГГ.
     MM-LINK-PERSON:
       en:
@@ -796,10 +796,10 @@ linking:
         - Откройте страницу заново.
     MM-LINK-CONSENT:
       en:
-        - 'There is no valid consent: the cell or file is empty, the text denies, withdraws or postpones consent, the status is not affirmative, the checkbox is cleared, or the consent text has changed.'
+        - 'There is no valid consent: the cell or file is empty, the text denies, withdraws or postpones consent, its term has ended or cannot be read, the status is not affirmative, the checkbox is cleared, or the consent text has changed.'
         - Enter the consent. At `/link`, read the text and select the checkbox again.
       ru:
-        - 'Нет действующего согласия: ячейка или файл пусты, в тексте отказ, отзыв или отсрочка, статус не утвердительный, не установлен флажок либо изменился текст согласия.'
+        - 'Нет действующего согласия: ячейка или файл пусты, в тексте отказ, отзыв или отсрочка, срок истёк или не распознан, статус не утвердительный, не установлен флажок либо изменился текст согласия.'
         - Укажите согласие. На странице `/link` прочитайте текст и снова установите флажок.
     MM-LINK-SUSPENDED:
       en:
@@ -2452,6 +2452,13 @@ check:
       ru:
         - Общее число записей в ответе больше числа строк или не зависит от фильтра. Полученные строки передаются.
         - Сверьте `list.pages` со спецификацией. После исправления выполните `medmost audit --repair`.
+    MM-CHECK-ZONE:
+      en:
+        - Visits in the sample have another UTC offset than Moscow's or zero. Citizens see them in Moscow time, without a zone.
+        - Do not synchronize the visits of a clinic in [another time zone](limits.md#time-zone). If the offset is wrong, have it corrected.
+      ru:
+        - У приёмов в выборке смещение отличается от московского и от UTC. Граждане видят их по московскому времени без указания пояса.
+        - Не синхронизируйте приёмы клиники из [другого часового пояса](limits.md#часовой-пояс). Если смещение ошибочно, попросите исправить его.
     MM-CHECK-CYCLE:
       en:
         - The estimated duration of a polling cycle of the per-patient lists.

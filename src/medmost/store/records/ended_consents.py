@@ -35,7 +35,7 @@ class Paper(NamedTuple):
     @classmethod
     def of(cls, link: StoredLink) -> Paper:
         born = link.holder.birth_date if link.holder else link.birth_date
-        is_minor = born is not None and 0 <= age(born, link.created_at) < AgeLimits().representation_ends
+        is_minor = born is not None and 0 <= age(born, link.consented_at) < AgeLimits().representation_ends
         is_childs = is_minor and link.consent.get("by") != "esia"
         return cls(link.listed_account, link.policy_number, born, link.consent, is_childs)
 

@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from medmost.domain.consent import AGE_SUSPENSIONS, LAST_DAY, Suspension, age
+from medmost.domain.consent import AGE_SUSPENSIONS, Suspension, age, has_term
 from medmost.domain.identity import (
     Person,
     Same,
@@ -339,5 +339,6 @@ class LinkReview:
         link.birth_date = min(
             [born, *(person.birth_date for person in people if person and person.birth_date)]
         )
-        minor = age(born, link.created_at) < max(limits.own_consent, limits.representation_ends)
-        link.age_limited = minor or bool(link.consent.get("representative")) or LAST_DAY in link.consent
+        first_consent_at = min(link.created_at, link.consented_at)
+        minor = age(born, first_consent_at) < max(limits.own_consent, limits.representation_ends)
+        link.age_limited = minor or bool(link.consent.get("representative")) or has_term(link.consent)

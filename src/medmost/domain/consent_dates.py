@@ -1,0 +1,73 @@
+"""Finds the calendar dates in the cells of a consent list. `consent_periods` decides what they mean."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from datetime import date
+from typing import Final
+
+from medmost.domain.values import parse
+
+DATE: Final = re.compile(
+    r"(?<![\d./])(?:\d{4}[-./]\d\d?[-./]\d\d?"
+    r"|\d\d?(?P<separator>[-./])\d\d?(?P=separator)(?:\d{4}|\d\d)"
+    r"|[«\"]?\d\d?[»\"]?[- ][а-яa-z]{3,9}[-., ]+(?:\d{4}|\d\d))(?!\d)"
+)
+"""A possible date. Stored marks depend on this pattern through `paper_key`, so it must not change."""
+NO_END: Final = (
+    r"бе[сз]{1,2}рочн\w*|бесср\b|б/с(?:рочн\w*)?\b|постоянн\w*|пожизненн\w*|навсегда|неограничен\w*|∞"
+    r"|не (?:ограничен|указан|установлен|определен)\w*|без (?:срока|ограничени\w*)|неопредел[её]нн\w+"
+    r"|до (?:\w+ ){0,4}(?:отзыва|отмены|заявления)|до востребования"
+    r"|пока не отзов\w+|до достижения цел\w+"
+    r"|(?:срок|период|врем)\w* (?:действия полиса|хранения|прикрепления|(?:\w+ )?обслуживания|оказания)"
+    r"|unlimited|indefinite\w*|permanent\w*|no expiry|never|until (?:withdrawn|revoked)"
+)
+"""The wordings of a consent that has no last day."""
+_BLANK: Final = re.compile(
+    r"[\W_0]*|нет|no|none|null|false|ложь|н/[дп]|n/a|не (?:отозван|отзывал)\w*"
+    # The empty dates of 1C and .NET, of SQL Server and of spreadsheets.
+    r"|(?:0?1[./-]0?1[./-](?:0001|1753|1900)|(?:0001|1753|1900)-01-01|30[./]12[./]1899|1899-12-30|00[./]01[./]1900)"
+    r"(?:[ t][0:.]+(?:z|[+-][\d:]+)?)?"
+)
+_MARKS: Final = frozenset("+✓✔☑✅#?")
+_SLASHED_DATE: Final = re.compile(r"(?<![\d/])(\d\d?)/(\d\d?)/\d")
+
+
+def find_dates(text: str) -> Iterator[tuple[re.Match[str], date]]:
+    """Yield the valid dates in a lowercase text, with their positions."""
+    position = 0
+    while match := DATE.search(text, position):
+        day = parse.document_date(match[0])
+        if day is not None:
+            yield match, day
+        position = match.end() if day else match.start() + 1  # «5 лет 24.12.2020» starts like a date
+
+
+def without_dates(text: str) -> str:
+    return DATE.sub(" ", text.casefold())
+
+
+def may_start_with_month(text: str) -> bool:
+    """Return whether a text has a date such as 03/04/2026, in which the month may come first."""
+    return any(int(day) <= 12 and int(day) != int(month) for day, month in _SLASHED_DATE.findall(text))
+
+
+def latest_date(cell: str) -> date | None:
+    """Return the latest date in a cell of a date column, or None if it has none or is ambiguous."""
+    if not cell or may_start_with_month(cell):
+        return None
+    days = (day for __, day in find_dates(cell.casefold()))
+    return parse.document_date(cell, serial=True) or max(days, default=None)
+
+
+def is_blank(cell: str) -> bool:
+    """Return whether a cell of a date column is empty or has a placeholder such as a dash."""
+    plain = " ".join(cell.casefold().split()).rstrip(".")
+    return _BLANK.fullmatch(plain) is not None and _MARKS.isdisjoint(plain)
+
+
+def states_no_date(cell: str) -> bool:
+    """Return whether a date cell is blank or says that there is no such date, as with «бессрочно»."""
+    plain = " ".join(cell.casefold().split())
+    return is_blank(cell) or re.fullmatch(rf"(?:{NO_END})[^\d?]*", plain) is not None

@@ -1,0 +1,206 @@
+"""An import applies the terms that a list states, and takes the patient's age at the signing."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.consent import Suspension
+from medmost.features.links.bulk_import_service import import_links
+from medmost.features.links.consent_file import read_consents
+from medmost.features.links.row_validation import listed_request
+from medmost.features.links.schemas import ImportLinks, Linked
+from medmost.store.records import links
+from medmost.sync.commit import review_links
+from medmost.sync.engine.recovery import withdraw_durably
+from support.memory.app import ManualClock, memory_env
+from support.memory.clinic import ANNA, Clinic
+
+MOTHER, CHILD, GROWN, OLD = (f"77990000000000{n}" for n in ("17", "25", "33", "41"))
+RELATIVE = ANNA | {"snils": None}
+PEOPLE = {
+    MOTHER: ANNA,
+    CHILD: RELATIVE | {"first_name": "Мария", "birth_date": "2012-12-01"},
+    GROWN: RELATIVE | {"first_name": "Ольга", "birth_date": "2008-10-01"},
+    OLD: RELATIVE | {"first_name": "Ирина", "birth_date": "1925-06-01"},
+}
+DAY = 86400
+
+
+@pytest.fixture
+async def clinic(tmp_path: Path) -> AsyncIterator[Clinic]:
+    """A clinic on November 18, 2026."""
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        clinic = Clinic(env, clock)
+        for number, person in PEOPLE.items():
+            await clinic.register(number, person)
+        yield clinic
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    return tmp_path / "list.csv"
+
+
+async def run_import(clinic: Clinic, file: Path, headers: str, *lines: str) -> Linked:
+    """Import rows of one account, and check that a dry run predicts their errors."""
+    file.write_text("\n".join([f"ЕСИА;Полис;Согласие;{headers}", *(f"1;{line}" for line in lines)]), "utf-8")
+    rows = list(read_consents(file).rows)
+    clinic.clock.at += 1
+    forecast, result = [
+        await import_links(clinic.app, ImportLinks(rows, again=True, dry_run=dry_run), lambda *_: None)
+        for dry_run in (True, False)
+    ]
+    assert (forecast.would_link, forecast.refused) == (len(result.linked), result.refused)
+    return result
+
+
+async def link_without_checks(clinic: Clinic, number: str, text: str, **dates: str) -> None:
+    """Store a link as release 0.5.0 did, which ignored the term and took the age at the import."""
+    request = listed_request({"oid": "1", "policy_number": number, "consent": {"text": text}})
+    cipher = clinic.env.context.cipher
+
+    def store(tx) -> None:
+        id_ = links.add(
+            tx,
+            cipher,
+            account="1",
+            policy_number=number,
+            consent={"text": "да"},
+            consent_hash=request.consent_hash,
+            at=clinic.clock.at,
+        )
+        review_links(tx, clinic.env.context, [id_])
+        link = links.by_id(tx, cipher, id_)
+        link.consent = request.consent | dates
+        links.save(tx, cipher, [link])
+
+    await clinic.env.database.write(store)
+
+
+@pytest.mark.parametrize(
+    ("headers", "cells"),
+    [
+        ("Примечание", "№ 3 от {} сроком на 5 лет;"),
+        ("Срок", "№ 3 от {};5 лет"),
+        ("Срок действия, лет", "№ 3 от {};5"),
+        ("Срок действия (мес.)", "№ 3 от {};60"),
+        ("Действителен до", "№ 3 от {};5 лет"),
+        ("Срок действия;Срок", "№ 3 от {};10 лет;5 лет"),
+        ("Дата подписания", "да, на пять лет;{}"),
+    ],
+)
+async def test_term_applies_wherever_it_is(clinic: Clinic, file: Path, headers: str, cells: str) -> None:
+    (rejected,) = (await run_import(clinic, file, headers, f"{MOTHER};{cells.format('24.12.2020')}")).refused
+    assert "has expired" in rejected.en
+    await run_import(clinic, file, headers, f"{MOTHER};{cells.format('24.12.2021')}")
+    assert (await clinic.stored()).consent["last_day"] == "2026-12-24"
+
+
+@pytest.mark.parametrize(
+    ("cells", "advice"),
+    [
+        ("да, на время лечения;", "«5 лет»"),
+        ("да;пока лечится", "«5 лет»"),
+        ("да, на 5 лет;", "date of signing"),
+    ],
+)
+async def test_unreadable_term_is_rejected(clinic: Clinic, file: Path, cells: str, advice: str) -> None:
+    (rejected,) = (await run_import(clinic, file, "Срок", f"{MOTHER};{cells}")).refused
+    assert advice in rejected.en
+
+
+async def test_date_that_may_be_the_policys_rejects_but_ends_no_link(clinic: Clinic, file: Path) -> None:
+    (rejected,) = (await run_import(clinic, file, "Действителен до", f"{MOTHER};№ 1;01.01.2026")).refused
+    assert "«Срок действия полиса»" in rejected.en
+    assert read_consents(file).ambiguous == ["Действителен до"]
+    assert (await run_import(clinic, file, "Действителен до", f"{MOTHER};№ 1;01.01.2027")).linked
+    await run_import(clinic, file, "Действителен до", f"{MOTHER};№ 1;01.01.2026")
+    assert "last_day" not in (await clinic.stored()).consent
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        "Срок действия полиса;Срок хранения",
+        "Действителен до;Срок согласия",
+        "Действует до (полис);Действует с",
+    ],
+)
+async def test_other_terms_are_ignored(clinic: Clinic, file: Path, headers: str) -> None:
+    assert (await run_import(clinic, file, headers, f"{MOTHER};№ 1;01.01.2026;")).linked
+
+
+async def test_last_day_in_a_status_applies(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, "Статус", f"{MOTHER};да;действует до 01.01.2027")
+    assert (await clinic.stored()).consent["last_day"] == "2027-01-01"
+
+
+async def test_consent_until_an_age_ends_on_that_birthday(clinic: Clinic, file: Path) -> None:
+    result = await run_import(clinic, file, "Срок", f"{GROWN};да;до совершеннолетия", f"{CHILD};да;до 14 лет")
+    assert [row.row for row in result.refused] == [1]
+    clinic.clock.at += 12 * DAY
+    assert await clinic.sends(CHILD, "at thirteen")
+    clinic.clock.at += DAY
+    assert not await clinic.sends(CHILD, "at fourteen")
+
+
+async def test_two_digit_birth_year_is_compared_with_the_policy(clinic: Clinic, file: Path) -> None:
+    lines = (f"{CHILD};да;01.12.13", f"{CHILD};да;01.12.12", f"{OLD};да;01.06.25")
+    result = await run_import(clinic, file, "Дата рождения", *lines)
+    assert [(row.row, row.code) for row in result.refused] == [(1, "MM-LINK-PERSON")]
+
+
+@pytest.mark.parametrize("cells", ["№ 2;30.09.2026", "№ 2 от 30.09.2026;"])
+async def test_parents_paper_does_not_link_a_grown_child(clinic: Clinic, file: Path, cells: str) -> None:
+    result = await run_import(clinic, file, "Дата подписания", f"{GROWN};{cells}", f"{MOTHER};{cells}")
+    assert [(row.row, row.code) for row in result.refused] == [(1, "MM-LINK-AGE")]
+    assert [await clinic.sends(number, number) for number in (GROWN, MOTHER)] == [False, True]
+
+
+async def test_paper_signed_on_the_eighteenth_birthday_is_the_patients(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, "Дата подписания", f"{GROWN};№ 2;01.10.2026")
+    assert await clinic.sends(GROWN, "own consent")
+
+
+@pytest.mark.parametrize("is_revoked", [False, True])
+async def test_repeated_import_frees_the_parents_account(
+    clinic: Clinic, file: Path, is_revoked: bool
+) -> None:
+    await link_without_checks(clinic, GROWN, "да", signing_day="2026-09-30")
+    if is_revoked:
+        await withdraw_durably(clinic.env.context, clinic.env.database, 1, "officer")
+    await run_import(clinic, file, "Дата подписания", f"{GROWN};да;30.09.2026", f"{MOTHER};да;30.09.2026")
+    assert [await clinic.sends(number, number) for number in (GROWN, MOTHER)] == [False, True]
+
+
+async def test_repeated_import_suspends_a_link_whose_term_was_ignored(clinic: Clinic, file: Path) -> None:
+    text = "№ 3 от 24.12.2020 сроком на 5 лет"
+    await link_without_checks(clinic, MOTHER, text)
+    (rejected,) = (await run_import(clinic, file, "Срок", f"{MOTHER};{text};")).refused
+    assert "Link 1 was created from this row" in rejected.en
+    assert (await clinic.stored()).suspension is Suspension.EXPIRED
+
+
+@pytest.mark.parametrize(
+    ("newer", "older"),
+    [
+        ("да;01.11.2026;", "да;01.11.2020;5 лет"),
+        ("да;01.11.2026;", "да;;01.01.2027"),
+        ("да;;", "да;01.11.2020;5 лет"),
+        ("да;;бессрочно", "да;;01.01.2026"),
+        ("№ 1;01.11.2026;", "№ 1;;01.01.2026"),
+        ("№ 1;01.11.2026;5 лет", "№ 1;;01.01.2027"),
+        ("№ 1;;01.01.2030", "№ 1;;01.01.2026"),
+        ("№ 2;;", "№ 1;01.11.2020;5 лет"),
+    ],
+)
+async def test_older_row_never_shortens_a_link(clinic: Clinic, file: Path, newer: str, older: str) -> None:
+    await run_import(clinic, file, "Дата подписания;Срок", f"{MOTHER};{newer}")
+    consent = (await clinic.stored()).consent
+    await run_import(clinic, file, "Дата подписания;Срок", f"{MOTHER};{older}")
+    assert (await clinic.stored()).consent == consent
+    assert await clinic.sends(MOTHER, "still linked")

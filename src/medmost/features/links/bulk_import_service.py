@@ -11,7 +11,8 @@ import msgspec
 from msgspec import UNSET
 
 from medmost.app import App
-from medmost.domain.consent_papers import EXPLICIT
+from medmost.domain.consent import UNTIL_AGE
+from medmost.domain.consent_papers import EXPLICIT, paper_consented_at
 from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.record import BOTH, Side
 from medmost.domain.values import parse
@@ -156,19 +157,25 @@ async def _report_existing_links(
         if isinstance(error, ExpiredConsent):
             listed = msgspec.structs.replace(listed_request(rows[number - 1]), consent=error.consent)
             ended.append(ConsentRow(row_number=number, link_request=listed, birth_date=None))
-    outgrown = {row.row_number for row in valid if row.has_ended}
+    papers = {row.row_number: row.link_request.consent for row in ended}
+    renewed = {_identity(row.link_request) for row in valid if row.row_number not in rejected}
+    ended = [row for row in ended if _identity(row.link_request) not in renewed]
     errors: dict[int, Refused] = {}
     if ended and request.again:
         run = app.database.read if request.dry_run else app.database.write
         errors = await run(partial(end_links, app=app, rows=ended, errors=rejected, request=request))
     others = {
-        number: rows[number - 1]
+        number: rows[number - 1] | ({"consent": papers[number]} if number in papers else {})
         for number, error in rejected.items()
-        if (error.code == NOT_IN_EFFECT or number in outgrown) and number not in errors
+        if (error.code == NOT_IN_EFFECT or number in papers) and number not in errors
     }
     if others:
         errors |= await app.database.read(partial(_name_active_links, app=app, rows=others, errors=rejected))
     return errors
+
+
+def _identity(request: LinkRequest) -> tuple[str, str, str]:
+    return request.account, request.policy_number, request.consent_hash
 
 
 async def link_waiting(app: App) -> int:
@@ -365,7 +372,10 @@ def _name_active_links(
         group = patients.group(tx, links.patient_index(cipher, numbers[position]))
         account = account_of(row)
         found = [link for link in links.of_patients(tx, cipher, group) if link.listed_account == account]
-        if not is_minor(born.get(numbers[position]), now, ages):  # otherwise, it may be a parent's account
+        consent = row.get("consent") or {}
+        birth_date = born.get(numbers[position])
+        was_minor = is_minor(birth_date, paper_consented_at(consent, birth_date, now), ages)
+        if not (was_minor or UNTIL_AGE in consent):  # otherwise, it may be a parent's account
             found += [
                 link for link in links.of_accounts(tx, cipher, [account]) if not is_childs_paper(link, ages)
             ]

@@ -161,6 +161,21 @@ async def test_parents_paper_does_not_link_a_grown_child(clinic: Clinic, file: P
     assert [await clinic.sends(number, number) for number in (GROWN, MOTHER)] == [False, True]
 
 
+async def test_grown_childs_row_does_not_name_the_parents_link(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, "Срок", f"{MOTHER};да;")
+    lines = (f"{GROWN};от 30.09.2026;", f"{GROWN};от 30.09.2020;5 лет", f"{GROWN};да;до совершеннолетия")
+    result = await run_import(clinic, file, "Срок", *lines)
+    assert ["Link 1" in row.en for row in result.refused] == [False] * 3
+
+
+async def test_renewal_in_the_same_list_prevents_a_suspension(clinic: Clinic, file: Path) -> None:
+    await link_without_checks(clinic, MOTHER, "да", signing_day="2020-11-01")
+    lines = (f"{MOTHER};да;01.11.2020;5 лет", f"{MOTHER};да;01.11.2026;5 лет")
+    (rejected,) = (await run_import(clinic, file, "Дата подписания;Срок", *lines)).refused
+    assert "suspends" not in rejected.en
+    assert (await clinic.stored()).consent["last_day"] == "2031-11-01"
+
+
 async def test_paper_signed_on_the_eighteenth_birthday_is_the_patients(clinic: Clinic, file: Path) -> None:
     await run_import(clinic, file, "Дата подписания", f"{GROWN};№ 2;01.10.2026")
     assert await clinic.sends(GROWN, "own consent")

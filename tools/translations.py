@@ -50,7 +50,7 @@ RUSSIAN_DATA = {
         features/booking/book features/booking/channel features/documents/remd/callbacks
         features/insurance/client systems/fhir/datatypes systems/fhir/normalize/observations
         systems/fhir/normalize/vocabulary systems/fhir/normalize/context systems/fhir/normalize/categories
-        domain/marks domain/record
+        domain/appointments/answers domain/marks domain/record
         systems/fhir/normalize/report systems/fhir/normalize/immunization
     """,
     "documents in Russian, and texts that show both languages at once": """

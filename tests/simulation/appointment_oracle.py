@@ -50,11 +50,13 @@ def was_overruled(history: RecordHistory, copy_ref: str) -> bool:
         version.by == "person" and _state(version.before) != _state(version.after)
         for version in clinic_versions(history, copy_ref)
         if version.before or "movedFrom" in (version.after or {})
-    ) or any(
-        status_of("emias", version.after) in TOOK_PLACE
-        for version in clinic_versions(history, copy_ref)
-        if version.after
-    )
+    ) or was_attended(history, copy_ref)
+
+
+def was_attended(history: RecordHistory, copy_ref: str) -> bool:
+    """Return whether the clinic has recorded an attendance, the only reason to decline a cancellation."""
+    versions = clinic_versions(history, copy_ref)
+    return any(status_of("emias", version.after) in TOOK_PLACE for version in versions if version.after)
 
 
 def _state(doc: Doc | None) -> object:

@@ -81,6 +81,7 @@ class EffectLog:
     actions: Counter[str] = field(default_factory=Counter)
     lags: list[float] = field(default_factory=list)
     writes: int = 0
+    forwards: bool = False  # bookings without a link are forwarded
     count: int = 0
     links: dict[str, list[list[float]]] = field(default_factory=lambda: defaultdict(list))
     decision_counts: dict[int, int] = field(default_factory=dict)  # conflict ID -> accepted decisions
@@ -281,6 +282,7 @@ class EffectLog:
             and not (is_reassigned or self._is_misplaced(effect))
             and not self._consented(patient, effect.requested_at)
             and not self.history.is_retraction(effect)
+            and not self.is_forwarded((side, collection, effect.ref))
         ):
             self.problems.append(
                 f"no-consent: {effect.op} of {collection} {effect.ref} at {side} without an active link"
@@ -316,6 +318,19 @@ class EffectLog:
             self.problems.append(
                 f"duplicate: {where} was created although {duplicate} had existed for {age:.0f} s"
             )
+
+    def is_forwarded(self, record: tuple[str, str, str]) -> bool:
+        """Return whether the citizen booked this visit, and had no link before the clinic received it."""
+        if not self.forwards or record[1] != "visits":
+            return False
+        firsts = [self.history.versions[other][0] for other in self.history.related(record) | {record}]
+        return any(
+            not self._consented(patient_of(first.side, "visits", first.after or {}), at)
+            for first in firsts
+            if (first.side, first.by) == ("gosuslugi", "person")
+            for sent_at in [[other.at for other in firsts if (other.side, other.by) == ("emias", "medmost")]]
+            for at in (first.at, min(sent_at, default=float("inf")) + WITHDRAWAL_GRACE_SECONDS + MAX_LATENCY)
+        )
 
     def has_link(self, patient: str) -> bool:
         """Return whether the patient has an active link under a current or previous number."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from typing import Any
 
-from simulation.appointment_oracle import clinic_versions, is_move_at_clinic, was_overruled
+from simulation.appointment_oracle import clinic_versions, is_move_at_clinic, was_attended, was_overruled
 from simulation.documents import (
     BOTH,
     ENDED,
@@ -29,6 +29,7 @@ from simulation.documents import (
 )
 from simulation.effect_log import EffectLog, EnteredValue, rows
 from simulation.outcome_invariants import Outcome
+from simulation.reason_invariants import check_reasons
 from simulation.reschedule_invariants import check_rescheduled_visits
 from simulation.storage_invariants import COLLECTION, StateDump, check_stored_data
 from simulation.system_model import Doc, SystemModel
@@ -83,6 +84,7 @@ def check_final_state(
     problems += checker.check_backward_writes()
     problems += checker.check_renamed_field()
     problems += check_rescheduled_visits(log, systems)
+    problems += check_reasons(log, systems)
     problems += (
         [*checker.check_unnecessary_conflicts(), *checker.check_delivery_counters()] if fault_free else []
     )
@@ -170,7 +172,8 @@ class _Checker:
         if (journaled := self.snapshot["journal_states"].get(id_)) != summary:
             problems.append(f"journal: {name} is {summary!r}, the journal has {journaled!r}")
         problems += self._check_own_delete(collection, id_, g_ref, e_ref)
-        problems += self._check_consent(collection, name, state, g, e)
+        if state == "no_consent" or not (g_ref and self.log.is_forwarded(("gosuslugi", collection, g_ref))):
+            problems += self._check_consent(collection, name, state, g, e)
         if state in REVIEW_STATES and not (state == "conflict" and collection == "policies"):
             return problems
         if "*" in self.open_conflicts[id_]:
@@ -392,15 +395,17 @@ class _Checker:
     def _check_status_order(self, id_: int, name: str, current: str) -> list[str]:
         """Check that every status that a user set is the current status or precedes it.
 
-        A citizen's status may be declined if the clinic has also changed the visit.
+        A citizen's attendance may be declined if the clinic has also changed the visit, but a cancellation
+        only if the visit was attended.
         """
         user_statuses = [
             state
             for side in BOTH
             for ref in self.refs[id_]
             if not self._was_deleted_in_quarantine(id_, side, ref)
-            if side == "emias" or not was_overruled(self.log.history, ref)
             for at, state in self.log.statuses.get((side, ref), ())
+            if side == "emias"
+            or not (was_attended if state == "cancelled" else was_overruled)(self.log.history, ref)
             if ref not in self.log.retracted or (ref in self.log.replaced and state == "cancelled")
             if not self.has_decision(id_, "status", at)
         ]

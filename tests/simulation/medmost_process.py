@@ -180,7 +180,9 @@ class Process:
             Random(simulation.seed * 1000 + owner),
             deadline=simulation.plan.deadline,
             lease=simulation.plan.deadline * LEASE_IN_DEADLINES,
-            unlinked_bookings=UnlinkedBookings.DECLINE,
+            unlinked_bookings=UnlinkedBookings.FORWARD
+            if simulation.plan.forwards
+            else UnlinkedBookings.DECLINE,
             stated_times=self.stated_times,
         )
         raise_unexpected_errors()

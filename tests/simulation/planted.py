@@ -146,6 +146,20 @@ def cancellation_overruled(patch: Patch) -> None:
     _replace_action(patch, lambda action, *_: Action.SHOW if action is Action.CANCEL else None)
 
 
+@violates("order", "visits", busy=True)
+def cancellation_declined_after_the_clinics_move(patch: Patch) -> None:
+    def faulty(original: Any, clinic: Any, portal: Any, agreed: Any, flow: Flow, **facts: bool) -> Action:
+        action: Action = original(clinic, portal, agreed, flow, **facts)
+        return Action.SHOW if action is Action.CANCEL and clinic != agreed else action
+
+    wrap(patch, appointment_values, "decide", faulty)
+
+
+@violates("no-reason", "visits", busy=True)
+def move_declined_without_a_reason(patch: Patch) -> None:
+    patch(appointment_plans, "_note", lambda *_: None)
+
+
 @violates("history", "visits", busy=True)
 def attended_visit_moved(patch: Patch) -> None:
     def wrong(action: Action, clinic: Any, has_request: bool) -> Action | None:
@@ -357,7 +371,7 @@ def portal_deletion_not_reviewed(patch: Patch) -> None:
 
 @violates("not-shown", "results")
 def results_never_created(patch: Patch) -> None:
-    def faulty(context: Any, pair: Any, merged: merge.MergeResult, now: float) -> None:
+    def faulty(work: Any, pair: Any, merged: merge.MergeResult) -> None:
         if pair.kind == "result":
             merged.writes.clear()
 

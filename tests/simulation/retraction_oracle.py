@@ -77,8 +77,10 @@ class RecordHistory:
 
     def is_retraction(self, effect: Effect) -> bool:
         """Return whether a write only deletes an outdated copy, ends a visit or undoes a portal move."""
-        if effect.collection not in PERSONAL or effect.before is None:
+        if effect.collection not in PERSONAL:
             return False
+        if effect.before is None:
+            return self.is_notice(effect)
         record = (effect.side, effect.collection, effect.ref)
         sources = [self.versions[other] for other in self.related(record) if other[0] != effect.side]
         if effect.after is None:
@@ -92,6 +94,23 @@ class RecordHistory:
         return effect.collection == "visits" and (
             _ends_visit(effect.side, effect.before, effect.after, sources)
             or _restores_slot(self.versions[record], sources)
+        )
+
+    def is_notice(self, effect: Effect) -> bool:
+        """Return whether a create only repeats, as rejected, a booking that medmost has deleted."""
+        notice = effect.after or {}
+        if (effect.side, effect.collection, effect.op) != ("gosuslugi", "visits", "create"):
+            return False
+        copies = self.with_key("visits", slot_of("gosuslugi", notice))
+        shown = {
+            name: value
+            for name, value in notice.items()
+            if name not in (STATUS["gosuslugi"], REASON["gosuslugi"])
+        }
+        return status_of("gosuslugi", notice) == "rejected" and any(
+            (versions[-1].op, versions[-1].by) == ("delete", "medmost")
+            and any(_repeats(shown, version.after) for version in versions if version.after)
+            for versions in (self.versions[copy] for copy in copies if copy[0] == "gosuslugi")
         )
 
     def undoes_move(self, effect: Effect, path: str) -> bool:
@@ -109,6 +128,13 @@ class RecordHistory:
             for version in earlier
             if version.after
         )
+
+
+def _repeats(values: Doc, doc: Doc) -> bool:
+    return all(
+        normalize_value("text", value) == normalize_value("text", doc.get(name))
+        for name, value in values.items()
+    )
 
 
 def _supersedes(source: list[Effect], copy: Doc) -> bool:

@@ -95,6 +95,7 @@ class Plan:
     in_sync_share: float = 0.0  # share of initial policies that already match in both systems
     busy: bool = False  # skip actions that have no effect, and resolve conflicts sooner
     convergence_timeout: float = CONVERGENCE_TIMEOUT
+    forwards: bool = False  # `legal.unlinked_bookings` is `forward` instead of `decline`
 
 
 COLLECTION_SETS = (
@@ -155,6 +156,7 @@ def campaign_plan(seed: int) -> Plan:
         return replace(plan, forced_faults=IDENTITY_EVENTS + (CARD_EVENTS if seed % 10 == 9 else ()))
     if seed % 10 == 0:
         return replace(plan, **MASS_DELETION_PLAN)
+    plan = replace(plan, forwards=seed % 10 in (1, 6))
     return replace(plan, forced_faults=ON_REQUEST) if seed % 3 == 1 else plan
 
 
@@ -218,6 +220,7 @@ class Simulation:
         if not plan.fault_free and random.Random(f"release {plan.seed}").random() < 0.25:
             self.faults.rates.setdefault(RELEASE, 1.0)
         self.log = self.log_class()
+        self.log.forwards = plan.forwards
         self.collections = plan.collections
         self.poll_interval = plan.poll_interval
         self.kinds = [KIND[name] for name in COLLECTIONS if name in plan.collections]

@@ -269,6 +269,17 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
             return False
         return any(fields.get(name) in values for name, values in self.releases_key.items())
 
+    def is_rejected(self, fields: Fields) -> bool:
+        """Return whether the record is marked as rejected by the other system, such as a rejected visit.
+
+        Such a record is considered in sync although it exists on one side only.
+        """
+        return any(
+            value is not None and fields.get(name) == value
+            for rejection_fields in self.on_rejection.values()
+            for name, value in rejection_fields.items()
+        )
+
     @property
     def uses_latest_wins(self) -> bool:
         """Whether any field resolves conflicts in favor of the latest change."""

@@ -155,18 +155,6 @@ def changed(state: SideState, name: str) -> bool:
     return bool((state.current or {}).get(name) != state.baseline[name])
 
 
-def is_rejected_record(kind: Kind, fields: Fields) -> bool:
-    """Return whether the record is marked as rejected by the other system, such as a rejected visit.
-
-    Such a record is considered in sync although it exists on one side only.
-    """
-    return any(
-        value is not None and fields.get(name) == value
-        for rejection_fields in kind.on_rejection.values()
-        for name, value in rejection_fields.items()
-    )
-
-
 # ---------------------------------------------------------------- conflicts that would mislead the citizen
 def _is_copy_misleading(pair: Pair, kind: Kind) -> bool:
     """Return whether Gosuslugi shows a superseded clinical value.
@@ -225,7 +213,7 @@ def plan_create(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> No
             pending_fields[name] = decision.value
     if pending_fields:
         result.writes[target.other] = PlannedWrite("put", pending_fields)
-    elif source.restricted or target in kind.on_demand_sides or is_rejected_record(kind, source.current):
+    elif source.restricted or target in kind.on_demand_sides or kind.is_rejected(source.current):
         return
     elif target not in kind.creates or kind.source is target:
         result.foreign = True
@@ -270,7 +258,13 @@ def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult, now
 def awaits_delete_review(pair: Pair, kind: Kind, side: Side, now: float) -> bool:
     """Return whether the deletion of the record on `side` needs an approval that it does not have yet."""
     remaining = pair.side(side.other).current or {}
-    return not pair.side(side).delete_approved and _delete_needs_review(kind, side, remaining, now)
+    state = pair.side(side)
+    return not state.delete_approved and _delete_needs_review(kind, side, remaining, deleted_at(state, now))
+
+
+def deleted_at(state: SideState, now: float) -> float:
+    """Return when a record was deleted. medmost may have read it much later."""
+    return now if state.modified_ms is None or now == inf else min(now, state.modified_ms / 1000)
 
 
 def _delete_needs_review(kind: Kind, side: Side, remaining: Fields, now: float) -> bool:

@@ -149,6 +149,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         False  # the status of an appointment is unreadable or has been called into question
     )
     number: bytes | None = None  # the blind index of the policy number under which the version is filed
+    is_own_ending: bool = False  # medmost has ended this booking, so its status is not a request
     findings: bytes | None = None  # the digest of a result's `Findings`; None if an earlier release stored it
     unmarked_digest: bytes | None = None  # of a result's clinical content without medmost's marks
 
@@ -388,6 +389,10 @@ class Pair(msgspec.Struct, kw_only=True):
     rejection: Rejection | None = None
     declined: Decline | None = None  # the last request that the clinic rejected
     note: str | None = None  # the explanation to add to an appointment's copy when it is created again
+    # The values of the rejected record that replaces a blocked booking (`domain.appointments.notices`).
+    notice: Fields | None = None
+    has_notice: bool = False  # the booking has been deleted, so any ended record at the portal is that one
+    is_new_booking: bool = False  # the citizen booked it while medmost was in use, so it is not history
     may_follow: int | None = None  # a linked policy that may be the same patient's, pending review
     requested: bool = False  # the citizen requested this record, so it is synchronized without a link
     # The channel through which each history row was sent to Gosuslugi, keyed by `history.row_identifier`.

@@ -95,13 +95,14 @@ def suspect_clinics(counts: Mapping[str, int], allowed: int, held: Collection[st
     within the limit, and must not outweigh the suspects (rule: stops-hold-suspects).
 
     Args:
-        counts: The number of deletes or changes by clinic. The key is empty for records without a clinic.
+        counts: The number of deletes or changes by clinic. The key is empty for records without a known
+            clinic, which count among the others.
         held: The clinics that the stop already holds.
     """
-    suspects = {*held, *(clinic for clinic, count in counts.items() if 3 * count > allowed)}
+    suspects = {*held, *(clinic for clinic, count in counts.items() if clinic and 3 * count > allowed)}
     others = sum(count for clinic, count in counts.items() if clinic not in suspects)
     is_concentrated = others <= min(allowed, sum(counts.values()) - others)
-    is_few = len(suspects) <= MAX_SUSPECT_CLINICS and "" not in suspects
+    is_few = len(suspects) <= MAX_SUSPECT_CLINICS
     return sorted(suspects) if is_concentrated and is_few else []
 
 

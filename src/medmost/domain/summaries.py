@@ -10,6 +10,7 @@ from typing import Final
 
 import msgspec
 
+from medmost.domain.appointments.answers import is_own_ending
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Field, Kind
 from medmost.domain.record import Fields, Observation, Problem, Reading, SideState, Summary
@@ -52,6 +53,7 @@ def summarize(kind: Kind, state: SideState, version: int, reading: Reading) -> S
         version=version,
         digest=digest_of(kind, fields | invalid),
         is_cancelled=_is_cancelled(kind, fields),
+        is_own_ending=kind.is_appointment and is_own_ending(kind, fields),
         booked_until=start if is_booked else None,
         is_unconfirmed=_puts_status_in_question(kind, reading.problems),
         delivered_digest=delivered,

@@ -24,10 +24,16 @@ class RemoteClock:
         self._cycle_starts: dict[str, tuple[datetime, float]] = {}
         # Remote time minus local time. It is displayed to users and used by the `latest` ownership rule.
         self.skew_seconds: float | None = None
+        self._monotonic_offset: float | None = None
 
     def observe(self, remote_time: datetime) -> None:
         """Update the skew from a timestamp that the system just returned."""
         self.skew_seconds = round((remote_time - self.clock.now()).total_seconds(), 1)
+        self._monotonic_offset = remote_time.timestamp() - self.clock.monotonic()
+
+    def unix_time(self) -> float | None:
+        """Return the system's time, even if the local clock has jumped since the last response."""
+        return None if self._monotonic_offset is None else self._monotonic_offset + self.clock.monotonic()
 
     def now(self) -> datetime:
         """Return the system's current time, estimated from previous responses."""

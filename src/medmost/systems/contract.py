@@ -151,6 +151,7 @@ class Health(msgspec.Struct, frozen=True, kw_only=True):
     calls_per_minute: int
     last_ok: str | None  # the time of the last successful response (ISO 8601, UTC)
     skew_seconds: float | None
+    remote_time: float | None = None  # an estimate of its Unix time that the local clock cannot affect
     signer: str | None = None
     warning: str | None = None  # displayed in red if no real system would accept the signature
     warning_en: str | None = None

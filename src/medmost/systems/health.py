@@ -39,6 +39,7 @@ class HealthView:
             retries_held_back=self._http.limits.traffic.denied_retries,
             environment=self._http.environment,
             skew_seconds=self._time.skew_seconds,
+            remote_time=self._time.unix_time(),
             signer=signer.name if signer is not None else None,
             warning=signer.warning if signer is not None else None,
             warning_en=signer.warning_en if signer is not None else None,

@@ -12,7 +12,7 @@ import sqlite3
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import aiohttp
@@ -37,8 +37,8 @@ class PreviousRelease:
 
     systems: Systems
 
-    async def run(self, *arguments: str, code: int = 0) -> str:
-        """Run a command, assert that it exits with `code`, and return its combined output."""
+    async def run(self, *arguments: str, code: int | None = 0) -> str:
+        """Run a command, assert that it exits with `code` (None: 0 or 1), and return its combined output."""
         environ = os.environ | {"MEDMOST_CONFIG": str(self.systems.folder), "MEDMOST_LANG": "en"}
         process = await asyncio.create_subprocess_exec(
             f"{PREVIOUS_BIN}/medmost",
@@ -48,7 +48,9 @@ class PreviousRelease:
             stderr=asyncio.subprocess.STDOUT,
         )
         output = (await process.communicate())[0].decode()
-        assert process.returncode == code, f"medmost {' '.join(arguments)}: {process.returncode}\n{output}"
+        assert process.returncode in ((0, 1) if code is None else (code,)), (
+            f"medmost {' '.join(arguments)}: {process.returncode}\n{output}"
+        )
         return output
 
 
@@ -218,3 +220,63 @@ async def test_previous_release_works_after_rollback(tmp_path: Path) -> None:
         assert "+7(999)0000002" in str(await systems.export("gosuslugi", "policies"))
         after = orjson.loads(await previous.run("status", "--json"))
         assert after["kinds"]["policy"]["level"] == orjson.loads(before)["kinds"]["policy"]["level"]
+
+
+@pytest.mark.parametrize("release", ["previous", "current"])
+async def test_booking_that_medmost_has_ended_is_no_cancellation_after_a_restore(
+    tmp_path: Path, release: str
+) -> None:
+    async with previous_release(tmp_path) as previous:
+        systems = previous.systems
+
+        async def current(*arguments: str, code: int | None = 0) -> None:
+            result = await command(systems, *arguments)
+            assert result.code in ((0, 1) if code is None else (code,)), str(result)
+
+        async def copies() -> list[tuple[str, bool]]:
+            shown = (await systems.export("gosuslugi", "visits")).values()
+            own = [copy for copy in shown if copy.get("Начало приёма", "").startswith(f"{day:%d.%m.%Y}")]
+            return [
+                (copy["Статус записи"], "Причина отмены" in copy) for copy in own if not copy.get("удалено")
+            ]
+
+        def at(hour: int) -> dict[str, str]:
+            return {"startTime": f"{day}T{hour}:00:00+03:00", "endTime": f"{day}T{hour}:15:00+03:00"}
+
+        (number,) = await write_links(systems, tmp_path / "links.csv", 1)
+        day = datetime.now(UTC).date() + timedelta(days=200)
+        other = next(
+            visit for visit in (await systems.export("emias", "visits")).values() if "doctor" in visit
+        )
+        booking = {
+            "policyNumber": number,
+            "status": "BOOKED",
+            "lpuOid": other["lpuOid"],
+            "doctor": other["doctor"],
+        }
+        ref = str((await systems.as_user("emias", "POST", "visits", booking | at(10)))["id"])
+        await previous.run("link", "import", str(tmp_path / "links.csv"))
+        await previous.run("migrate")
+        assert await copies() == [("Записан", False)]
+
+        await current("link", "revoke", "1")
+        await systems.change("emias", "visits", ref, **at(12))
+        await current("sync")
+        assert await copies() == [("Отклонена", True)]
+
+        last_effect = await systems.last_effect("emias")
+        run = previous.run if release == "previous" else current
+        (backup,) = systems.folder.glob("state.db.before-update-*")
+        await run("restore", str(backup))
+        await run("sync")
+        await systems.change("emias", "visits", ref, roomNumber="77")
+        await run("sync")
+        assert await systems.effects("emias", last_effect, "medmost") == []
+        await write_links(
+            systems, tmp_path / "links.csv", 1, f"новое согласие от {datetime.now(UTC):%d.%m.%Y}"
+        )
+        await run("link", "import", str(tmp_path / "links.csv"))
+        # The restored pair may be held, if the list has the new record before the tombstone of the old one.
+        await run("sync", code=None)
+        await run("sync", code=None)
+        assert await systems.effects("emias", last_effect, "medmost") == []

@@ -6,11 +6,11 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain import decisions, pairing
-from medmost.domain.appointments import answers
+from medmost.domain.appointments import answers, notices
 from medmost.domain.appointments.plans import answer_blocked, merge_appointment
 from medmost.domain.appointments.values import retained_baseline, unknown_sides
 from medmost.domain.kinds import Owner, Review
-from medmost.domain.merge import AutoResolution
+from medmost.domain.merge import AutoResolution, PlannedWrite
 from medmost.domain.reasons import Reason
 from medmost.domain.record import (
     BOTH,
@@ -103,7 +103,7 @@ def with_field(name, **changes):
         (CANCELLED, {"status": "noshow"}, {Side.GOSUSLUGI: {"status": "noshow"}}),
         (ENDED_BY_CLINIC, {}, {Side.GOSUSLUGI: BOOKED | {"cancel_reason": None}}),
         (CANCELLED, DELETED, {}),
-        ({}, DELETED, {Side.GOSUSLUGI: "delete"}),
+        ({}, DELETED, {Side.GOSUSLUGI: ENDED_BY_CLINIC}),
         (DONE, DELETED, {Side.GOSUSLUGI: "delete"}),
         (ELEVEN, DELETED, {Side.GOSUSLUGI: ENDED_BY_CLINIC}),
         ({"comment": "a"}, DELETED, {Side.GOSUSLUGI: ENDED_BY_CLINIC}),
@@ -415,3 +415,61 @@ def test_restricted_visit_that_was_never_synchronized_is_withdrawn_only_with_con
     pair.gosuslugi.baseline = None
     pair.emias.restricted = True
     assert writes_of(plan_retractions(pair, VISIT, visibility(pair, VISIT, consent), BEFORE)) == writes
+
+
+UNLINKED = frozenset({Reason.NO_CONSENT})
+
+
+@pytest.mark.parametrize(
+    ("portal", "clinic", "reason"), [({}, NOON, answers.NOT_AT_CLINIC), (NOON, {}, answers.NOT_LINKED)]
+)
+def test_a_withdrawn_booking_is_replaced_with_a_notice(portal, clinic, reason):
+    pair = visit(portal, clinic)
+    assert notices.needs_notice(pair, VISIT, UNLINKED, BEFORE)
+    assert not notices.needs_notice(pair, VISIT, UNLINKED, AFTER)
+    pair.notice = notices.notice_for(pair, VISIT, pair.gosuslugi.current, UNLINKED)
+    assert pair.notice.items() >= ((portal or TEN) | rejected(reason)).items()
+    assert "comment" not in pair.notice
+    notices.update_notice(pair, VISIT, PlannedWrite("delete", {}), retracts=True)
+    assert (notices.plan_notice(pair, VISIT, UNLINKED, BEFORE), pair.has_notice) == ({}, False)
+    pairing.confirm_delete(pair, Side.GOSUSLUGI, 3)
+    planned = notices.plan_notice(pair, VISIT, UNLINKED, BEFORE)[Side.GOSUSLUGI]
+    assert (planned.op, planned.fields) == ("create", pair.notice)
+    assert notices.plan_notice(pair, VISIT, UNLINKED, AFTER) == {}
+    notices.update_notice(pair, VISIT, planned, retracts=True)
+    assert pair.has_notice
+    notices.update_notice(pair, VISIT, planned, retracts=False)
+    assert pair.notice is None
+
+
+@pytest.mark.parametrize("reason", [Reason.RESTRICTED, Reason.IDENTITY, Reason.QUARANTINED, Reason.DISPUTED])
+def test_a_restricted_or_doubtful_booking_gets_no_notice(reason):
+    assert not notices.needs_notice(visit({}, NOON), VISIT, UNLINKED | {reason}, BEFORE)
+
+
+def test_a_mapping_that_cannot_reject_has_no_notice():
+    assert notices.notice_for(visit({}, NOON), replace(VISIT, on_rejection={}), AGREED, UNLINKED) == {}
+
+
+@pytest.mark.parametrize(
+    ("portal", "flags"), [(rejected(answers.NOT_AT_CLINIC), {}), (DELETED, {"has_notice": True})]
+)
+def test_an_ending_by_medmost_is_no_request_without_stored_values(portal, flags):
+    pair = unstore(visit(portal, NOON, **flags), Side.GOSUSLUGI)
+    assert answer_blocked(pair, VISIT, UNLINKED, BEFORE) == {}
+
+
+@pytest.mark.parametrize(
+    ("portal", "now", "writes"),
+    [({}, BEFORE, {Side.GOSUSLUGI: ENDED_BY_CLINIC}), ({}, AFTER, {Side.GOSUSLUGI: "delete"})],
+)
+def test_only_an_upcoming_booking_outlives_the_clinics_deletion(portal, now, writes):
+    assert outcome(visit(portal, DELETED), now=now) == (writes, [])
+    ended = visit(portal, DELETED, agreed=ENDED_BY_CLINIC)
+    assert outcome(ended, now=now) == ({}, [])
+    assert plan_retractions(ended, VISIT, visibility(ended, VISIT, Consent.MISSING), now) == {}
+
+
+def test_a_late_request_has_its_own_reason():
+    assert answers.for_rejection(answers.LATE, is_booking=False) == answers.TIME_PASSED
+    assert answers.for_rejection(answers.LATE, is_booking=True) == answers.NOT_AT_CLINIC

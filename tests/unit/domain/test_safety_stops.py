@@ -164,6 +164,7 @@ def test_fingerprint_ignores_only_line_ending_style() -> None:
         (dict.fromkeys("abcdefg", 3), [], []),
         ({"a": 100} | dict.fromkeys("bcdefgh", 3), ["a"], []),
         ({"": 25}, [], []),
+        ({"a": 16, "": 8}, [], ["a"]),
     ],
 )
 def test_only_a_concentrated_excess_has_suspect_clinics(counts, held, suspects) -> None:

@@ -169,7 +169,7 @@ def test_missing_consent_withholds_a_record_but_an_invalid_value_does_not():
 
 
 @pytest.mark.parametrize(
-    ("reading", "writes"), [(None, "delete"), (Reading(FIELDS["visit"] | CANCELLED), ENDED)]
+    ("reading", "writes"), [(None, ENDED), (Reading(FIELDS["visit"] | CANCELLED), ENDED)]
 )
 def test_new_read_replaces_the_stored_version_with_its_summary(reading, writes):
     pair = delivered(VISIT)

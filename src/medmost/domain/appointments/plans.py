@@ -10,7 +10,13 @@ from msgspec.structs import replace
 
 from medmost.domain.appointments import answers
 from medmost.domain.appointments.table import ENDED, NONE, Action, Flow, Phase
-from medmost.domain.appointments.values import Situation, assess, last_agreed
+from medmost.domain.appointments.values import (
+    Situation,
+    assess,
+    is_upcoming_booking,
+    last_agreed,
+    shows_reason,
+)
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import ANY_REJECTION, Kind
 from medmost.domain.merge import (
@@ -20,6 +26,7 @@ from medmost.domain.merge import (
     PlannedWrite,
     awaits_delete_review,
     changed,
+    deleted_at,
     merge,
     merge_fields,
     replace_copy,
@@ -30,7 +37,7 @@ from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import summary_of
 from medmost.translation import Message
 
-_DOUBTS = HOLDS - {Reason.DUPLICATE} | {Reason.DISPUTED, Reason.DISOWNED}
+DOUBTS = HOLDS - {Reason.DUPLICATE} | {Reason.DISPUTED, Reason.DISOWNED}
 
 
 # ---------------------------------------------------------------- pairs whose data may flow
@@ -224,9 +231,15 @@ def _plan_portal_record(
     # Without a baseline, the deletion may concern another record that had the same ID.
     is_uncertain = Hold.REASSIGNED in pair.holds or kind.start_field not in (pair.gosuslugi.baseline or {})
     is_review = is_uncertain or awaits_delete_review(pair, kind, Side.EMIAS, now)
+    if shows_reason(kind, pair.gosuslugi) and not is_review:
+        result.writes.clear()
+        result.conflicts.clear()
+        return
     if is_review and (starts_at(kind, pair.gosuslugi.current or {}) or 0) <= now:
         return
-    if is_false_booking and (result.conflicts or situation.has_request):
+    # A booking that is deleted for another patient's sake must leave no trace.
+    is_expected = is_upcoming_booking(kind, pair.gosuslugi, now) and Hold.REASSIGNED not in pair.holds
+    if is_false_booking and (result.conflicts or situation.has_request or is_expected):
         result.writes = {Side.GOSUSLUGI: _cancellation(kind, answers.CANCELLED_BY_CLINIC)}
         replace_copy(pair, result)
     elif situation.action is Action.END and not is_review:
@@ -272,7 +285,7 @@ def answer_blocked(
     pair: Pair, kind: Kind, reasons: frozenset[Reason], now: float
 ) -> dict[Side, PlannedWrite]:
     """Return the write that keeps a blocked appointment true without disclosing new data."""
-    flow = Flow.SHUT if reasons & _DOUBTS or kind.source is Side.EMIAS else Flow.CLOSED
+    flow = Flow.SHUT if reasons & DOUBTS or kind.source is Side.EMIAS else Flow.CLOSED
     if (situation := assess(pair, kind, flow)) is None:
         return {}
     if situation.action is Action.CANCEL:
@@ -287,27 +300,27 @@ def answer_blocked(
     ):  # the hub was told the result of each request, and has no copy to delete
         return {}
     if situation.clinic == NONE:
-        return _rejection(pair, kind, _blocked_reason(reasons), now) if is_booking else {}
+        return _rejection(pair, kind, blocked_reason(reasons), now) if is_booking else {}
     baseline = pair.gosuslugi.baseline or {}
     if situation.action is Action.RESTORE and last_agreed(kind, pair.gosuslugi).slot == situation.clinic.slot:
         slot = {name: baseline[name] for name in kind.slot_fields if name in baseline}
         if slot:
             return {
-                Side.GOSUSLUGI: PlannedWrite("put", slot, answers.move_note(None, _blocked_reason(reasons)))
+                Side.GOSUSLUGI: PlannedWrite("put", slot, answers.move_note(None, blocked_reason(reasons)))
             }
-    # The appointment is not canceled, so its copy is withdrawn until the clinic's value can be shown.
+    # The appointment is not canceled, so its copy is withdrawn (`domain.appointments.notices`).
     return {Side.GOSUSLUGI: PlannedWrite("delete", {})}
 
 
 def _is_removal_reviewed(pair: Pair, kind: Kind, now: float) -> bool:
     """Return whether the citizen has deleted a past booking, or one whose deletion needs an operator."""
     summary = summary_of(kind, pair.emias)
-    is_past = summary is None or (summary.booked_until or 0) <= now
+    is_past = summary is None or (summary.booked_until or 0) <= deleted_at(pair.gosuslugi, now)
     is_reviewed = Side.GOSUSLUGI in kind.review and kind.review[Side.GOSUSLUGI].deletes == "all"
     return pair.gosuslugi.presence == Presence.GONE and (is_past or is_reviewed)
 
 
-def _blocked_reason(reasons: frozenset[Reason]) -> Message:
+def blocked_reason(reasons: frozenset[Reason]) -> Message:
     by_priority = (
         (Reason.ORPHANED, answers.NOT_AT_CLINIC),
         (Reason.NO_CONSENT, answers.NOT_LINKED),
@@ -335,11 +348,10 @@ def rejection_values(kind: Kind, code: str, meaning: str | None) -> dict[str, st
 def _rejection(pair: Pair, kind: Kind, reason: Message, now: float) -> dict[Side, PlannedWrite]:
     """Reject a booking that the clinic has never had, unless it is part of the history or is a copy."""
     declined = pair.current_decline
-    booking = summary_of(kind, pair.gosuslugi)
     if declined is not None:
         values = rejection_values(kind, declined.code, declined.meaning)
     else:
-        is_upcoming = booking is not None and (booking.booked_until or 0) > now
+        is_upcoming = is_upcoming_booking(kind, pair.gosuslugi, now)
         awaits_source = (
             pair.gosuslugi.origin and not pair.emias.incarnation and Hold.ORPHANED not in pair.holds
         )

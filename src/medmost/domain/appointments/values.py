@@ -96,6 +96,17 @@ def value_of(kind: Kind, state: SideState) -> Appointment | None:
     return Appointment(Phase.ATTENDED if summary.booked_until is None else Phase.BOOKED, summary.digest)
 
 
+def is_upcoming_booking(kind: Kind, state: SideState, now: float) -> bool:
+    summary = summary_of(kind, state)
+    return summary is not None and (summary.booked_until or 0) > now
+
+
+def shows_reason(kind: Kind, copy: SideState) -> bool:
+    """Return whether medmost has ended a portal booking, which now only tells the citizen why."""
+    summary = summary_of(kind, copy)
+    return summary is not None and summary.is_own_ending
+
+
 def unknown_sides(pair: Pair, kind: Kind, *, is_linked: bool) -> list[Side]:
     """Return the sides that must be read again to decide a portal booking whose values are not stored."""
     clinic = value_of(kind, pair.emias)
@@ -154,7 +165,7 @@ def _agreed(pair: Pair, kind: Kind, flow: Flow, clinic: Appointment, portal: App
     at_clinic = last_agreed(kind, pair.emias)
     at_portal = last_agreed(kind, pair.gosuslugi)
     copy = pair.gosuslugi.current
-    if portal == at_portal or (copy is not None and is_own_ending(kind, copy)):
+    if portal == at_portal or shows_reason(kind, pair.gosuslugi) or (pair.has_notice and portal == ENDED):
         return portal
     if at_clinic == NONE and clinic != NONE:
         # On the first comparison, the portal can be ahead of a booking, but only in the same slot.

@@ -81,6 +81,7 @@ class Engine:
         self.context = context
         self.database = database
         self.systems = systems
+        context.health_views.update({side: system.health for side, system in systems.items()})
         self.wakeup = wakeup
         self.leaders = leaders or Leaders(context.clock, context.writer, database)
         self.pollers = {side: Poller(context, database, system, wakeup) for side, system in systems.items()}

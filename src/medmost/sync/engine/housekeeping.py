@@ -39,7 +39,7 @@ async def run_housekeeping(context: Context, database: Database, leadership: Lea
     await prepare_clinics(context, database)
     await in_batches(lambda tx: classify_next_batch(tx, context))
     await in_batches(lambda tx: task_notes.purge(tx, now - periods.decided * DAY))
-    await in_batches(lambda tx: _purge_expired_pairs(tx, now))
+    await in_batches(lambda tx: _purge_expired_pairs(tx, context.elapsed_time()))
     for kind in context.horizons:
         await _prune(context, database, leadership, kind)
     await in_batches(lambda tx: retention.purge_journal(tx, context.cipher, journal_cutoff))

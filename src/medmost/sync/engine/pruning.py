@@ -53,7 +53,7 @@ def prune_batch(tx: Transaction, context: Context, kind: str) -> int:
         settings.set_setting(tx, _undated_setting(kind), str(ids[-1]) if ids else "")
         return 1
     is_local = context.kind(kind).channel not in EXCHANGE_CHANNELS
-    return horizon.prune(tx, kind, limit.first_day(context.clock.now()), keep_gosuslugi=is_local)
+    return horizon.prune(tx, kind, limit.first_day(context.elapsed_time()), keep_gosuslugi=is_local)
 
 
 def _day_of(row: PairRow, limit: Horizon, since: float) -> int | None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from medmost.domain import pairing
 from medmost.domain.kinds import Kind
-from medmost.domain.merge import is_rejected_record
 from medmost.domain.record import Observation, Pair, Reading, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
@@ -345,9 +344,7 @@ def _is_same_occurrence(kind: Kind, pair: Pair, observation: Observation, readin
         return True
     ended_here = kind.key_released(reading.fields)
     ended_there = kind.key_released(other.current)
-    rejected_here, rejected_there = (
-        is_rejected_record(kind, fields) for fields in (reading.fields, other.current)
-    )
+    rejected_here, rejected_there = (kind.is_rejected(fields) for fields in (reading.fields, other.current))
     if rejected_here != rejected_there:
         # Without a record on this side, only the write-back of a rejection can have set a baseline.
         written_back = rejected_there and other.baseline is not None

@@ -66,11 +66,7 @@ def _is_too_old(work: UnitOfWork, record: MappedObservation) -> bool:
     """Return whether a record without a pair is past its end of life and cannot belong to any pair."""
     kind = record.observation.kind
     side = record.observation.side
-    if (
-        record.reading is None
-        or record.requested
-        or not work.context.is_past(kind, record.reading.fields, work.now)
-    ):
+    if record.reading is None or record.requested or not work.is_past(kind, record.reading.fields):
         return False
     origin = work.context.cipher.parse_origin_id(record.observation.origin)
     return not (

@@ -94,6 +94,8 @@ def _record_allows(work: WorkingSet, row: PairRow, request: OutboundRequest) -> 
     if sent.for_retraction and request.op != "create":
         return True
     plan = plan_pair(work, row)
+    if pair.notice and plan.retracts:
+        return True
     is_withheld = Hold.QUARANTINED in pair.holds if plan.visibility is None else plan.visibility.is_withheld
     if is_withheld or wait_for_policy(work, row, request.side, plan) is not None:
         return False

@@ -11,10 +11,11 @@ from collections.abc import Mapping as Mapped
 from functools import partial
 
 from medmost.domain import history
-from medmost.domain.appointments.answers import with_note
+from medmost.domain.appointments.answers import NO_NOTE, with_note
+from medmost.domain.appointments.notices import needs_notice
 from medmost.domain.decisions import MAX_UNDO_SECONDS
 from medmost.domain.kinds import Kind, Style
-from medmost.domain.merge import MergeResult, is_rejected_record
+from medmost.domain.merge import MergeResult
 from medmost.domain.pairing import record_pending_write
 from medmost.domain.record import Doc, Fields, Pair, Sent, Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS
@@ -29,6 +30,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.drift.held_fields import must_wait, omitted_values
 from medmost.sync.inbound.references import with_stored_references
 from medmost.sync.matching.patient import is_for_this_patient, quarantine
+from medmost.sync.outbound import late_requests
 from medmost.sync.outbound.create_search import CreateSearch
 from medmost.sync.outbound.first_polls import FirstPolls
 from medmost.sync.outbound.send import OutboundRequest
@@ -128,10 +130,25 @@ def prepare_request(
         return None
     if _defers_write(claim, plan, polls):
         return None
-    is_safe_create = merged.writes[side].op == "create" and not search.is_needed(row)
+    write = merged.writes[side]
+    if side is Side.EMIAS and late_requests.is_late(work.context, pair, write.op, write.fields):
+        return _prepare_late_request(claim, merged)
+    is_safe_create = write.op == "create" and not search.is_needed(row)
     request = _prepare_retraction(claim, plan) if plan.retracts else _prepare_write(claim, merged)
     if request is not None and is_safe_create and not request.is_retry:
         request.search_first = False
+    return request
+
+
+def _prepare_late_request(claim: Claim, merged: MergeResult) -> OutboundRequest | None:
+    """Decline a move. For a booking, first search whether the clinic has the visit."""
+    if merged.writes[claim.side].op != "create":
+        late_requests.decline(claim.row.pair)
+        claim.finish()
+        return None
+    request = _prepare_write(claim, merged)
+    if request is not None:
+        request.read_only = request.is_late = True
     return request
 
 
@@ -220,8 +237,11 @@ def _prepare_read_back(claim: Claim, plan: Plan) -> OutboundRequest:
         work, row, work.context.kind(pair.kind), side, sent.doc
     )
     deleted = pair.side(side).presence == Presence.GONE
-    finalized = other.current is not None and is_rejected_record(work.context.kind(pair.kind), other.current)
+    finalized = other.current is not None and work.context.kind(pair.kind).is_rejected(other.current)
     finalized = finalized or (row.expires_at is not None and row.expires_at <= work.now)
+    finalized = finalized or (
+        side is Side.EMIAS and late_requests.is_late(work.context, pair, sent.op, sent.source)
+    )
     read_only = held or deleted or finalized or sent.op != "create" or other.presence != Presence.HERE
     expired = work.now >= sent.until
     read_only = read_only or sent.doc is None or (plan.visibility is not None and plan.visibility.is_withheld)
@@ -257,6 +277,8 @@ def _prepare_write(claim: Claim, merged: MergeResult) -> OutboundRequest | None:
         doc = _amend(mapping, side, planned.fields, planned.note, None)
     if side is Side.GOSUSLUGI:
         pair.note = planned.note or pair.note
+    elif mapping.kind.is_appointment and not planned.fields.keys().isdisjoint(mapping.kind.decisive_fields):
+        pair.note = NO_NOTE  # if the request is declined, its answer replaces this
     if not is_for_this_patient(work, row, mapping.kind, side, doc):
         work.drop_delivery(pair.id, side)
         quarantine(work, row, side)
@@ -300,28 +322,40 @@ def _prepare_retraction(claim: Claim, plan: Plan) -> OutboundRequest | None:
     pair = row.pair
     planned = plan.merged.writes[side]
     state = pair.side(side)
+    mapping = work.context.mappings[pair.kind]
+    is_notice = planned.op == "create"
+    if is_notice:
+        state.incarnation = max(state.incarnation, work.min_incarnation)
+        state.create_sent = True
     origin_id = work.context.cipher.origin_id(pair.id, state.incarnation)
     sent = record_pending_write(
         pair,
         side,
         op=planned.op,
         fields=planned.fields,
-        doc=None,
-        key=f"{origin_id}-{side.value[0]}{claim.delivery.token}",
-        origin=None,
+        doc=mapping.write(side, planned.fields, None) if is_notice else None,
+        key=f"{origin_id}-{side.value[0]}{'' if is_notice else claim.delivery.token}",
+        origin=origin_id if is_notice else None,
         until=work.now + work.context.lease,
     )
     sent.for_retraction = True
     sent.at = int(work.now)
     sent.source = dict(planned.fields)
     # The tombstone must not count as a user's deletion if it arrives late (rule: own-delete-is-nobodys).
-    state.must_recreate = planned.op == "delete" and pair.side(side.other).presence == Presence.HERE
+    is_removal = planned.op == "delete" and pair.side(side.other).presence == Presence.HERE
+    reasons = plan.visibility.reasons if plan.visibility else frozenset()
+    reads_for_notice = is_removal and needs_notice(pair, mapping.kind, reasons, work.now)
+    if reads_for_notice:
+        sent.op = "put"  # nothing is written, so a tombstone is the citizen's
+    else:
+        state.must_recreate = is_removal
     work.dirty.add(pair.id)
     request = _build_request(claim, sent, unconfirmed=False, read_only=False, deadline_passed=False)
+    request.reads_for_notice = reads_for_notice
     if planned.op == "put":
         is_renumbered = claim.delivery.reason == WaitReason.PARENT and not (pair.hold or pair.misplaced)
         fields = planned.fields | (current_number_field(work, row, side, {}) if is_renumbered else {})
-        request.amend = partial(_amend, work.context.mappings[pair.kind], side, fields, planned.note)
+        request.amend = partial(_amend, mapping, side, fields, planned.note)
     return request
 
 

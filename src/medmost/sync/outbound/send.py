@@ -56,6 +56,8 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
     names_other_patient: Callable[[Doc], bool] | None = None
     is_revised: Callable[[Doc], bool] | None = None  # tests for other content than the stored version has
     amend: Callable[[Doc], Doc] | None = None  # builds `doc` from the record as the system returns it
+    reads_for_notice: bool = False  # only read the booking, whose notice needs its values
+    is_late: bool = False  # only search for the booking, whose time has passed
 
 
 class Outcome(msgspec.Struct, kw_only=True):
@@ -129,6 +131,8 @@ async def _send(
         with request_purpose(purpose or ("retry" if request.is_retry else "sync")):
             if request.op == "create":
                 return await _create(request, system, classify, now)
+            if request.reads_for_notice:
+                return await _read_for_notice(request, system)
             if request.amend is not None:
                 return await _amend(request, system, now)
             return await _update_or_delete(request, system, now, schema_check)
@@ -184,6 +188,12 @@ async def _find_existing(
                 return Outcome(request=request, result=SendResult.SEEN, observation=record)
             has_duplicate = has_duplicate or match_type == "duplicate"
     return Outcome(request=request, result=SendResult.DUPLICATE_KEY) if has_duplicate else None
+
+
+async def _read_for_notice(request: OutboundRequest, system: System) -> Outcome:
+    assert request.ref is not None
+    current = await system.read(request.kind, request.ref)
+    return _checked_outcome(request, SendResult.NOTHING if current is None else SendResult.SEEN, current)
 
 
 async def _amend(request: OutboundRequest, system: System, now: Callable[[], float]) -> Outcome:

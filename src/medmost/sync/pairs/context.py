@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from collections.abc import Mapping as Mapped
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -35,6 +35,7 @@ from medmost.sync.pairs.result_marks import ResultMarks
 from medmost.sync.pairs.schema_profiles import SchemaWatch
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record import own_members
+from medmost.systems.contract import Health
 from medmost.systems.settings import MIN_DEFAULT_OVERLAP_SECONDS
 
 MIN_SKEW_SECONDS = 1.0
@@ -150,6 +151,8 @@ class Context:
     booking_basis: str = ""  # the legal basis for forwarding such a booking, for the journal
     # Measured number of seconds by which each system's clock is ahead of the local clock.
     skews: dict[Side, float] = field(default_factory=dict)
+    # The health of each system that this process has connected to, which includes its clock.
+    health_views: dict[Side, Callable[[], Health]] = field(default_factory=dict)
     # Seconds by which each system may list a change late.
     overlaps: Mapped[Side, float] = field(
         default_factory=lambda: dict.fromkeys(Side, MIN_DEFAULT_OVERLAP_SECONDS)
@@ -182,6 +185,21 @@ class Context:
     def system_time_ms(self, side: Side, at: float) -> int:
         """Convert a local Unix time to milliseconds by the clock of one system."""
         return round((at + self.skews.get(side, 0.0)) * 1000)
+
+    def systems_time(self) -> float | None:
+        """Return the time that both systems' clocks have reached, or None if neither has reported one."""
+        times = []
+        for health in (view() for view in self.health_views.values()):
+            if health.remote_time is not None:
+                times.append(health.remote_time)
+            elif health.skew_seconds is not None:
+                times.append(self.clock.now() + health.skew_seconds)
+        return min(times, default=None)
+
+    def elapsed_time(self) -> float:
+        """Return the latest time that has passed by every known clock, so that nothing expires early."""
+        now = self.clock.now()
+        return min(now, self.systems_time() or now)
 
     def jitter(self) -> float:
         """Return a uniform random number in [0, 1). It is not suitable for cryptographic use."""

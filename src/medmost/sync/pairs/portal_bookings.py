@@ -1,19 +1,23 @@
-"""Decide which blocked portal bookings medmost answers, and which of them it forwards without a link."""
+"""Facts about a portal booking that need more than its pair, such as whether it is answered or forwarded."""
 
 from __future__ import annotations
 
+from medmost.domain.appointments.answers import without_notes
 from medmost.domain.appointments.table import UnlinkedBookings
 from medmost.domain.appointments.values import value_of
 from medmost.domain.consent import Suspension
+from medmost.domain.horizon import starts_at
 from medmost.domain.identity import person_of, same_person
+from medmost.domain.kinds import Kind
 from medmost.domain.reasons import BLOCKING, Reason
-from medmost.domain.record import Side
+from medmost.domain.record import Pair, Side
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import Presence
 from medmost.domain.visibility import Visibility
-from medmost.store.records import patients
+from medmost.store.records import cursors, patients
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.owners import is_owner_unclear
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -81,3 +85,26 @@ def may_forward(work: WorkingSet, row: PairRow, visible: Visibility | None) -> b
         and authorize(work, row.patient_index, pair, requested=True) is Access.ALLOWED
         and not is_owner_unclear(work, row)
     )
+
+
+def has_note(context: Context, pair: Pair) -> bool:
+    """Return whether the comment of a booking contains the answer to a declined request."""
+    mapping = context.mappings[pair.kind]
+    name = mapping.kind.rejected_move_field
+    if name is None or (doc := pair.gosuslugi.doc) is None:
+        return False
+    comment = mapping.read_field(name, Side.GOSUSLUGI, doc).fields.get(name)
+    return bool(comment != without_notes(comment))
+
+
+def note_new_booking(work: WorkingSet, pair: Pair, kind: Kind) -> None:
+    """Mark a booking that was made in advance, and that had not started when the portal was last polled."""
+    copy = pair.gosuslugi
+    if pair.is_new_booking or copy.current is None or pair.emias.presence != Presence.NEVER:
+        return
+    start = starts_at(kind, copy.current) or 0
+    if start <= work.now:
+        polled_at = cursors.cycle_finish_times(work.tx).get((Side.GOSUSLUGI.value, kind.name)) or work.now
+        pair.is_new_booking = max(polled_at, (copy.modified_ms or 0) / 1000) < start
+    else:
+        pair.is_new_booking = (copy.modified_ms or 0) / 1000 < start

@@ -83,7 +83,11 @@ async def test_changes_during_an_erasure_reach_the_copies_after_a_new_link(env: 
     env.emias.remove("result", report)
     env.emias.put("vaccination", vaccination(day=2), dose)
     await link_anna(env)
-    assert visits(env, Side.GOSUSLUGI) == [(ANNA, 11, "booked"), (BORIS, 12, "booked")]
+    assert visits(env, Side.GOSUSLUGI) == [
+        (ANNA, 9, "cancelled"),
+        (ANNA, 11, "booked"),
+        (BORIS, 12, "booked"),
+    ]
     assert (results(env, Side.GOSUSLUGI), shown_vaccinations(env), env.emias.written()) == (
         [],
         [(ANNA, 2)],

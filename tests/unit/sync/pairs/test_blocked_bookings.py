@@ -77,7 +77,7 @@ async def test_visit_that_is_moved_onto_a_duplicate_leaves_its_old_time(clinic, 
     env.emias.put("visit", visit(Side.EMIAS, FIRST, 10), ref)
     await clinic.wait_minutes(2)
     assert (visits(env, Side.GOSUSLUGI), await env.states("visit")) == (
-        [(FIRST, 10, "booked")],
+        [(FIRST, 9, "rejected"), (FIRST, 10, "booked")],
         {"ambiguous": 2},
     )
 
@@ -155,14 +155,14 @@ async def test_completed_visit_that_the_clinic_cancels_is_removed(clinic, card, 
     assert (visits(env, Side.GOSUSLUGI), visits(env, Side.EMIAS)) == ([], [(FIRST, 9, "cancelled")])
 
 
-async def test_copy_is_removed_if_the_portal_rejects_its_previous_time(clinic, card):
+async def test_copy_is_replaced_if_the_portal_rejects_its_previous_time(clinic, card):
     env = clinic.env
     ref = await book(clinic, Side.GOSUSLUGI, 9)
     await block(env, "suspended")
     env.gosuslugi.reject_writes("visit", "slot_taken", times=1)
     env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 10), ref)
     await clinic.wait_minutes(2)
-    assert visits(env, Side.GOSUSLUGI) == []
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 10, "rejected")]
     await clinic.confirm()
     assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
 

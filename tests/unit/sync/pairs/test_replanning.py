@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -642,7 +644,8 @@ def test_past_record_is_created_only_to_replace_a_deleted_copy(
     context = Context(dict(mappings()), Cipher(MASTER_KEY), ManualClock(), horizons=horizons)
     merged = MergeResult(writes={Side.GOSUSLUGI: PlannedWrite(op, example(kind))})
     past_pair = Pair(id=1, kind=kind, gosuslugi=SideState(incarnation=incarnation))
-    drop_past_creates(context, past_pair, merged, now=4e9)
+    work = SimpleNamespace(context=context, is_past=partial(context.is_past, now=4e9))
+    drop_past_creates(work, past_pair, merged)
     assert (Side.GOSUSLUGI not in merged.writes) is dropped
 
 

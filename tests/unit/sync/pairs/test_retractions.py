@@ -178,7 +178,8 @@ async def test_cancellation_that_the_clinic_takes_back_is_not_repeated(clinic, c
 
 
 @pytest.mark.parametrize(
-    ("side", "meanwhile", "hour"), [(Side.GOSUSLUGI, [(FIRST, 9, "booked")], 9), (Side.EMIAS, [], 10)]
+    ("side", "meanwhile", "hour"),
+    [(Side.GOSUSLUGI, [(FIRST, 9, "booked")], 9), (Side.EMIAS, [(FIRST, 9, "rejected")], 10)],
 )
 async def test_portal_never_shows_a_time_that_the_clinic_does_not_have(clinic, card, side, meanwhile, hour):
     await book(clinic, Side.GOSUSLUGI)

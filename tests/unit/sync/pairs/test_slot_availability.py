@@ -227,8 +227,9 @@ def test_canceled_visit_without_time_frees_no_slot(bench: Bench) -> None:
     assert deliveries(bench) == [("waiting", "slot", 1)]
 
 
-def test_delete_rejected_as_slot_taken_is_retried(bench: Bench) -> None:
+def test_delete_rejected_as_slot_taken_is_retried(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     """No visit needs the slot any longer, but the delete is still retried."""
+    monkeypatch.setattr(bench.context.clock, "now", lambda: 4e9)  # only a past visit's copy is deleted
     bench.receive(visit(bench, Side.GOSUSLUGI, "h"))
     bench.receive(visit(bench, Side.EMIAS, "b"))
     bench.receive(msgspec.structs.replace(visit(bench, Side.EMIAS, "b", 2), doc=None))

@@ -1,0 +1,67 @@
+"""Replace a blocked booking with a rejected record that says why (rule: booking-has-a-reason).
+
+The clinic still expects the patient, but at a time that may not be shown. The booking is not rejected in
+place, because after a rollback, release 0.5.0 would take that for the citizen's cancellation. It does
+recognize a deletion that it may have made itself. The functions are pure.
+"""
+
+from __future__ import annotations
+
+from medmost.domain.appointments import answers
+from medmost.domain.appointments.plans import DOUBTS, blocked_reason, rejection_values
+from medmost.domain.appointments.table import Phase
+from medmost.domain.appointments.values import is_upcoming_booking, last_agreed, value_of
+from medmost.domain.horizon import starts_at
+from medmost.domain.kinds import Kind
+from medmost.domain.merge import PlannedWrite
+from medmost.domain.reasons import FORBIDDING, Reason
+from medmost.domain.record import Fields, Pair, Side
+from medmost.domain.states import Presence
+
+
+def may_explain(pair: Pair, kind: Kind, reasons: frozenset[Reason]) -> bool:
+    """Return whether a notice would disclose neither a restricted record nor another person's."""
+    is_replaceable = kind.is_appointment and kind.is_remote(Side.GOSUSLUGI)
+    return (
+        is_replaceable and pair.emias.presence != Presence.NEVER and reasons.isdisjoint(FORBIDDING | DOUBTS)
+    )
+
+
+def needs_notice(pair: Pair, kind: Kind, reasons: frozenset[Reason], now: float) -> bool:
+    """Return whether the values of a booking must be read before it is deleted."""
+    is_unread = pair.notice is None and pair.emias.presence == Presence.HERE
+    return is_unread and may_explain(pair, kind, reasons) and is_upcoming_booking(kind, pair.gosuslugi, now)
+
+
+def notice_for(pair: Pair, kind: Kind, booking: Fields, reasons: frozenset[Reason]) -> Fields:
+    """Return the rejected record for a booking, or no values if the mapping cannot reject one."""
+    clinic = value_of(kind, pair.emias)
+    is_moved_by_clinic = (
+        clinic is not None and clinic.phase is Phase.BOOKED and clinic != last_agreed(kind, pair.emias)
+    )
+    reason = answers.NOT_AT_CLINIC if is_moved_by_clinic else blocked_reason(reasons)
+    if (values := rejection_values(kind, "", "slot_taken")) is None:
+        return {}
+    shown = {name: booking[name] for name in (*kind.key, *kind.slot_fields) if booking.get(name) is not None}
+    return shown | {name: reason.ru if value is None else value for name, value in values.items()}
+
+
+def plan_notice(pair: Pair, kind: Kind, reasons: frozenset[Reason], now: float) -> dict[Side, PlannedWrite]:
+    """Return the create of the notice for a booking that has been deleted."""
+    notice = pair.notice
+    if not notice or pair.gosuslugi.presence != Presence.NEVER or not may_explain(pair, kind, reasons):
+        return {}
+    is_upcoming = (starts_at(kind, notice) or 0) > now
+    return {Side.GOSUSLUGI: PlannedWrite("create", dict(notice))} if is_upcoming else {}
+
+
+def update_notice(pair: Pair, kind: Kind, planned: PlannedWrite | None, *, retracts: bool) -> None:
+    """Follow the two steps of a replacement, and erase the values when no step needs them."""
+    copy = pair.gosuslugi
+    portal = value_of(kind, copy)
+    if pair.notice is not None and copy.presence == Presence.NEVER:
+        pair.has_notice = True
+    elif portal is not None and portal.stands:
+        pair.has_notice = False
+    if copy.sent is None and not (retracts and planned and planned.op != "put"):
+        pair.notice = None

@@ -1,0 +1,152 @@
+"""An upcoming booking never disappears without a reason, and a late request is declined."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+import pytest
+from msgspec.structs import replace
+
+from medmost.domain.appointments import answers
+from medmost.domain.record import Side
+from medmost.sync.matching.link_checks import report_death
+from medmost.sync.rereads.patient_links import close_link
+from support.memory.clinic import FIRST
+from support.memory.conflicts import open_fields
+from support.memory.patients import records, visit, visits
+
+BLOCKS = {
+    "suspended": lambda tx, context: report_death(tx, context, 1),
+    "revoked": lambda tx, context: close_link(tx, context, 1, "citizen"),
+}
+MORNING = datetime.fromisoformat("2030-03-15T09:30:00+03:00").timestamp()
+
+
+async def book(clinic, hour, side=Side.EMIAS):
+    ref = clinic.env.systems[side].put("visit", visit(side, FIRST, hour))
+    await clinic.sync()
+    return ref
+
+
+def shown(env):
+    copies = records(env, Side.GOSUSLUGI, "visit")
+    return [(int(copy["starts_at"][11:13]), copy["status"], copy["cancel_reason"]) for copy in copies]
+
+
+async def move_while_blocked(clinic, cause):
+    env = clinic.env
+    ref = await book(clinic, 9)
+    await env.database.write(lambda tx: BLOCKS[cause](tx, env.context))
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, 11), ref)
+
+
+@pytest.mark.parametrize("cause", BLOCKS)
+@pytest.mark.parametrize("is_tidied", [False, True])
+async def test_visit_that_is_moved_without_a_link_is_explained_and_returns(clinic, card, cause, is_tidied):
+    env = clinic.env
+    await move_while_blocked(clinic, cause)
+    await clinic.wait_minutes(2)
+    assert shown(env) == [(9, "rejected", answers.NOT_AT_CLINIC.ru)]
+    if is_tidied:
+        env.gosuslugi.remove("visit", *env.gosuslugi.refs("visit"))
+        await clinic.wait_minutes(2)
+        assert shown(env) == []
+    await (clinic.confirm() if cause == "suspended" else clinic.link(FIRST, consent={"text": "снова"}))
+    await clinic.wait_minutes(2)
+    assert shown(env) == [(11, "booked", None)]
+    assert (env.emias.written("visit"), await env.states("visit")) == ([], {"level": 1})
+
+
+@pytest.mark.parametrize("lost", [1, 2])
+async def test_notice_is_created_once_although_a_response_is_lost(clinic, card, monkeypatch, lost):
+    env = clinic.env
+    await move_while_blocked(clinic, "revoked")
+    method = "delete" if lost == 1 else "write"
+    original = getattr(env.gosuslugi, method)
+
+    async def lose_response(*arguments):
+        monkeypatch.setattr(env.gosuslugi, method, original)
+        await original(*arguments)
+        raise TimeoutError
+
+    monkeypatch.setattr(env.gosuslugi, method, lose_response)
+    await clinic.wait_minutes(4)
+    assert (shown(env), env.emias.written("visit")) == ([(9, "rejected", answers.NOT_AT_CLINIC.ru)], [])
+
+
+async def test_notice_that_the_portal_rejects_needs_no_operator(clinic, card):
+    env = clinic.env
+    await move_while_blocked(clinic, "revoked")
+    env.gosuslugi.reject_writes("visit", "invalid")
+    await clinic.wait_minutes(3)
+    assert (shown(env), await env.states("visit")) == ([], {"no_consent": 1})
+
+
+@pytest.mark.parametrize("cause", [None, *BLOCKS])
+async def test_upcoming_visit_that_the_clinic_deletes_is_canceled(clinic, card, cause):
+    env = clinic.env
+    ref = await book(clinic, 9)
+    if cause:
+        await env.database.write(lambda tx: BLOCKS[cause](tx, env.context))
+    env.emias.remove("visit", ref)
+    await clinic.wait_minutes(3)
+    assert shown(env) == [(9, "cancelled", answers.CANCELLED_BY_CLINIC.ru)]
+
+
+async def test_granted_move_removes_the_answer_to_a_declined_one(clinic, card):
+    env = clinic.env
+    ref = await book(clinic, 9, Side.GOSUSLUGI)
+    comment = env.gosuslugi.doc("visit", ref).get("Комментарий")
+    times = {name: visit(Side.GOSUSLUGI, FIRST, 10)[name] for name in ("Начало приёма", "Окончание приёма")}
+    env.emias.reject_writes("visit", "invalid", times=1)
+    env.gosuslugi.edit("visit", ref, **times)
+    await clinic.wait_minutes(2)
+    assert "отклонён" in env.gosuslugi.doc("visit", ref)["Комментарий"]
+    env.gosuslugi.edit("visit", ref, **times)
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.EMIAS) == [(FIRST, 10, "booked")]
+    assert env.gosuslugi.doc("visit", ref).get("Комментарий") == comment
+
+
+def pass_the_morning(clinic, *, only_locally=False):
+    """Set the clocks to 09:30 on the day of the visits."""
+    for system in clinic.env.systems.values():
+        system.state = replace(system.state, remote_time=clinic.clock.at if only_locally else MORNING)
+    clinic.clock.at = MORNING
+
+
+@pytest.mark.parametrize(("only_locally", "hour"), [(False, 12), (True, 9)])
+async def test_move_whose_time_has_passed_by_the_systems_clocks_is_declined(clinic, card, only_locally, hour):
+    env = clinic.env
+    ref = await book(clinic, 12, Side.GOSUSLUGI)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9), ref)
+    pass_the_morning(clinic, only_locally=only_locally)
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, hour, "booked")]
+    note = env.gosuslugi.doc("visit", ref).get("Комментарий") or ""
+    assert (answers.TIME_PASSED.ru in note) != only_locally
+
+
+@pytest.mark.parametrize(
+    ("case", "status"), [("late", "rejected"), ("the clinic has it", "booked"), ("history", "booked")]
+)
+async def test_booking_whose_time_has_passed_is_declined(clinic, card, case, status):
+    env = clinic.env
+    at = datetime.fromtimestamp(MORNING, UTC) if case == "history" else None
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9), at=at)
+    pass_the_morning(clinic)
+    await env.engine.poll_once(["visit"])
+    if case == "the clinic has it":
+        env.emias.put("visit", visit(Side.EMIAS, FIRST, 9))
+    await env.engine.run_until_idle(0.0)
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 9, status)]
+    assert visits(env, Side.EMIAS) == ([] if case == "late" else [(FIRST, 9, "booked")])
+
+
+async def test_booking_that_was_removed_in_time_needs_no_operator(clinic, card):
+    env = clinic.env
+    env.gosuslugi.remove("visit", await book(clinic, 9, Side.GOSUSLUGI))
+    pass_the_morning(clinic)
+    await clinic.wait_minutes(2)
+    assert (visits(env, Side.EMIAS), await open_fields(env)) == ([], [])

@@ -24,6 +24,8 @@ STATED: Final = "stated"
 DIGEST_BYTES: Final = 6
 _CELLS: Final = ("value", "unit", "low", "high", "flag")
 _DATE_IN_NAME: Final = re.compile(r" \(\d\d\.\d\d\.\d{4}[\d :]*\)")
+_SEPARATOR: Final = re.compile(r"[:;,] | — |[()]")
+"""The punctuation with which medmost joins the clinic's phrases."""
 
 
 class Statement(NamedTuple):
@@ -67,23 +69,32 @@ def compare(before: Findings, after: Findings) -> Change | None:
     return Change.EXTENDED if is_longer else None
 
 
-def compare_wordings(copy: Fields, fields: Fields, statement: Statement) -> Change | None:
+def compare_wordings(
+    copy: Fields, fields: Fields, statement: Statement, *, is_edit: bool = False
+) -> Change | None:
     """Return how a reading differs from a copy that another release or mapping has worded.
 
     New wording adds context or moves it. A copy is therefore wrong if the reading no longer says all of it.
+    If the clinic has edited the record since, an added word or cell is a change too, as in "not detected".
     """
     context = " ".join([str(fields.get("title") or ""), *statement.context])
     unmatched = _measured_rows(fields)
     # The longest names come first, because a shorter one may be part of several.
     for row in sorted(_measured_rows(copy), key=lambda row: -len(_name(row))):
-        counterparts = (other for other in unmatched if _restates(other, row, context))
+        counterparts = [other for other in unmatched if _restates(other, row, context)]
+        if is_edit:
+            counterparts = [other for other in counterparts if _repeats(other, row)]
         if (counterpart := min(counterparts, key=lambda other: len(_name(other)), default=None)) is None:
             return Change.CORRECTED
         unmatched.remove(counterpart)
     lines = lines_of(fields)
-    texts = [*lines, *(f"{_name(row)} {row.get('value') or ''}" for row in fields.get(ROWS) or ()), ""]
+    rows = fields.get(ROWS) or ()
+    texts = [*lines, *(f"{_name(row)}: {row.get('value') or ''}" for row in rows), ""]
+    phrases = {phrase for text in (*texts, *statement.context) for phrase in _phrases(text)}
     for line in set(lines_of(copy)) - set(lines):
         if not any(mentions(f"{text} {context}", _DATE_IN_NAME.sub("", line)) for text in texts):
+            return Change.CORRECTED
+        if is_edit and not phrases.issuperset(_phrases(line.rpartition(": ")[2])):
             return Change.CORRECTED
     has_new_lines = not set(statement.findings.lines) <= set(line_digests(lines_of(copy)))
     return Change.EXTENDED if unmatched or has_new_lines else None
@@ -102,3 +113,14 @@ def _restates(row: Fields, earlier: Fields, context: str) -> bool:
     cells = zip(cells_of(earlier), cells_of(row), strict=True)
     has_values = all(old in (None, new) for old, new in cells)
     return has_values and mentions(f"{_name(row)} {context}", _DATE_IN_NAME.sub("", _name(earlier)))
+
+
+def _repeats(row: Fields, earlier: Fields) -> bool:
+    """Return whether a row has the same cells as an earlier one, and its test's name as a whole phrase."""
+    test = _phrases(_name(earlier).rpartition(": ")[2])[:1]
+    return cells_of(row) == cells_of(earlier) and set(test) <= set(_phrases(_name(row)))
+
+
+def _phrases(text: str) -> list[str]:
+    parts = _SEPARATOR.split(_DATE_IN_NAME.sub("", text).casefold())
+    return [" ".join(part.split()) for part in parts if part.strip()]

@@ -71,6 +71,23 @@ def test_new_wording_only_adds_or_moves_context(copy, new, change):
     assert compare_wordings(copy, new, Statement(findings(), context=["Биоматериал: моча"])) is change
 
 
+@pytest.mark.parametrize(
+    ("copy", "new", "change"),
+    [
+        (result(("Калий (Моча) (02.11.2026)", "5")), result(("Калий", "5")), None),
+        (result(("Калий", "5")), result(("Раздел: Калий (Моча)", "5")), None),
+        (result(("МПК", "8"), conclusion="МПК: устойчив"), result(("МПК — устойчив", "8")), None),
+        (result(("Калий", "5")), result(("Калий", "5", "ммоль/л")), Change.CORRECTED),
+        (result(("Билирубин прямой", "5")), result(("Билирубин не прямой", "5")), Change.CORRECTED),
+        (result(conclusion="Рост: есть"), result(conclusion="Рост: есть сомнения"), Change.CORRECTED),
+    ],
+)
+def test_edit_that_only_adds_a_word_or_a_cell_is_a_correction(copy, new, change):
+    statement = Statement(findings(), context=["Биоматериал: моча"])
+    assert compare_wordings(copy, new, statement) is None
+    assert compare_wordings(copy, new, statement, is_edit=True) is change
+
+
 def test_clinics_line_that_a_copy_lacks_is_not_wording():
     statement = Statement(findings(lines=["Биоматериал: мазок"]))
     assert compare_wordings(result(), result(conclusion="Биоматериал: мазок"), statement) is Change.EXTENDED

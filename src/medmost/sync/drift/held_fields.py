@@ -108,7 +108,7 @@ def apply_field_holds(context: Context, mapped: MappedObservation, row: PairRow)
     if reading is None:
         return ()
     kind = context.declared_kind(observation.kind)
-    adjusted = context.schema_watch.with_held_values(side_kind, reading, row)
+    adjusted = context.with_held_values(observation, reading, row)
     if adjusted is not reading:
         mapped.reading = adjusted
         mapped.key_index = context.key_index(kind, adjusted.fields)

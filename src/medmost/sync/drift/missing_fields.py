@@ -11,6 +11,7 @@ the empty value is propagated. If enough consecutive records omit the field, it 
 from __future__ import annotations
 
 from medmost.domain.record import BOTH, Side
+from medmost.mapping.drift.lost_values import lost_member
 from medmost.mapping.drift.profile import NULL, LearnedSchema
 from medmost.store.controls import drift
 from medmost.sync.pairs.replan import replan
@@ -45,7 +46,12 @@ def accept_missing(work: UnitOfWork, side_kind: SideKind, field: str) -> None:
             # The record is deleted or has no consent, or a pending response will return it anyway.
             continue
         # A loss without a new version leaves the earlier document stored.
-        if not was_unedited and work.context.mappings[kind].read(side, doc).fields.get(field) is not None:
+        stated = work.context.mappings[kind].read(side, doc).fields
+        if side is Side.EMIAS:
+            stated = work.context.marks(kind).without_own_lines(stated, doc)
+        value = stated.get(field)
+        has_value = value is not None and lost_member(state.current.get(field), value) is None
+        if has_value and not was_unedited:
             # The value was always present, under a name that has since been added to the mapping.
             continue
         if field in state.dropped_fields:  # medmost's write lost the value; no user cleared it

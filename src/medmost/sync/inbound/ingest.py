@@ -506,7 +506,7 @@ def _marked_reading(work: UnitOfWork, row: PairRow, record: MappedObservation) -
     observation = record.observation
     if record.reading is None or observation.side is not Side.EMIAS:
         return record.reading
-    marks = work.context.marks(observation.kind)
+    marks = work.context.marks(observation.kind, row.pair)
     state = row.pair.emias
     is_applied_again = observation.version == state.version and (state.current is None or not state.has_doc)
     if observation.version > state.version or is_applied_again:

@@ -107,7 +107,7 @@ def _differs(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
     if record.reading is None or record.reading.restricted != state.restricted:
         return True
     kind = work.context.declared_kind(observation.kind)
-    reading = work.context.schema_watch.with_held_values((observation.side, kind.name), record.reading, row)
+    reading = work.context.with_held_values(observation, record.reading, row)
     if reading is not record.reading and _renamed_value_differs(work, state, record):
         return True
     if state.current is not None:

@@ -218,14 +218,27 @@ class Context:
         kind = self.declared_kind(name)
         return self.schema_watch.without_held_fields(kind) if self.schema_watch.held else kind
 
-    def marks(self, kind: str) -> ResultMarks:
-        held = self.schema_watch.held.get((Side.EMIAS, kind), ())
+    def marks(self, kind: str, pair: Pair | None = None) -> ResultMarks:
+        """Return the marks of a kind. With `pair`, the fields that only its record retains count as held."""
+        held = self.schema_watch.held.get((Side.EMIAS, kind), frozenset())
+        if pair is not None:
+            retained = self.schema_watch.retained_fields((Side.EMIAS, kind), pair.emias.ref)
+            held |= retained.difference(pair.emias.omitted_fields)
         return ResultMarks(self.mappings[kind], is_normalized=kind in self.normalized_kinds, held=held)
 
     def stored_form(self, pair: Pair, side: Side, reading: Reading) -> Reading:
         """Return a reading with the pair's correction mark, so that it can be compared with the pair."""
         is_marked = side is Side.EMIAS and pair.correction is not None
-        return self.marks(pair.kind).rendered(pair, reading) if is_marked else reading
+        return self.marks(pair.kind, pair).rendered(pair, reading) if is_marked else reading
+
+    def with_held_values(self, observation: Observation, reading: Reading, row: PairRow) -> Reading:
+        """Restore the held values of a read. A conclusion with only medmost's own lines is missing."""
+        side_kind = (observation.side, observation.kind)
+        watch = self.schema_watch
+        stated = None
+        if observation.side is Side.EMIAS and (watch.held.get(side_kind) or watch.suspect_refs):
+            stated = self.marks(observation.kind).without_own_lines(reading.fields, observation.doc)
+        return watch.with_held_values(side_kind, reading, row, stated)
 
     def is_past(self, kind: str, fields: Fields, now: float) -> bool:
         """Return whether a record has expired, as a past slot has, or has passed the history horizon."""

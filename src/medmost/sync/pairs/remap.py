@@ -16,6 +16,7 @@ from functools import partial
 from typing import NamedTuple
 
 from medmost.domain import pairing
+from medmost.domain.corrections import keeps_wording
 from medmost.domain.kinds import Kind
 from medmost.domain.marks import with_correction
 from medmost.domain.record import BOTH, Fields, Pair, Problem, Reading, Side, SideState
@@ -131,9 +132,12 @@ def remap_pair(
         # Drop the baseline so that the value is written again, under the correct name.
         if pairing.was_never_stored(pair, Side(held_side), name):
             (pair.side(Side(held_side).other).baseline or {}).pop(name)
+    remapped = {side: after[side].fields for side in BOTH}
+    # A signed document may differ from its source in wording, but must still get a changed value.
+    compares_anew = keeps_wording(mapping.kind, pair) and before[Side.EMIAS] != remapped[Side.EMIAS]
     for field in mapping.kind.fields:
         if not any((side, field.name) in was_held for side in BOTH):
-            _update_baseline(pair, field.name, before, {side: after[side].fields for side in BOTH})
+            _update_baseline(pair, field.name, before, remapped, compares_anew=compares_anew)
     for side in BOTH:
         state = pair.side(side)
         state.current, state.problems, state.gaps, state.restricted = after[side]
@@ -171,7 +175,12 @@ def _marked(pair: Pair, fields: Fields, marks: ResultMarks | None, now: float) -
 
 
 def _update_baseline(
-    pair: Pair, name: str, before: dict[Side, Fields | None], after: dict[Side, Fields | None]
+    pair: Pair,
+    name: str,
+    before: dict[Side, Fields | None],
+    after: dict[Side, Fields | None],
+    *,
+    compares_anew: bool,
 ) -> None:
     unchanged = {side: _matches_baseline(pair.side(side), name, before[side]) for side in BOTH}
     new = {side: fields.get(name) for side, fields in after.items() if fields is not None}
@@ -182,7 +191,7 @@ def _update_baseline(
         baseline = pair.side(side).baseline
         if baseline is None or side not in new:
             continue
-        if all(unchanged.values()) and differs_now and matched_before:
+        if all(unchanged.values()) and differs_now and (matched_before or compares_anew):
             baseline.pop(name, None)
         elif unchanged[side]:
             baseline[name] = new[side]

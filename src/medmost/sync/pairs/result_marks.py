@@ -18,6 +18,7 @@ from medmost.domain.findings import STATED, Statement, compare_wordings, digest
 from medmost.domain.pairing import set_baseline
 from medmost.domain.record import Change, Doc, Fields, Findings, Observation, Pair, Reading, Shown, Side
 from medmost.mapping.compiler import KindMapping
+from medmost.mapping.drift.lost_values import lost_member
 
 _WORDED = (marks.CONCLUSION, marks.ROWS)
 
@@ -99,9 +100,9 @@ class ResultMarks:
         copy = _without_mark(delivered, pair, reading.fields)
         difference = None
         if any(copy.get(name) != reading.fields.get(name) for name in _WORDED):
-            if self._is_held:
+            if self._is_held or _has_retained_value(pair.shown, copy, reading.fields, statement):
                 return
-            difference = compare_wordings(copy, reading.fields, statement)
+            difference = compare_wordings(copy, reading.fields, statement, is_edit=not is_same_version)
         if difference is Change.EXTENDED and self._is_normalized and is_same_version:
             difference = None  # the source has always had it
         correction = pair.correction if is_current or difference is None else None
@@ -180,6 +181,15 @@ def _without_mark(copy: Fields, pair: Pair, reading: Fields) -> Fields:
     if plain is not copy or pair.correction is None:
         return plain
     return marks.without_correction(copy, marks.written_correction(copy, marks.lines_of(reading)))
+
+
+def _has_retained_value(shown: Shown, copy: Fields, fields: Fields, statement: Statement) -> bool:
+    """Return whether the copy has kept rows or a text that the stored document omits."""
+    if shown.findings is None:
+        return False
+    lacks_text = bool(shown.findings.lines) and not statement.findings.lines
+    lacks_rows = lost_member(copy.get(marks.ROWS), fields.get(marks.ROWS)) is not None
+    return lacks_text or lacks_rows
 
 
 def _row_codes(fields: Fields) -> Counter[str | None]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Reading, Side
+from medmost.domain.record import Fields, Reading, Side
 from medmost.mapping.drift.classify import sections_of
 from medmost.mapping.drift.lost_values import ROWS, lost_member
 from medmost.mapping.drift.profile import SchemaLearner
@@ -110,8 +110,13 @@ class SchemaWatch:
             self._kinds[cache_key] = msgspec.structs.replace(kind, fields=fields)
         return self._kinds[cache_key]
 
-    def with_held_values(self, side_kind: SideKind, reading: Reading, row: PairRow) -> Reading:
-        """Return a reading in which missing or invalid held fields have their last known values."""
+    def with_held_values(
+        self, side_kind: SideKind, reading: Reading, row: PairRow, stated: Fields | None = None
+    ) -> Reading:
+        """Return a reading in which missing or invalid held fields have their last known values.
+
+        `stated` contains the fields without those that have only medmost's own text.
+        """
         held = self.held.get(side_kind, frozenset())
         state = row.pair.side(side_kind[0])
         # For fields in `omitted_fields`, accept the new reading even if it has no value.
@@ -124,7 +129,7 @@ class SchemaWatch:
         invalid = {problem.field.split("[")[0] for problem in reading.problems}
 
         def is_missing(name: str) -> bool:
-            return lost_member(last_known.get(name), reading.fields.get(name)) is not None
+            return lost_member(last_known.get(name), (stated or reading.fields).get(name)) is not None
 
         lost = {
             name

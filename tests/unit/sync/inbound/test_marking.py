@@ -13,9 +13,13 @@ from medmost.domain.record import Side
 from medmost.features.citizen.history import describe
 from medmost.features.citizen.presenters import record_of
 from medmost.mapping import remarks
+from medmost.mapping.drift.classify import LEARNED
 from medmost.store.records import pairs
+from medmost.sync.commit import finish
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.remap import remap_pair
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import MemoryEnv, mappings, memory_env
 from support.memory.fhir_clinic import Clinic, coded, observation, patient, ref, report
 from support.memory.results import differences, repair, withdraw_consent
@@ -162,6 +166,62 @@ async def test_repaired_mapping_is_a_correction_only_if_a_finding_was_wrong(tmp_
         assert re.fullmatch(line, conclusion) if line else conclusion is None
 
 
+@pytest.mark.parametrize(("value", "writes"), [(7.0, 2), (70, 1)])
+async def test_new_mapping_replaces_a_document_in_an_earlier_wording_only_for_a_finding(
+    tmp_path, monkeypatch, value, writes
+) -> None:
+    async with memory_env(tmp_path) as env:
+        with monkeypatch.context() as earlier_release:
+            earlier_release.setattr(remarks.marks, "CRITICAL", "no remark starts with this")
+            result = await deliver_result(env, observations=[potassium(70, "HH")])
+        sign_results(env)
+        await repair(env, result)
+        pair_id = (await pair_of(env)).pair.id
+        monkeypatch.setattr(remarks.marks, "HEADLINE", "Внимание, критическое значение показателя: ")
+
+        def apply_mapping(tx) -> None:
+            work = UnitOfWork(tx, env.context, "mapping.reread")
+            work.load([pair_id])
+            pair = work.rows[pair_id].pair
+            pair.emias.doc = pair.emias.doc | {"observations": [potassium(value, "HH")]}
+            remap_pair(pair, env.context.mappings["result"], marks=env.context.marks("result"), now=1.8e9)
+            replan(work, work.rows[pair_id])
+            finish(work)
+
+        await env.database.write(apply_mapping)
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
+        assert len(env.gosuslugi.written("result")) == writes
+
+
+@pytest.mark.parametrize("returns", [True, False])
+@pytest.mark.parametrize(
+    ("name", "specimen"), [("conclusion", "Кровь"), ("conclusion", "Моча"), ("observations", "Кровь")]
+)
+async def test_omitted_field_is_a_correction_only_when_it_is_removed(
+    tmp_path, name, specimen, returns
+) -> None:
+    async with memory_env(tmp_path) as env:
+        result = await deliver_result(env, conclusion="Текст", specimen=specimen)
+        shown = partial(env.gosuslugi.doc, "result", *env.gosuslugi.refs("result"))
+        for number in range(LEARNED):
+            other = env.emias.put("result", document("result", Side.EMIAS) | {"documentId": f"d{number}"})
+        await env.synchronize()
+        before = shown()
+        whole = env.emias.doc("result", result)
+        env.emias.put("result", {key: value for key, value in whole.items() if key != name}, result)
+        await env.synchronize()
+        assert shown() == before
+        if returns:
+            env.emias.put("result", whole, result)
+        env.emias.edit("result", other, doctorFio="Другой Д. Д.")
+        await env.synchronize()
+        if returns:
+            assert shown() == before
+        else:
+            assert re.match(CORRECTED, shown()["Заключение"])
+            assert not (shown().get("Показатели") and "Текст" in shown()["Заключение"])
+
+
 @pytest.mark.parametrize(
     ("change", "remark"),
     [
@@ -284,6 +344,8 @@ async def test_version_that_only_adds_the_order_is_not_a_change(tmp_path, has_co
     [
         (observation(interpretation=[coded("S")]), observation(interpretation=[coded("R")])),
         (observation(note=[{"text": "Доброкачественное"}]), observation(note=[{"text": "Злокачественное"}])),
+        (observation(note=[{"text": "Рак выявлен"}]), observation(note=[{"text": "Рак не выявлен"}])),
+        (observation(valueInteger=5), observation(valueInteger=5, interpretation=[coded("H")])),
     ],
 )
 async def test_change_of_a_copy_from_an_earlier_release_is_marked(tmp_path, before, after) -> None:

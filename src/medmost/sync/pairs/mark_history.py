@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from medmost.domain.corrections import keeps_wording
+from medmost.domain.kinds import Kind
 from medmost.domain.marks import RESULT
+from medmost.domain.record import Pair, Side
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import Presence
 from medmost.store.records.pairs import PairRow
@@ -12,9 +15,37 @@ from medmost.sync.pairs.working_set import WorkingSet
 
 def carry_marks(work: WorkingSet, row: PairRow) -> None:
     """Carry the correction mark over a copy that is deleted, matched anew or created for a new ID."""
-    pair = row.pair
-    if pair.kind != RESULT:
+    if row.pair.kind == RESULT:
+        _carry_correction(work, row)
+    _end_kept_wording(work.context.kind(row.pair.kind), row.pair)
+
+
+def _end_kept_wording(kind: Kind, pair: Pair) -> None:
+    """Give a signed document the current wording of every field, if a change replaces it anyway.
+
+    A file with two wordings would not match its record, so no signature would be accepted for it.
+    """
+    source = pair.emias.current
+    copy = pair.gosuslugi.current
+    baseline = pair.emias.baseline
+    if not (source and copy and baseline and kind.source is Side.EMIAS and keeps_wording(kind, pair)):
         return
+    differing = [
+        field.name
+        for field in kind.fields
+        if field.only is None
+        and field.comparable(source.get(field.name)) != field.comparable(copy.get(field.name))
+    ]
+    kept = [name for name in differing if name in baseline and baseline[name] == source.get(name)]
+    if len(kept) < len(differing):
+        for state in (pair.emias, pair.gosuslugi):
+            state.baseline = {
+                name: value for name, value in (state.baseline or {}).items() if name not in kept
+            }
+
+
+def _carry_correction(work: WorkingSet, row: PairRow) -> None:
+    pair = row.pair
     marks = work.context.marks(RESULT)
     has_history = was_synchronized(pair) or (pair.shown is not None and pair.shown.is_known)
     if pair.gosuslugi.presence == Presence.GONE:

@@ -10,13 +10,14 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain.record import Side
+from medmost.features.audit.marked_results import has_signed_wording
 from medmost.features.citizen.history import describe
 from medmost.features.citizen.presenters import record_of
 from medmost.mapping import remarks
 from medmost.mapping.drift.classify import LEARNED
 from medmost.store.records import pairs
 from medmost.sync.commit import finish
-from medmost.sync.inbound.ingest import ingest_mapped
+from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
 from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -243,6 +244,46 @@ async def test_citizens_page_takes_no_mark_from_the_clinics_text(tmp_path, chang
         assert re.fullmatch(remark, record_of(record, "en", {"result": {"ru": "", "en": ""}}).remark)
 
 
+@pytest.mark.parametrize("change", [{"conclusion": "Другой текст"}, {"doctorFio": "Другой Д. Д."}])
+async def test_document_that_is_replaced_gets_the_whole_new_wording(tmp_path, monkeypatch, change) -> None:
+    async with memory_env(tmp_path) as env:
+        with monkeypatch.context() as earlier_release:
+            earlier_release.setattr(remarks.marks, "CRITICAL", "no remark starts with this")
+            result = await deliver_result(env, observations=[potassium(7.0, "HH")])
+        sign_results(env)
+        await repair(env, result)
+        env.emias.edit("result", result, **change)
+        await env.synchronize()
+        pair = (await pair_of(env)).pair
+        for name in ("conclusion", "observations", "doctor_name"):
+            assert pair.gosuslugi.current[name] == pair.emias.current[name]
+        assert len(env.gosuslugi.written("result")) == 2
+
+
+async def test_signed_document_gets_a_flag_that_was_added_without_a_version(tmp_path) -> None:
+    async with memory_env(tmp_path) as env:
+        result = await deliver_result(env, observations=[potassium(7, None)])
+        sign_results(env)
+        stored = await env.emias.read("result", result)
+        edited = replace(stored, doc=stored.doc | {"observations": [potassium(7, "H")]})
+        record = env.context.map_observation(edited)
+        row = await pair_of(env)
+        assert not has_signed_wording(env.context.kind("result"), row, {Side.EMIAS: record.reading.fields})
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], action=REPAIR))
+        assert re.fullmatch(CORRECTED, (await copy_of(env))["Заключение"])
+
+
+async def test_number_of_a_deleted_result_carries_no_mark_to_another_patient(tmp_path) -> None:
+    async with memory_env(tmp_path) as env:
+        env.emias.remove("result", await deliver_result(env))
+        await env.synchronize()
+        other = {"policyNumber": "7790000000000017"}
+        env.emias.put("policy", document("policy", Side.EMIAS) | other | {"lastName": "Иная", "snils": None})
+        await env.link(other["policyNumber"])
+        env.emias.put("result", document("result", Side.EMIAS) | other)
+        assert "Результат" not in (await copy_of(env))["Заключение"]
+
+
 async def deliver_in_earlier_wording(clinic: Clinic, env: MemoryEnv) -> None:
     """Store and deliver a report as release 0.4.0 worded it: without its specimen."""
     urine = {"resourceType": "Specimen", "id": "u", "type": {"text": "Моча"}}
@@ -297,6 +338,7 @@ def glucose_report(*others):
         ([glucose(valueQuantity=AMOUNT | {"value": 15.1})], "исправлен"),
         ([glucose(valueQuantity=AMOUNT | {"unit": "мг/дл"})], "исправлен"),
         ([glucose(referenceRange=[{"high": {"value": 5}}])], "исправлен"),
+        ([glucose(note=[{"text": "Гемолиз"}])], "исправлен"),
         ([BLOOD | {"type": {"text": "Моча"}}], "исправлен"),
         ([NEXT_DAY, glucose_report("Observation/n")], "дополнен"),
     ],

@@ -24,6 +24,11 @@ DOCUMENT_FIELDS: Final = {
 _OWN_FORMAT: Final = ("codes", "crosswalk", "rows")
 
 
+def is_later_field(kind: str, name: str) -> bool:
+    """Return whether a field is one that an earlier release did not have, and that most records lack."""
+    return name in LATER_FIELDS.get(kind, ())
+
+
 def replaced_fields(base: dict[str, Any], over: dict[str, Any]) -> set[str]:
     """Return the names of the later fields for which the overlay has a definition of its own."""
     later = LATER_FIELDS.get(str(base.get("kind")), ())

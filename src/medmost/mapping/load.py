@@ -19,7 +19,7 @@ from medmost.mapping.compiler import KindMapping
 from medmost.mapping.crosswalk import CrosswalkTable, load_crosswalks, with_codes
 from medmost.mapping.example_times import with_canonical_times
 from medmost.mapping.language import KindRule, load_rules
-from medmost.mapping.later_fields import LATER_FIELDS
+from medmost.mapping.later_fields import is_later_field
 from medmost.mapping.restrictions import withholding_services
 from medmost.translation import gettext as _
 
@@ -141,7 +141,7 @@ def _with_adapted_extras(rule: KindRule) -> KindRule:
     fields = list(rule.fields)
     for index, field in enumerate(fields):
         can_have_source = field.emias and field.gosuslugi and rule.source is None
-        if field.name in LATER_FIELDS.get(rule.kind, ()) and not can_have_source:
+        if is_later_field(rule.kind, field.name) and not can_have_source:
             fields[index] = msgspec.structs.replace(field, source=None)
     return msgspec.structs.replace(rule, fields=tuple(fields))
 

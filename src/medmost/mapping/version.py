@@ -12,14 +12,12 @@ from typing import Any
 import msgspec
 
 from medmost.mapping.language import KindRule
-from medmost.mapping.later_fields import LATER_FIELDS
+from medmost.mapping.later_fields import is_later_field
 from medmost.operations.results import RuleChange
 
 WORDING = frozenset({"title", "example", "examples", "sample", "fhir", "data", "nsi", "reason"})
 """Keywords that do not affect the values that are read or written."""
 _CONNECTOR_REMARKS = "extension[url=urn:medmost:remarks].valueString"
-VISIT_EXTRAS = LATER_FIELDS["visit"]
-"""Optional fields of the built-in visit that an earlier release did not have, and that most visits lack."""
 
 
 def meaning(rule: KindRule) -> dict[str, Any]:
@@ -58,7 +56,11 @@ def widens(old: dict[str, Any], new: dict[str, Any]) -> bool:
     old = _bare(old)
     new = _bare(new)
     known = _fields(old)
-    fields = [field for field in new.get("fields", ()) if field["name"] in known or not _is_inert(field)]
+    fields = [
+        field
+        for field in new.get("fields", ())
+        if field["name"] in known or not _is_inert(new["kind"], field)
+    ]
     return all(_only_accepts_more(change) for change in changes(old, new | {"fields": fields}))
 
 
@@ -68,10 +70,10 @@ def changes_restrictions(old: dict[str, Any], new: dict[str, Any]) -> bool:
     return any(change.word == "withhold" and change.field in known for change in changes(old, new))
 
 
-def _is_inert(field: dict[str, Any]) -> bool:
+def _is_inert(kind: str, field: dict[str, Any]) -> bool:
     """Return whether a new field cannot change a stored record's copy."""
     is_derived = field.get("emias", {}).get("at") == _CONNECTOR_REMARKS  # no stored document has it yet
-    is_extra = field["name"] in VISIT_EXTRAS  # it is sent with the next change of a visit
+    is_extra = is_later_field(kind, field["name"])  # it is sent with the next change of a visit
     return (is_derived or is_extra or ("gosuslugi" in field) != ("emias" in field)) and not field.get(
         "required"
     )

@@ -9,7 +9,7 @@ from medmost.domain.record import Side
 from medmost.features.mappings.cli import _mixed_slot
 from medmost.mapping import load_mappings
 from medmost.mapping.later_fields import DOCUMENT_FIELDS, LATER_FIELDS
-from medmost.mapping.version import VISIT_EXTRAS, meaning, widens
+from medmost.mapping.version import meaning, widens
 
 FIELDS_OF_FIRST_RELEASE = 89
 
@@ -37,7 +37,7 @@ def test_owner_that_can_mix_two_slots_causes_a_warning(tmp_path, name, owner, wa
 
 def test_new_optional_fields_need_no_approval():
     new = meaning(load_mappings()["visit"].rule)
-    old = new | {"fields": [field for field in new["fields"] if field["name"] not in VISIT_EXTRAS]}
+    old = new | {"fields": [field for field in new["fields"] if field["name"] not in LATER_FIELDS["visit"]]}
     assert widens(old, new)
 
 

@@ -12,9 +12,9 @@ from medmost.features.mappings.members import likely_members, members_of, rows_i
 from medmost.features.mappings.schemas import Coverage, FieldCoverage
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import FieldRule, Place, RowField
+from medmost.mapping.later_fields import is_later_field
 from medmost.mapping.overlay import ONLY_REMARKS
 from medmost.mapping.preview import found_at
-from medmost.mapping.version import VISIT_EXTRAS
 from medmost.translation import EMPTY, Message, join, verbatim
 from medmost.translation import gettext as _
 
@@ -66,7 +66,7 @@ def coverage_of(
         absent = [
             field
             for field, place in located
-            if field.name not in VISIT_EXTRAS
+            if not is_later_field(rule.kind, field.name)
             if rows and not present[field.name] and members.keys().isdisjoint((place.at, *place.also))
         ]
         suggestions = likely_members(absent, side, unmapped)

@@ -23,9 +23,9 @@ from medmost.mapping.clinical_parts import UNMAPPED
 from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.formats import Lens, code_text
 from medmost.mapping.language import Example, FieldRule, RowField
+from medmost.mapping.later_fields import is_later_field
 from medmost.mapping.preview import describe_problem
 from medmost.mapping.value_errors import BadValue
-from medmost.mapping.version import VISIT_EXTRAS
 from medmost.translation import EMPTY, Message
 from medmost.translation import gettext as _
 
@@ -329,7 +329,8 @@ def _check_sample_value(
         yield _mismatch_error(
             errors, f"{field.name}.{inner.name}", side, example=inner.example, read=rows, where=where
         )
-    is_optional = field.name in VISIT_EXTRAS and field.example is None  # the sample may predate the field
+    # The sample may predate the field.
+    is_optional = is_later_field(errors.rule.kind, field.name) and field.example is None
     if not field.rows and read != field.example and not is_optional:
         yield _mismatch_error(errors, field.name, side, example=field.example, read=read, where=where)
 

@@ -143,3 +143,9 @@ def test_sample_includes_a_late_record_with_a_rare_field() -> None:
     docs = [*[{"lastName": "Орлова"}] * (SAMPLE_SIZE + 5), {"phone": "+79102206415"}]
     sample.add(Observation(side=Side.EMIAS, kind="policy", ref="1", version=1, doc=doc) for doc in docs)
     assert sample.docs[SAMPLE_SIZE:] == docs[-1:]
+
+
+@pytest.mark.parametrize(("kind", "is_reported"), [("result", True), ("vaccination", True), ("visit", False)])
+def test_label_that_no_record_has_is_reported_except_for_visits(kind, is_reported):
+    coverage = coverage_of(load_mappings()[kind], Side.EMIAS, [{"id": "1"}])
+    assert [field.absent for field in coverage.fields if field.field == "access_label"] == [is_reported]

@@ -12,10 +12,11 @@ from simulation.system_model import Effect, SystemModel
 
 def check_reasons(log: EffectLog, systems: dict[str, SystemModel]) -> Iterator[str]:
     """Check every write by medmost of a booking at the portal. All bookings of a run are upcoming."""
-    writes = [e for e in systems["gosuslugi"].effects if (e.collection, e.by) == ("visits", "medmost")]
+    effects = [effect for effect in systems["gosuslugi"].effects if effect.collection == "visits"]
+    writes = [effect for effect in effects if effect.by == "medmost"]
     for write in writes:
         if write.after is None:
-            is_explained = _is_explained_removal(log, write, writes)
+            is_explained = _is_explained_removal(log, write, writes) or _leaves_twin(log, write, effects)
         elif status_of("gosuslugi", write.after) == "rejected":
             is_explained = bool(write.after.get(REASON["gosuslugi"]))
         else:
@@ -55,3 +56,19 @@ def _is_explained_removal(log: EffectLog, delete: Effect, writes: list[Effect]) 
         for write in writes
     )
     return len(patients) > 1 or bool(is_doubtful) or is_replaced
+
+
+def _leaves_twin(log: EffectLog, delete: Effect, effects: list[Effect]) -> bool:
+    """Return whether a user has already entered the clinic's current booking at the portal a second time."""
+    granted = [
+        version.after for version in clinic_versions(log.history, delete.ref) if version.at <= delete.at
+    ]
+    if not granted or granted[-1] is None:
+        return False
+    booking = (patient_of("emias", "visits", granted[-1]), slot_of("emias", granted[-1])[1:], "booked")
+    remaining = {effect.ref: effect.after for effect in effects if effect.at <= delete.at}
+    return booking in {
+        (patient_of("gosuslugi", "visits", doc), slot_of("gosuslugi", doc)[1:], status_of("gosuslugi", doc))
+        for doc in remaining.values()
+        if doc
+    }

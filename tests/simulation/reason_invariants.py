@@ -59,16 +59,14 @@ def _is_explained_removal(log: EffectLog, delete: Effect, writes: list[Effect]) 
 
 
 def _leaves_twin(log: EffectLog, delete: Effect, effects: list[Effect]) -> bool:
-    """Return whether a user has already entered the clinic's current booking at the portal a second time."""
-    granted = [
-        version.after for version in clinic_versions(log.history, delete.ref) if version.at <= delete.at
-    ]
+    """Return whether a user has entered the clinic's current visit at the portal, which is then its copy."""
+    granted = [v.after for v in clinic_versions(log.history, delete.ref) if v.at <= delete.at]
     if not granted or granted[-1] is None:
         return False
-    booking = (patient_of("emias", "visits", granted[-1]), slot_of("emias", granted[-1])[1:], "booked")
-    remaining = {effect.ref: effect.after for effect in effects if effect.at <= delete.at}
-    return booking in {
-        (patient_of("gosuslugi", "visits", doc), slot_of("gosuslugi", doc)[1:], status_of("gosuslugi", doc))
+    visit = (patient_of("emias", "visits", granted[-1]), slot_of("emias", granted[-1])[1:])
+    remaining = {e.ref: e.after for e in effects if e.at <= delete.at or e.op == "create"}
+    return visit in {
+        (patient_of("gosuslugi", "visits", doc), slot_of("gosuslugi", doc)[1:])
         for doc in remaining.values()
         if doc
     }

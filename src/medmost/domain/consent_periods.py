@@ -69,7 +69,10 @@ _NUMBER_WITH_LETTER: Final = re.compile(
 )
 """A number whose letter is not a unit of time, as in «17-Л», «5 г. Москва» or «на 2 л.»."""
 
-_UNTIL: Final = r"\b(?:до|по|истекает|(?:оконча|истече)ни[ея]|until|till|through|to|expires(?: on)?):? ?"
+_UNTIL: Final = (
+    r"\b(?:до|по|истекает|(?:заканчива|оканчива|конча|законч)[еи]тся|окончен[оа]?|(?:оконча|истече)ни[ея]"
+    r"|until|till|through|to|expires(?: on)?):? ?"
+)
 _EXTENDED: Final = re.compile(rf"\b(?:продлен|пролонгирован)\w*(?: {_DAY})? {_UNTIL}({_DAY})")
 _RENEWS_ITSELF: Final = re.compile(
     r"(?<!без )\bавто(?:матическ\w+ )?(?:продл|пролонг)\w+|продлевается автоматически"

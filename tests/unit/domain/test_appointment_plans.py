@@ -473,3 +473,16 @@ def test_only_an_upcoming_booking_outlives_the_clinics_deletion(portal, now, wri
 def test_a_late_request_has_its_own_reason():
     assert answers.for_rejection(answers.LATE, is_booking=False) == answers.TIME_PASSED
     assert answers.for_rejection(answers.LATE, is_booking=True) == answers.NOT_AT_CLINIC
+
+
+def test_reason_is_removed_although_the_baseline_has_it():
+    pair = visit(ENDED_BY_CLINIC, BOOKED, CANCELLED)
+    pair.gosuslugi.baseline |= ENDED_BY_CLINIC
+    assert outcome(pair) == ({Side.GOSUSLUGI: BOOKED | {"cancel_reason": None}}, [])
+
+
+@pytest.mark.parametrize(("baseline", "conflicts"), [(None, []), (ENDED_BY_CLINIC, ["*"])])
+def test_answered_deletion_is_reviewed_only_if_it_was_uncertain(baseline, conflicts):
+    pair = visit(ENDED_BY_CLINIC, DELETED)
+    pair.gosuslugi.baseline = baseline
+    assert outcome(pair) == ({}, conflicts)

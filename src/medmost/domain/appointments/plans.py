@@ -95,7 +95,11 @@ def _merge_records(pair: Pair, kind: Kind, situation: Situation) -> MergeResult:
         result.decided.clear()
     result.superseded += [name for name in governed if name in pair.pending_decisions and name not in decided]
     if action is not Action.READ_BACK and not decided:
-        differing = [name for name in governed if _differs(pair, kind, name)]
+        differing = [
+            name
+            for name in governed
+            if _differs(pair, kind, name) or _is_outdated_reason(pair, kind, situation, name)
+        ]
         if action in (Action.CANCEL, Action.SEND):
             _grant(
                 pair, kind, [name for name in differing if _is_requested(pair, kind, name, action)], result
@@ -153,6 +157,14 @@ def _differs(pair: Pair, kind: Kind, name: str) -> bool:
     """Return whether the two values differ because at least one has changed (rule: change-per-field)."""
     values = ((pair.side(side).current or {}).get(name) for side in BOTH)
     return not kind.field(name).same(*values) and any(changed(pair.side(side), name) for side in BOTH)
+
+
+def _is_outdated_reason(pair: Pair, kind: Kind, situation: Situation, name: str) -> bool:
+    """Return whether the field has medmost's reason for ending an appointment that has returned.
+
+    If it stayed, the citizen's next cancellation would be taken for that ending.
+    """
+    return name == kind.reason_field and situation.clinic.stands and shows_reason(kind, pair.gosuslugi)
 
 
 def _is_requested(pair: Pair, kind: Kind, name: str, action: Action) -> bool:
@@ -229,7 +241,10 @@ def _plan_portal_record(
             result.foreign = False
         return
     # Without a baseline, the deletion may concern another record that had the same ID.
-    is_uncertain = Hold.REASSIGNED in pair.holds or kind.start_field not in (pair.gosuslugi.baseline or {})
+    # A withdrawal of consent also erases the baseline, but that deletion has been answered.
+    baseline = pair.gosuslugi.baseline or {}
+    is_answered = not baseline and shows_reason(kind, pair.gosuslugi)
+    is_uncertain = Hold.REASSIGNED in pair.holds or not (is_answered or kind.start_field in baseline)
     is_review = is_uncertain or awaits_delete_review(pair, kind, Side.EMIAS, now)
     if shows_reason(kind, pair.gosuslugi) and not is_review:
         result.writes.clear()

@@ -100,7 +100,10 @@ def has_note(context: Context, pair: Pair) -> bool:
 def note_new_booking(work: WorkingSet, pair: Pair, kind: Kind) -> None:
     """Mark a booking that was made in advance, and that had not started when the portal was last polled."""
     copy = pair.gosuslugi
-    if pair.is_new_booking or copy.current is None or pair.emias.presence != Presence.NEVER:
+    if pair.emias.presence != Presence.NEVER:
+        pair.is_new_booking = False  # if a restored clinic loses the visit, it is history
+        return
+    if pair.is_new_booking or copy.current is None:
         return
     start = starts_at(kind, copy.current) or 0
     if start <= work.now:

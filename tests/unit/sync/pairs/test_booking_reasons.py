@@ -9,6 +9,8 @@ from msgspec.structs import replace
 
 from medmost.domain.appointments import answers
 from medmost.domain.record import Side
+from medmost.features.audit.compare import audit
+from medmost.features.audit.repair import repair
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link
 from support.memory.clinic import FIRST
@@ -150,3 +152,70 @@ async def test_booking_that_was_removed_in_time_needs_no_operator(clinic, card):
     pass_the_morning(clinic)
     await clinic.wait_minutes(2)
     assert (visits(env, Side.EMIAS), await open_fields(env)) == ([], [])
+
+
+def cancel(env, ref):
+    mapping = env.context.mappings["visit"]
+    doc = env.gosuslugi.doc("visit", ref)
+    fields = mapping.read(Side.GOSUSLUGI, doc).fields | {"status": "cancelled"}
+    env.gosuslugi.put("visit", mapping.write(Side.GOSUSLUGI, fields, doc), ref)
+
+
+async def audited(env):
+    report = await audit(env.context, env.database, env.systems, ["visit"], lambda *_: None, pauses=(0,))
+    return [finding.what for finding in report.findings]
+
+
+async def test_visit_that_the_clinic_restores_loses_the_reason_and_can_be_canceled(clinic, card):
+    env = clinic.env
+    ref = await book(clinic, 9)
+    env.emias.remove("visit", ref)
+    await clinic.wait_minutes(1)
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, 9), ref)
+    await clinic.wait_minutes(1)
+    assert (shown(env), env.emias.written("visit")) == ([(9, "booked", None)], [])
+    cancel(env, *env.gosuslugi.refs("visit"))
+    await clinic.wait_minutes(1)
+    assert visits(env, Side.EMIAS) == [(FIRST, 9, "cancelled")]
+
+
+@pytest.mark.parametrize("is_moved", [False, True])
+async def test_visit_that_was_deleted_without_a_link_needs_no_operator_later(clinic, card, is_moved):
+    env = clinic.env
+    ref = await book(clinic, 9)
+    await env.database.write(lambda tx: BLOCKS["revoked"](tx, env.context))
+    if is_moved:
+        env.emias.put("visit", visit(Side.EMIAS, FIRST, 11), ref)
+        await clinic.wait_minutes(2)
+        assert await audited(env) == []
+    env.emias.remove("visit", ref)
+    await clinic.wait_minutes(1)
+    explained = shown(env)
+    assert (len(explained), await audited(env)) == (1, [])
+    await clinic.link(FIRST, consent={"text": "снова"})
+    assert (shown(env), await open_fields(env), await audited(env)) == (explained, [], [])
+
+
+@pytest.mark.parametrize("hour", [9, 11])
+async def test_canceled_notice_is_not_a_request(clinic, card, hour):
+    env = clinic.env
+    await move_while_blocked(clinic, "revoked")
+    await clinic.wait_minutes(2)
+    cancel(env, *env.gosuslugi.refs("visit"))
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, hour), *env.emias.refs("visit"))
+    await clinic.wait_minutes(1)
+    await clinic.link(FIRST, consent={"text": "снова"})
+    assert (shown(env), env.emias.written("visit")) == ([(hour, "booked", None)], [])
+
+
+async def test_past_booking_that_a_restored_clinic_has_lost_is_history(clinic, card):
+    env = clinic.env
+    restore = env.emias.back_up()
+    await book(clinic, 9, Side.GOSUSLUGI)
+    pass_the_morning(clinic)
+    await clinic.wait_minutes(1)
+    restore()
+    report = await audit(env.context, env.database, env.systems, ["visit"], lambda *_: None, pauses=(0,))
+    await repair(env.context, env.database, env.systems, report.findings)
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.EMIAS) == visits(env, Side.GOSUSLUGI) == [(FIRST, 9, "booked")]

@@ -219,3 +219,39 @@ async def test_past_booking_that_a_restored_clinic_has_lost_is_history(clinic, c
     await repair(env.context, env.database, env.systems, report.findings)
     await clinic.wait_minutes(2)
     assert visits(env, Side.EMIAS) == visits(env, Side.GOSUSLUGI) == [(FIRST, 9, "booked")]
+
+
+async def test_booking_that_has_returned_can_be_removed(clinic, card):
+    env = clinic.env
+    await move_while_blocked(clinic, "suspended")
+    await clinic.wait_minutes(2)
+    await clinic.confirm()
+    env.gosuslugi.remove("visit", *env.gosuslugi.refs("visit"))
+    await clinic.wait_minutes(1)
+    assert visits(env, Side.EMIAS) == shown(env) == []
+
+
+async def test_booking_that_is_removed_while_it_is_read_for_the_notice_is_canceled(clinic, card):
+    env = clinic.env
+    await move_while_blocked(clinic, "revoked")
+    env.gosuslugi.before_call("read", lambda: env.gosuslugi.remove("visit", *env.gosuslugi.refs("visit")))
+    await clinic.wait_minutes(2)
+    assert (visits(env, Side.EMIAS), shown(env)) == ([(FIRST, 11, "cancelled")], [])
+
+
+async def test_corrected_time_of_a_past_visit_is_sent(clinic, card):
+    env = clinic.env
+    ref = await book(clinic, 8, Side.GOSUSLUGI)
+    pass_the_morning(clinic)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9), ref, datetime.fromtimestamp(MORNING, UTC))
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
+
+
+async def test_one_system_whose_clock_is_ahead_declines_no_move(clinic, card):
+    env = clinic.env
+    ref = await book(clinic, 12, Side.GOSUSLUGI)
+    env.emias.state = replace(env.emias.state, remote_time=MORNING)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9), ref)
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]

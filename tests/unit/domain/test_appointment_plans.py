@@ -486,3 +486,10 @@ def test_answered_deletion_is_reviewed_only_if_it_was_uncertain(baseline, confli
     pair = visit(ENDED_BY_CLINIC, DELETED)
     pair.gosuslugi.baseline = baseline
     assert outcome(pair) == ({}, conflicts)
+
+
+@pytest.mark.parametrize(("portal", "has_notice"), [(rejected(answers.NOT_AT_CLINIC), True), (NOON, False)])
+def test_a_notice_is_remembered_until_the_booking_returns(portal, has_notice):
+    pair = visit(portal, NOON, has_notice=True)
+    notices.update_notice(pair, VISIT, None, retracts=False)
+    assert pair.has_notice == has_notice

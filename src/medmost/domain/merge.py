@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from math import inf
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
@@ -384,74 +384,90 @@ def _merge_wanted(pair: Pair, name: str, result: MergeResult) -> bool:
     return True
 
 
+class _Edits(NamedTuple):
+    """Whether each side has changed a field since its baseline."""
+
+    gosuslugi: bool
+    emias: bool
+
+    @property
+    def by_both(self) -> bool:
+        return self.gosuslugi and self.emias
+
+    @property
+    def editor(self) -> Side:
+        """The side that has changed the field, if only one has."""
+        return Side.GOSUSLUGI if self.gosuslugi else Side.EMIAS
+
+    def by(self, side: Side) -> bool:
+        return self.gosuslugi if side is Side.GOSUSLUGI else self.emias
+
+
+def _edits_of(pair: Pair, name: str) -> _Edits:
+    """Return who has changed a field. A delayed write by medmost does not count as a change.
+
+    If both sides have such a value, both count as changed, because they would otherwise never converge.
+    """
+    edits = _Edits(changed(pair.gosuslugi, name), changed(pair.emias, name))
+    if not edits.by_both:
+        return edits
+    g_late, e_late = (_value(pair, side, name) in pair.side(side).late_values.get(name, ()) for side in BOTH)
+    return edits if g_late == e_late else _Edits(gosuslugi=e_late, emias=g_late)
+
+
+def _value(pair: Pair, side: Side, name: str) -> Any:
+    return (pair.side(side).current or {}).get(name)
+
+
 def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> None:
     """Merge a field based on which sides have changed it since the baseline (rule: change-per-field)."""
     name = field.name
-    gosuslugi = pair.gosuslugi
-    emias = pair.emias
-    g_value = (gosuslugi.current or {}).get(name)
-    e_value = (emias.current or {}).get(name)
+    g_value = _value(pair, Side.GOSUSLUGI, name)
+    e_value = _value(pair, Side.EMIAS, name)
     authority = field.source or kind.source
     if field.style is Style.GROW:  # histories are merged by row and need no baseline
         _merge_history(name, g_value, e_value, authority, result)
         return
-    g_changed = changed(gosuslugi, name)
-    e_changed = changed(emias, name)
-    if g_changed and e_changed:
-        g_late = g_value in gosuslugi.late_values.get(name, ())
-        e_late = e_value in emias.late_values.get(name, ())
-        # A delayed write by medmost does not count as a change. If both sides have such a value, both count
-        # as changed, because they would otherwise never converge.
-        if g_late != e_late:
-            g_changed = e_late
-            e_changed = g_late
-    if not (g_changed or e_changed):
+    edits = _edits_of(pair, name)
+    if not any(edits):
         return  # the values differ but neither has changed; the audit reports this
     # Two policies with different names may describe two patients, so not even a source overwrites the other.
-    needs_review = kind.is_policy and g_changed and e_changed and field.owner is Owner.PERSON
+    needs_review = kind.is_policy and edits.by_both and field.owner is Owner.PERSON
     if authority is not None and not needs_review:
-        result.add_write(authority.other, name, (pair.side(authority).current or {}).get(name))
-        if (g_changed, e_changed)[authority is Side.GOSUSLUGI]:
-            result.decided.append(
-                AutoResolution(name, authority, e_value if authority is Side.GOSUSLUGI else g_value)
-            )
-    elif field.style is Style.FORWARD and (
-        owner := _sole_editing_owner(pair, kind, field, (g_changed, e_changed))
-    ):
-        result.add_write(owner.other, name, g_value if g_changed else e_value)
-    elif field.style is Style.FORWARD and _reversed_by_owner(pair, field, (g_changed, e_changed)):
-        result.conflicts[name] = (g_value, e_value)
-    elif field.style is Style.FORWARD:
-        _merge_state(field, g_value, e_value, (g_changed, e_changed), result)
-    elif g_changed and e_changed:
+        result.add_write(authority.other, name, _value(pair, authority, name))
+        if edits.by(authority.other):
+            result.decided.append(AutoResolution(name, authority, _value(pair, authority.other, name)))
+    elif field.style is Style.FORWARD and not _is_owners_correction(pair, kind, field, edits):
+        if _reversed_by_owner(pair, field, edits):
+            result.conflicts[name] = (g_value, e_value)
+        else:
+            _merge_state(field, g_value, e_value, edits, result)
+    elif edits.by_both:
         _merge_both(pair, kind, field, g_value=g_value, e_value=e_value, result=result)
-    elif g_changed:
-        result.add_write(Side.EMIAS, name, g_value)
     else:
-        result.add_write(Side.GOSUSLUGI, name, e_value)
+        result.add_write(edits.editor.other, name, _value(pair, edits.editor, name))
 
 
-def _sole_editing_owner(pair: Pair, kind: Kind, field: Field, changes: tuple[bool, bool]) -> Side | None:
-    """Return the owner of a status if only the owner has changed it, as for an arrival after a no-show.
+def _is_owners_correction(pair: Pair, kind: Kind, field: Field, edits: _Edits) -> bool:
+    """Return whether only the owner of a status has changed it, as for an arrival after a no-show.
 
     Such a change is followed in any direction. The exception is a record that has released its key, because
     the patient may have canceled it and its time may be taken.
     """
-    side = Side.GOSUSLUGI if changes[0] else Side.EMIAS
-    state = pair.side(side)
+    state = pair.side(edits.editor)
     values = (state.baseline or {}).get(field.name), (state.current or {}).get(field.name)
-    is_owner_edit = not all(changes) and field.owner.value == side.value and None not in values
-    return side if is_owner_edit and not kind.key_released(state.baseline) else None
+    is_owner_edit = not edits.by_both and field.owner.value == edits.editor.value and None not in values
+    return is_owner_edit and not kind.key_released(state.baseline)
 
 
-def _reversed_by_owner(pair: Pair, field: Field, changes: tuple[bool, bool]) -> bool:
+def _reversed_by_owner(pair: Pair, field: Field, edits: _Edits) -> bool:
     """Return whether the only change is that the owner moved the status backward.
 
     An example is a cancellation that the clinic takes back. Sending the more advanced status again would
     undo that correction.
     """
-    side = Side.GOSUSLUGI if changes[0] else Side.EMIAS
-    if all(changes) or field.owner.value == side.other.value:
+    side = edits.editor
+    if edits.by_both or field.owner.value == side.other.value:
         return False
     state = pair.side(side)
     baseline = (state.baseline or {}).get(field.name)
@@ -459,23 +475,19 @@ def _reversed_by_owner(pair: Pair, field: Field, changes: tuple[bool, bool]) -> 
     return None not in (baseline, value) and baseline in field.order.get(str(value), ())
 
 
-def _merge_state(
-    field: Field, g_value: Any, e_value: Any, changes: tuple[bool, bool], result: MergeResult
-) -> None:
+def _merge_state(field: Field, g_value: Any, e_value: Any, edits: _Edits, result: MergeResult) -> None:
     """Propagate the more advanced status, or report a conflict if neither can follow the other."""
     if g_value is None or e_value in field.order.get(str(g_value), ()):
         winner = Side.EMIAS
         losing_value = g_value
-        loser_changed = changes[0]
     elif e_value is None or g_value in field.order.get(str(e_value), ()):
         winner = Side.GOSUSLUGI
         losing_value = e_value
-        loser_changed = changes[1]
     else:
         result.conflicts[field.name] = (g_value, e_value)
         return
     result.add_write(winner.other, field.name, g_value if winner is Side.GOSUSLUGI else e_value)
-    if loser_changed:
+    if edits.by(winner.other):
         result.decided.append(AutoResolution(field.name, winner, losing_value))
 
 

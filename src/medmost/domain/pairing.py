@@ -6,6 +6,7 @@ docs/dev/rules.md explains the rules that they implement.
 
 from __future__ import annotations
 
+from enum import Enum, auto
 from typing import Any, Literal
 
 from medmost.domain import history
@@ -98,6 +99,34 @@ def has_become_valid(state: SideState, reading: Reading | None) -> bool:
     )
 
 
+class _Evidence(Enum):
+    """What the target's current record shows about an unconfirmed write."""
+
+    NONE = auto()  # the system has not returned the record
+    DELETED = auto()  # the record is gone, as the write asked
+    GONE = auto()  # the record is gone, although the write did not ask for that
+    OWN_RECORD = auto()  # the system has its own record instead of the created one
+    NOT_APPLIED = auto()  # the record still has the version that the write expects
+    IRRELEVANT = auto()  # the record has a new version, and the write's values no longer matter
+    UNSTORED = auto()  # the record has a new version whose values are not stored
+    VALUES = auto()  # the record has a new version, which can be compared with the write
+
+
+def _evidence_for(pair: Pair, state: SideState, sent: Sent) -> _Evidence:
+    if state.presence == Presence.NEVER:
+        return _Evidence.NONE
+    if state.presence == Presence.GONE:
+        return _Evidence.DELETED if sent.op == "delete" else _Evidence.GONE
+    if sent.op == "create" and state.origin != sent.origin:
+        return _Evidence.OWN_RECORD
+    if sent.op != "create" and state.version == sent.expected:
+        return _Evidence.NOT_APPLIED
+    # The previous patient's copy is not stored if their link is suspended. That must not delay its deletion.
+    if sent.op == "delete" or (state.current is None and pair.hold == Hold.REASSIGNED):
+        return _Evidence.IRRELEVANT
+    return _Evidence.UNSTORED if state.current is None else _Evidence.VALUES
+
+
 def resolve_unconfirmed_write(
     pair: Pair, kind: Kind, target: Side, *, in_flight: bool, deadline_passed: bool
 ) -> None:
@@ -111,37 +140,31 @@ def resolve_unconfirmed_write(
     if sent is None:
         return
     in_flight = in_flight and not deadline_passed
-    if state.presence == Presence.GONE:
-        if sent.op == "delete":
+    match _evidence_for(pair, state, sent):
+        case _Evidence.DELETED:
             confirm_delete(pair, target, state.version)
-        elif deadline_passed or (sent.op == "put" and not in_flight):
+        case _Evidence.GONE if deadline_passed or (sent.op == "put" and not in_flight):
             state.sent = None
-    if state.presence != Presence.HERE:
-        return
-    # The origin ID differs, so this is the system's own record. It is merged as on a first comparison.
-    if sent.op == "create" and state.origin != sent.origin:
-        record_late_values(state, {} if in_flight else sent.fields)  # the create may still replace the record
-        state.sent = sent if in_flight else None
-        return
-    if sent.op != "create" and state.version == sent.expected:
-        # The write was not applied. If it is processed after a newer change, the version check rejects it.
-        if deadline_passed:
-            record_late_values(state, sent.fields)
+        case _Evidence.OWN_RECORD if not in_flight:  # it is merged as on a first comparison
+            _abandon_write(state, sent)
+        case _Evidence.NOT_APPLIED if deadline_passed:  # after a newer change, the version check rejects it
+            _abandon_write(state, sent)
+        case _Evidence.IRRELEVANT if not in_flight:
             state.sent = None
-        return
-    # The previous patient's copy is not stored if their link is suspended. That must not delay its deletion.
-    if sent.op == "delete" or (state.current is None and pair.hold == Hold.REASSIGNED):
-        if not in_flight:
-            state.sent = None
-        return
-    if state.current is None:
-        _finish_by_summary(pair, kind, target, sent, in_flight=in_flight)
-        return  # any other write is checked when the record can be read again
-    _confirm_applied_fields(pair, kind, target, sent)
-    if not in_flight:
-        _finish_unconfirmed(pair, kind, target, sent)
-    elif sent.op == "put" and not sent.fields:
-        state.sent = None  # every field has been applied, regardless of the response
+        case _Evidence.UNSTORED:
+            _finish_by_summary(pair, kind, target, sent, in_flight=in_flight)
+        case _Evidence.VALUES:
+            _confirm_applied_fields(pair, kind, target, sent)
+            if not in_flight:
+                _finish_unconfirmed(pair, kind, target, sent)
+            elif sent.op == "put" and not sent.fields:
+                state.sent = None  # every field has been applied, regardless of the response
+
+
+def _abandon_write(state: SideState, sent: Sent) -> None:
+    """Stop waiting for a write whose values may still appear."""
+    record_late_values(state, sent.fields)
+    state.sent = None
 
 
 def _finish_by_summary(pair: Pair, kind: Kind, target: Side, sent: Sent, *, in_flight: bool) -> None:

@@ -6,10 +6,12 @@ A history starts only when it is first needed, so an upgrade changes nothing.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
+from typing import NamedTuple
 
-from medmost.domain.attribution import FIRST_HOLDER, UNKNOWN_START, Assignment, is_same, may_be_same
+from medmost.domain.attribution import FIRST_HOLDER, OPEN, UNKNOWN_START, Assignment, is_same, may_be_same
 from medmost.domain.identity import Person
-from medmost.domain.record import BOTH, Side
+from medmost.domain.record import BOTH, Side, SideState
 from medmost.store.records import links, number_history
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.policy_identity import Card, PolicySnapshot, person_on
@@ -27,39 +29,64 @@ def previous_consenter(work: WorkingSet, pair: int, number: bytes) -> Person | N
     return next((link.holder for link in reversed(found) if link.policy_pair == pair), None)
 
 
+class _People(NamedTuple):
+    """The person whom a policy describes, and the one who last consented to its link."""
+
+    described: Person | None
+    consenter: Person | None
+
+    def on_card(self, card: Card) -> Person | None:
+        """Return the holder of a card, as the known person that it describes or may describe."""
+        known = (self.consenter, self.described)
+        holder = next((person for person in known if is_same(person, card.person)), card.person)
+        is_described = holder is not self.consenter and may_be_same(self.described, holder)
+        return self.described if is_described else holder
+
+
 def first_assignments(work: WorkingSet, row: PairRow, policy: PolicySnapshot) -> Iterator[Assignment]:
     """Yield the assignments that describe a policy up to the time of its snapshot."""
     id_ = row.pair.id
     person = policy.person() or person_on(work.context, row)
-    if policy.number is None or (person is None and row.pair.emias.ref is row.pair.gosuslugi.ref is None):
-        return  # it has no number yet, or its record was merged into another pair
-    consenter = previous_consenter(work, id_, policy.number) or person
+    was_merged = person is None and row.pair.emias.ref is row.pair.gosuslugi.ref is None
+    if policy.number is None or was_merged:
+        return
+    people = _People(person, previous_consenter(work, id_, policy.number) or person)
     numbers = {policy.number, *number_history.numbers_of(work.tx, id_)}
     for side in BOTH:
         card = policy.cards.get(side)
-        state = row.pair.side(side)
-        changed_ms = (card or state).modified_ms or work.context.system_time_ms(side, work.now)
-        number = None if card is None else number_on(work, card) or policy.number
-        for previous in sorted(numbers - {number}) if card or policy.deleted else ():
-            yield Assignment(
-                pair=id_, side=side, number=previous, person=person, start=UNKNOWN_START, end=changed_ms
-            )
-        if card is None or number is None:
+        if card is None and not policy.deleted:
             continue
-        holder = next((known for known in (consenter, person) if is_same(known, card.person)), card.person)
-        holder = person if holder is not consenter and may_be_same(person, holder) else holder
-        start = UNKNOWN_START if policy.hold and _is_new_number(row, side, card) else FIRST_HOLDER
-        if not is_same(consenter, holder):
-            yield Assignment(
-                pair=id_, side=side, number=number, person=consenter, start=start, end=changed_ms
+        now_ms = work.context.system_time_ms(side, work.now)
+        changed_ms = (card or row.pair.side(side)).modified_ms or now_ms
+        number = None if card is None else number_on(work, card) or policy.number
+        assign = partial(Assignment, pair=id_, side=side)
+        for previous in sorted(numbers - {number}):
+            yield assign(number=previous, person=person, start=UNKNOWN_START, end=changed_ms)
+        if card is not None and number is not None:
+            start = UNKNOWN_START if policy.hold and _is_new_number(row, side, card) else FIRST_HOLDER
+            periods = _periods(
+                row.pair.side(side), people, card, start=start, changed_ms=changed_ms, now_ms=now_ms
             )
-            start = UNKNOWN_START
-        if state.overwritten_at_ms is not None:
-            end = state.restored_at_ms or work.context.system_time_ms(side, work.now)
-            yield Assignment(
-                pair=id_, side=side, number=number, person=None, start=state.overwritten_at_ms, end=end
-            )
-        yield Assignment(pair=id_, side=side, number=number, person=holder, start=start)
+            yield from (assign(number=number, **period._asdict()) for period in periods)
+
+
+class _Period(NamedTuple):
+    person: Person | None
+    start: int
+    end: int = OPEN
+
+
+def _periods(
+    state: SideState, people: _People, card: Card, *, start: int, changed_ms: int, now_ms: int
+) -> Iterator[_Period]:
+    """Yield who has held a card's current number: its consenter, an unknown person, and its holder."""
+    holder = people.on_card(card)
+    if not is_same(people.consenter, holder):
+        yield _Period(people.consenter, start, changed_ms)
+        start = UNKNOWN_START
+    if state.overwritten_at_ms is not None:
+        yield _Period(None, state.overwritten_at_ms, state.restored_at_ms or now_ms)
+    yield _Period(holder, start)
 
 
 def _is_new_number(row: PairRow, side: Side, card: Card) -> bool:

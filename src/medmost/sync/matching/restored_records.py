@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import Enum, auto
 from typing import Final
 
 from medmost.domain.kinds import Kind
@@ -26,6 +27,20 @@ def rescan_setting(side: Side) -> str:
     return f"rescanned_at.{side.value}"
 
 
+class _History(Enum):
+    """How a read relates to what a pair has stored under the same ID."""
+
+    CONSISTENT = auto()
+    UNCONFIRMED = (
+        auto()
+    )  # one faulty response must not revive a deleted record, so the list has to confirm it
+    UNCHANGED = auto()
+    REPLACED = auto()  # a newer version is another document of the same patient
+    REUSED = auto()  # the ID belongs to another record
+    REVERTED = auto()  # the record is in an earlier state
+    EDITED = auto()  # the record was edited after it was reverted
+
+
 def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing: bool = False) -> None:
     """If the record contradicts the stored history of its ID, let it be ingested as a change.
 
@@ -34,43 +49,62 @@ def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing:
     """
     observation = record.observation
     side = observation.side
-    kind = work.context.kind(observation.kind)
-    if not kind.is_remote(side):
+    if not work.context.kind(observation.kind).is_remote(side):
         return
     pair_id, gone_version = work.alias(observation.kind, side, observation.ref)
     row = work.rows.get(pair_id or 0)
     if row is None:
         if gone_version is not None and _follows_tombstone(work, record, gone_version, repairing=repairing):
-            work.bind(kind.name, side, observation.ref, None)
+            work.bind(observation.kind, side, observation.ref, None)
         return
-    state = row.pair.side(side)
-    if state.ref != observation.ref:
+    if row.pair.side(side).ref != observation.ref:
         _check_previous_id(work, row, record, repairing=repairing)
         return
-    if observation.version > state.version or (observation.gone and state.presence == Presence.GONE):
-        if _would_replace_copy(work, row, record):
+    match history := _compare_history(work, row, record):
+        case _History.UNCHANGED:
+            _refresh_time(work, row, record)
+        case _History.REPLACED:
             _detach(work, row, side)
-        return
-    if state.presence == Presence.GONE and work.may_be_outdated and not _is_current(work, row, record):
-        return  # one faulty response must not revive a deleted record, so the list has to confirm it
+        case _History.REUSED | _History.REVERTED | _History.EDITED:
+            _follow_restore(work, row, record, history, repairing=repairing)
+
+
+def _compare_history(work: UnitOfWork, row: PairRow, record: MappedObservation) -> _History:
+    observation = record.observation
+    state = row.pair.side(observation.side)
+    is_deleted = state.presence == Presence.GONE
+    if observation.version > state.version or (observation.gone and is_deleted):
+        return _History.REPLACED if _would_replace_copy(work, row, record) else _History.CONSISTENT
+    if is_deleted and work.may_be_outdated and not _is_current(work, row, record):
+        return _History.UNCONFIRMED
     order = compare_times(state.modified_ms, observation.modified_ms)
-    different = order > 0 and _is_different_record(work, row, record)
-    if not different and not _diverges(work, row, record, order):
-        _refresh_time(work, row, record)
-        return
+    if order > 0 and _is_different_record(work, row, record):
+        return _History.REUSED
+    if not _diverges(work, row, record, order):
+        return _History.UNCHANGED
+    if order <= 0:
+        return _History.REVERTED
+    # A tombstone does not show whether it belongs to the pair's record or to a new record with its ID.
+    if observation.gone:
+        endangers_copy = _has_last_copy(work.context.kind(observation.kind), row, observation.side)
+    else:
+        endangers_copy = _would_replace_copy(work, row, record)
+    return _History.REUSED if endangers_copy else _History.EDITED
+
+
+def _follow_restore(
+    work: UnitOfWork, row: PairRow, record: MappedObservation, history: _History, *, repairing: bool
+) -> None:
+    pair = row.pair
     if not repairing:
         _report(work, record)
-    # A tombstone does not show whether it belongs to the pair's record or to a new record with its ID.
-    endangers_copy = order > 0 and (
-        _has_last_copy(kind, row, side) if observation.gone else _would_replace_copy(work, row, record)
-    )
-    if row.pair.unsent_deletion and repairing and order <= 0:  # rule: rereads-need-evidence
-        row.pair.closed = False
-        row.pair.unsent_deletion = False
-    if different or row.pair.closed or endangers_copy:
-        _detach(work, row, side)
+    elif pair.unsent_deletion and history is _History.REVERTED:  # rule: rereads-need-evidence
+        pair.closed = False
+        pair.unsent_deletion = False
+    if history is _History.REUSED or pair.closed:
+        _detach(work, row, record.observation.side)
     else:
-        _rewind(work, row, record, edited=order > 0)
+        _rewind(work, row, record, edited=history is _History.EDITED)
 
 
 def _detach(work: UnitOfWork, row: PairRow, side: Side) -> None:

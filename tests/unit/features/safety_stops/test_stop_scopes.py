@@ -198,3 +198,19 @@ async def test_old_record_can_be_let_through_a_complete_stop(city: City) -> None
     held = await run(city.app, ShowSafetyStop(id=stop.id))
     await run(city.app, ReleaseSafetyStops(ids=[stop.id], only=[held.rows[0].id], from_cli=True))
     assert [fields["document_id"] for fields in records(env, Side.GOSUSLUGI, "result")] == ["old"]
+
+
+async def test_stop_does_not_hold_a_forbidden_copy_whose_source_is_also_deleted(city: City) -> None:
+    env = city.env
+    refs = [env.emias.put("result", result(ANNA, f"r{number}")) for number in range(9)]
+    await city.sync()
+    for ref in refs[:8]:
+        env.emias.remove("result", ref)
+    await city.sync()
+    assert [holds for holds, _ in await city.stops()] == ["deletes"]
+    env.emias.put("result", result(ANNA, "r8", access_label="restricted"), refs[8])
+    await env.engine.poll_once(["result"])
+    env.emias.remove("result", refs[8])
+    await city.sync()
+    shown = sorted(fields["document_id"] for fields in records(env, Side.GOSUSLUGI, "result"))
+    assert shown == [f"r{number}" for number in range(8)]

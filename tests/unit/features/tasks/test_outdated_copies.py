@@ -11,6 +11,7 @@ from medmost.domain.visibility import shows_outdated_copy
 from medmost.features.patients.schemas import ShowPatient
 from medmost.features.stages.schemas import SetPause
 from medmost.features.status.collect import status
+from medmost.features.tasks import snapshot
 from medmost.features.tasks.schemas import ListTasks, ShowTask
 from medmost.store.controls import safety_stops
 from medmost.store.records import pairs
@@ -120,3 +121,16 @@ async def test_task_of_a_safety_stop_counts_its_changes_and_outdated_copies(clin
     assert (task.count, task.exposed, await counted(clinic)) == (2, 1, 1)
     details = await run(clinic.app, ShowTask(task.id, values=True))
     assert (details.records, details.safety_stops) == ([], [1])
+
+
+async def test_patient_page_names_a_task_that_is_newer_than_the_cached_list(
+    clinic: Clinic, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await hold(clinic, "first", NORTH, BAD_TIME)
+    monkeypatch.setattr(snapshot, "ITEMS_PER_SECOND", 0.01)  # the list is cached, as in a large installation
+    await run(clinic.app, ListTasks())
+    clinic.clock.at += 1
+    await hold(clinic, "second", NORTH, {"status": "UNKNOWN"})
+    (pair,) = await clinic.env.database.read(lambda tx: pairs.latest_ids(tx, "result", 1))
+    records = (await run(clinic.app, ShowPatient(pair=pair))).records
+    assert len({record.task for record in records if record.task}) == 2

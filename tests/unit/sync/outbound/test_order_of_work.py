@@ -81,6 +81,17 @@ async def test_corrected_record_leaves_the_history(env: MemoryEnv) -> None:
     assert written(env)[0] == "old-0"
 
 
+async def test_old_correction_of_a_displayed_result_is_not_old_history(tmp_path: Path) -> None:
+    clock = ManualClock(days_ago(0).timestamp())
+    async with memory_env(tmp_path, clock=clock) as env:
+        await register_patients(env)
+        ref = env.emias.put("result", result(ANNA, "shown"))
+        await env.synchronize()
+        env.emias.put("result", result(ANNA, "shown", title="corrected"), ref)
+        clock.at += 400 * 86400
+        assert await claims(env, 1) == [("result", "put", Priority.RECENT_HISTORY)]
+
+
 async def test_history_advances_while_current_changes_of_its_kind_are_due(env: MemoryEnv) -> None:
     add_history(env, 3)
     add_organizations(env, 10)

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from enum import Enum, auto
 from itertools import compress
 from types import MappingProxyType
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, Literal, NamedTuple, TypeVar
 
 from medmost.domain.corrections import keeps_wording
 from medmost.domain.pairing import apply_version, has_become_valid
@@ -84,6 +84,24 @@ class _Rewording(Enum):
     NONE = auto()
     SENT = auto()
     KEPT_FROM_COPY = auto()  # the copy is a signed document
+
+
+class _News(NamedTuple):
+    """The reasons for which a read of a pair's current record may contain new data."""
+
+    is_newer: bool
+    is_revised: bool  # the stored version has different content
+    is_mixed_up: bool  # the stored version names another patient
+    is_rechecked: bool  # a retraction may need the summary of a version whose values are not stored
+
+
+class _Previous(NamedTuple):
+    """The state of a record before a read replaces it."""
+
+    fields: Fields | None
+    presence: Presence
+    pending_write: Sent | None
+    was_known: bool
 
 
 class IngestResult(NamedTuple):
@@ -324,21 +342,24 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     verdict = suspicions.admit(work, record, is_repair=work.action == REPAIR)
     is_idle_read = observation.inferred and observation.side is Side.EMIAS and verdict is Verdict.UNCHANGED
     if verdict is Verdict.SUSPECTED or is_idle_read:
-        work.count(observation.side, observation.kind, "unchanged")
-        return False
+        return _skip(work, observation)
     return _ingest_admitted(work, record, verdict)
 
 
+def _skip(work: UnitOfWork, observation: Observation) -> Literal[False]:
+    """Count a read that contains no new data."""
+    work.count(observation.side, observation.kind, "unchanged")
+    return False
+
+
 def _ingest_admitted(work: UnitOfWork, record: MappedObservation, verdict: Verdict) -> bool:
-    """Ingest a read that is not in doubt. The comments state which conditions hold at each step."""
+    """Ingest a read that is not in doubt, if it is the current record of a pair."""
     observation = record.observation
     reconcile_history(work, record, repairing=work.action in (REPAIR, FOUND_AGAIN))
-    row = find_or_create_pair(work, record)
     # No pair was found or created. The record is an outdated version of a deleted record, a duplicate that
     # needs manual review, or a record of an erased patient.
-    if row is None:
-        work.count(observation.side, observation.kind, "unchanged")
-        return False
+    if (row := find_or_create_pair(work, record)) is None:
+        return _skip(work, observation)
     # If a moved visit names its successor, the pair continues with the successor
     # (rule: moved-visit-stays-paired).
     if record.moved_to is not None and follow_moved_visit(
@@ -346,16 +367,17 @@ def _ingest_admitted(work: UnitOfWork, record: MappedObservation, verdict: Verdi
     ):
         work.count(observation.side, observation.kind, "unchanged")
         return True
-    # The pair exists. If it now refers to a different record on this side, this record is obsolete.
+    if row.pair.side(observation.side).ref != observation.ref:  # the pair has a later record
+        return _skip(work, observation)
+    row = previous_pairs.resume(work, row, record)
+    return row is None or _ingest_current(work, row, record, verdict)
+
+
+def _ingest_current(work: UnitOfWork, row: PairRow, record: MappedObservation, verdict: Verdict) -> bool:
+    """Ingest a read of a pair's current record, unless it is known or names another patient."""
+    observation = record.observation
     state = row.pair.side(observation.side)
-    if state.ref != observation.ref:
-        work.count(observation.side, observation.kind, "unchanged")
-        return False
-    if (row := previous_pairs.resume(work, row, record)) is None:
-        return True
-    state = row.pair.side(observation.side)
-    # This is the pair's current record on this side. Fields that the system has stopped returning retain
-    # their stored values.
+    # Fields that the system has stopped returning retain their stored values.
     schema_drift.check_schema_after_write(work, row, record)
     unread_fields = apply_field_holds(work.context, record, row)
     row.pair.requested = row.pair.requested or record.requested
@@ -364,46 +386,57 @@ def _ingest_admitted(work: UnitOfWork, record: MappedObservation, verdict: Verdi
     rewording = _prepare_for_new_content(work, row, record)
     if work.action == REPAIR:
         reset_if_content_changed(work.context, row.pair, record)
-    is_stored_version = observation.version == state.version and state.presence == Presence.HERE
-    revised = is_stored_version and verdict is not Verdict.UNCHANGED and bool(record.requested_at)
     other_patient = patient.refers_to_other_patient(work, row, record)
     if Hold.QUARANTINED in row.pair.holds and work.context.kind(observation.kind).personal:
         patient.record_reread(work, row, record, is_direct=work.action in (READ, REPAIR))
-    # Skip the record if its version is not newer, it maps as it did before, and no write is unconfirmed.
-    mixed_up = other_patient and observation.version == state.version and not is_renumbered(work, row, record)
-    # A retraction may need the summary of a known version whose values are not stored.
-    rechecked = state.is_unread and (
-        (work.action == REPAIR and was_synchronized(row.pair)) or lacks_summary(work, row, record)
-    )
-    is_known = not (is_newer or revised or mixed_up or rechecked)
-    if is_known and not _needs_reprocessing(state, record.reading, readable):
+    news = _news_in(work, row, record, verdict, is_newer=is_newer, other_patient=other_patient)
+    if not any(news) and not _needs_reprocessing(state, record.reading, readable):
         _count_older_version(work, row, observation)
-        work.count(observation.side, observation.kind, "unchanged")
-        return False
-    if other_patient and (awaits_holder_review(work, row, record) or defer_until_policy(work, row, record)):
-        work.count(observation.side, observation.kind, "unchanged")
-        return False
-    # The record has new data. A different patient is a correction if the other identifying fields are
-    # unchanged. The record then moves to a pair of the correct patient.
-    record.silently_moved = revised and mixed_up
-    if other_patient and is_correction(work, row, record):
+        return _skip(work, observation)
+    if other_patient:
+        if awaits_holder_review(work, row, record) or defer_until_policy(work, row, record):
+            return _skip(work, observation)
+        record.silently_moved = news.is_revised and news.is_mixed_up
+        if not is_correction(work, row, record):
+            return _quarantine(work, row, record)
         if (correct_row := _move_to_correct_patient(work, row, record, verdict)) is None:
             return True
         row = correct_row
         rewording = _Rewording.NONE
-        is_newer = True
-        other_patient = False
-    # Any other change of patient is an incident, and none of the data is stored (rule: patient-stays).
-    if other_patient:
-        work.count(observation.side, observation.kind, "quarantined")
-        retracted = verify_mismatch(work, row, record, is_reread=work.action in (READ, REPAIR))
-        return patient.quarantine_observed(work, row, record) or retracted
-    # The record belongs to this pair, has the correct patient and contains new data.
-    if observation.side is Side.EMIAS and (is_newer or revised) and row.pair.emias.sent is None:
+        news = news._replace(is_newer=True)
+    if observation.side is Side.EMIAS and (news.is_newer or news.is_revised) and row.pair.emias.sent is None:
         row.pair.unread_fields = unread_fields
-    if revised:  # a version is applied again if its document is missing
+    if news.is_revised:  # a version is applied again if its document is missing
         row.pair.side(observation.side).doc = None
-    return _store_version(work, row, record, rewording, readable=readable, is_newer=is_newer)
+    return _store_version(work, row, record, rewording, readable=readable, is_newer=news.is_newer)
+
+
+def _news_in(
+    work: UnitOfWork,
+    row: PairRow,
+    record: MappedObservation,
+    verdict: Verdict,
+    *,
+    is_newer: bool,
+    other_patient: bool,
+) -> _News:
+    state = row.pair.side(record.observation.side)
+    is_stored_version = record.observation.version == state.version
+    has_other_content = verdict is not Verdict.UNCHANGED and bool(record.requested_at)
+    is_repaired = work.action == REPAIR and was_synchronized(row.pair)
+    return _News(
+        is_newer=is_newer,
+        is_revised=is_stored_version and state.presence == Presence.HERE and has_other_content,
+        is_mixed_up=is_stored_version and other_patient and not is_renumbered(work, row, record),
+        is_rechecked=state.is_unread and (is_repaired or lacks_summary(work, row, record)),
+    )
+
+
+def _quarantine(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Treat a change of patient as an incident, and store none of its data (rule: patient-stays)."""
+    work.count(record.observation.side, record.observation.kind, "quarantined")
+    retracted = verify_mismatch(work, row, record, is_reread=work.action in (READ, REPAIR))
+    return patient.quarantine_observed(work, row, record) or retracted
 
 
 def _prepare_for_new_content(work: UnitOfWork, row: PairRow, record: MappedObservation) -> _Rewording:
@@ -423,7 +456,7 @@ def _prepare_for_new_content(work: UnitOfWork, row: PairRow, record: MappedObser
 def _move_to_correct_patient(
     work: UnitOfWork, row: PairRow, record: MappedObservation, verdict: Verdict
 ) -> PairRow | None:
-    """Return the record's new pair, or None if its patient was erased."""
+    """Move a record whose patient was corrected. Return its new pair, or None if that patient was erased."""
     correct_row = reassign_record(work, row, record)
     if correct_row is not None:
         correct_row.pair.replaced = row.pair.replaced
@@ -454,10 +487,7 @@ def _store_version(
     is_reworded = rewording is not _Rewording.NONE
     reading = _marked_reading(work, row, record) if readable else None
     update_summary(work, row, record, readable=readable, is_reworded=is_reworded)
-    old_fields = state.current
-    old_presence = state.presence
-    pending_write = state.sent
-    was_known = state.version >= 0
+    previous = _Previous(state.current, state.presence, state.sent, was_known=state.version >= 0)
     changed = apply_version(
         row.pair,
         kind,
@@ -465,40 +495,46 @@ def _store_version(
         reading,
         in_flight=work.is_in_flight(row.pair.id, observation.side),
     )
-    if rewording is _Rewording.KEPT_FROM_COPY and old_fields and state.current:
-        accept_wording(
-            row.pair, [name for name, value in state.current.items() if value != old_fields.get(name)]
-        )
-    row.pair.side(observation.side).mismatched = False
-    if record.reading is not None and observation.version == state.version:
-        state.restricted = record.reading.restricted  # it also applies if the body must not be stored
-    if observation.version >= state.unstored_version:
-        state.unstored_version = -1
-    if observation.gone and row.pair.hold == Hold.QUARANTINED and not state.must_recreate:
-        end_quarantine(row.pair, observation.side, known=was_known)
+    if rewording is _Rewording.KEPT_FROM_COPY and previous.fields and state.current:
+        reworded = [name for name, value in state.current.items() if value != previous.fields.get(name)]
+        accept_wording(row.pair, reworded)
+    _update_flags(row, record, previous)
     _count_for_safety_stops(
-        work,
-        row,
-        observation,
-        old_fields=None if is_reworded else old_fields,
-        old_presence=old_presence,
-        pending_write=pending_write,
+        work, row, observation, previous._replace(fields=None) if is_reworded else previous
     )
     row.observed_at[observation.side.value] = work.now
-    if observation.gone and old_presence == Presence.HERE:
+    if observation.gone and previous.presence == Presence.HERE:
         review_possible_own_delete(work, row)
-    if row.key_index is None:
-        work.index_key(row, record.key_index, live=not row.pair.hold)
-    if record.reading is not None and kind.key_released(record.reading.fields):
-        row.key_live = False  # if the body is not stored, only this flag records the cancellation
-    patient.run_deferred_identity_check(work, row, record, first=old_fields is None)
+    _update_key(work, row, record)
+    patient.run_deferred_identity_check(work, row, record, first=previous.fields is None)
     replan(work, row)
     if changed:
         _retry_stalled_deliveries(work, row)
-    if is_newer and pending_write is None:
-        compare.record_entry(work, row, observation, old_fields, old_presence)
+    if is_newer and previous.pending_write is None:
+        compare.record_entry(work, row, observation, previous.fields, previous.presence)
     work.count(observation.side, observation.kind, row.state if changed else "unchanged")
     return changed
+
+
+def _update_flags(row: PairRow, record: MappedObservation, previous: _Previous) -> None:
+    """Store what a version says about its record, also if its body must not be stored."""
+    observation = record.observation
+    state = row.pair.side(observation.side)
+    state.mismatched = False
+    if record.reading is not None and observation.version == state.version:
+        state.restricted = record.reading.restricted
+    if observation.version >= state.unstored_version:
+        state.unstored_version = -1
+    if observation.gone and row.pair.hold == Hold.QUARANTINED and not state.must_recreate:
+        end_quarantine(row.pair, observation.side, known=previous.was_known)
+
+
+def _update_key(work: UnitOfWork, row: PairRow, record: MappedObservation) -> None:
+    """Index a pair's first key, and release the key of a canceled record."""
+    if row.key_index is None:
+        work.index_key(row, record.key_index, live=not row.pair.hold)
+    if record.reading is not None and work.context.kind(row.pair.kind).key_released(record.reading.fields):
+        row.key_live = False  # if the body is not stored, only this flag records the cancellation
 
 
 def _marked_reading(work: UnitOfWork, row: PairRow, record: MappedObservation) -> Reading | None:
@@ -529,22 +565,14 @@ def _observed_before_cycle(work: UnitOfWork, row: PairRow, observation: Observat
 
 
 def _count_for_safety_stops(
-    work: UnitOfWork,
-    row: PairRow,
-    observation: Observation,
-    *,
-    old_fields: Fields | None,
-    old_presence: Presence,
-    pending_write: Sent | None,
+    work: UnitOfWork, row: PairRow, observation: Observation, previous: _Previous
 ) -> None:
     """Count deletes and updates not made by medmost toward the safety stops (rule: stops-count-others)."""
+    pending_write = previous.pending_write
+    is_own_delete = pending_write is not None and pending_write.op == "delete"
     if row.pair.side(observation.side).presence != Presence.GONE:
-        _count_update(work, row, observation, None if pending_write else old_fields)
-    elif (
-        old_presence == Presence.HERE
-        and not observation.superseded
-        and (pending_write is None or pending_write.op != "delete")
-    ):
+        _count_update(work, row, observation, None if pending_write else previous.fields)
+    elif previous.presence == Presence.HERE and not (observation.superseded or is_own_delete):
         work.count_delete(row.pair.id, observation.side)
 
 

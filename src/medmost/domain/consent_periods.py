@@ -50,6 +50,8 @@ _UNRELATED_DURATION: Final = re.compile(
     rf"(?: (?!на\b|срок|действ|течение|до\b|for\b)[^\W\d]+\.?){{0,3}}[-–—,:( ]+{DURATION}"
     rf"|\b(?:старше|младше|исполнил\w+|достигш\w+(?: возраста)?) {DURATION}"
     rf"|\b(?=[\w-]{{1,20}}летн){DURATION}(?! срок| период| соглас)(?= \w)|{DURATION} (?:назад|old|ребенку)"
+    # An anniversary in the name of a street.
+    r"|\b\d{2,3}[- ]лет(?:ия)? (?:октября|победы|влксм|ссср)\b"
     # A period for storing the data or for responding to a withdrawal.
     rf"|\b(?:хран|уничтож|удал|уведом|сообщ|прекра|отозв|отзыв[ае]\w|рассм|архив)"
     rf"(?:(?!действ|соглас\w+ (?:на|дано)|сроком)[^,;.\ue000-\uefff]){{0,100}}?{DURATION}"

@@ -154,11 +154,16 @@ def resolve_unconfirmed_write(
         case _Evidence.UNSTORED:
             _finish_by_summary(pair, kind, target, sent, in_flight=in_flight)
         case _Evidence.VALUES:
-            _confirm_applied_fields(pair, kind, target, sent)
-            if not in_flight:
-                _finish_unconfirmed(pair, kind, target, sent)
-            elif sent.op == "put" and not sent.fields:
-                state.sent = None  # every field has been applied, regardless of the response
+            _finish_by_values(pair, kind, target, sent, in_flight=in_flight)
+
+
+def _finish_by_values(pair: Pair, kind: Kind, target: Side, sent: Sent, *, in_flight: bool) -> None:
+    """Confirm the fields that the record now has, and end the write unless a response can add to them."""
+    _confirm_applied_fields(pair, kind, target, sent)
+    if not in_flight:
+        _finish_unconfirmed(pair, kind, target, sent)
+    elif sent.op == "put" and not sent.fields:
+        pair.side(target).sent = None  # every field has been applied, regardless of the response
 
 
 def _abandon_write(state: SideState, sent: Sent) -> None:

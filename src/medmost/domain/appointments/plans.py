@@ -6,6 +6,8 @@ ordinary merge decides the other fields, such as the comment. `answer_blocked` h
 
 from __future__ import annotations
 
+from enum import Enum, auto
+
 from msgspec.structs import replace
 
 from medmost.domain.appointments import answers
@@ -232,38 +234,66 @@ def _plan_portal_record(
     pair: Pair, kind: Kind, situation: Situation, now: float, result: MergeResult
 ) -> None:
     """Plan for an appointment that only the portal has. `result` starts as the ordinary create or delete."""
-    is_false_booking = situation.action is Action.END and situation.portal.phase is Phase.BOOKED
-    if situation.clinic == NONE:
-        declined = pair.current_decline
-        reason = answers.for_rejection(declined.meaning, is_booking=True) if declined else answers.READ_ONLY
-        if is_false_booking and (rejection := _rejection(pair, kind, reason, now)):
-            result.writes = rejection
-            result.foreign = False
+    if situation.clinic != NONE:
+        _follow_deletion(pair, kind, situation, now, result)
         return
+    declined = pair.current_decline
+    reason = answers.for_rejection(declined.meaning, is_booking=True) if declined else answers.READ_ONLY
+    if _is_false_booking(situation) and (rejection := _rejection(pair, kind, reason, now)):
+        result.writes = rejection
+        result.foreign = False
+
+
+def _is_false_booking(situation: Situation) -> bool:
+    """Return whether the portal shows a booking for which the clinic does not expect the patient."""
+    return situation.action is Action.END and situation.portal.phase is Phase.BOOKED
+
+
+class _Deletion(Enum):
+    """Whether medmost can follow the clinic's deletion of an appointment on its own."""
+
+    ANSWERED = auto()  # the portal's record already says why it has ended
+    CERTAIN = auto()
+    REVIEWED_UPCOMING = auto()  # an operator decides, but the citizen must not come meanwhile
+    REVIEWED_PAST = auto()
+
+
+def _deletion_of(pair: Pair, kind: Kind, now: float) -> _Deletion:
     # Without a baseline, the deletion may concern another record that had the same ID.
     # A withdrawal of consent also erases the baseline, but that deletion has been answered.
     baseline = pair.gosuslugi.baseline or {}
-    is_answered = not baseline and shows_reason(kind, pair.gosuslugi)
-    is_uncertain = Hold.REASSIGNED in pair.holds or not (is_answered or kind.start_field in baseline)
-    is_review = is_uncertain or awaits_delete_review(pair, kind, Side.EMIAS, now)
-    if shows_reason(kind, pair.gosuslugi) and not is_review:
-        result.writes.clear()
-        result.conflicts.clear()
-        return
-    if is_review and (starts_at(kind, pair.gosuslugi.current or {}) or 0) <= now:
-        return
+    is_answered = shows_reason(kind, pair.gosuslugi)
+    is_same_record = kind.start_field in baseline if baseline else is_answered
+    if is_same_record and not (
+        Hold.REASSIGNED in pair.holds or awaits_delete_review(pair, kind, Side.EMIAS, now)
+    ):
+        return _Deletion.ANSWERED if is_answered else _Deletion.CERTAIN
+    is_past = (starts_at(kind, pair.gosuslugi.current or {}) or 0) <= now
+    return _Deletion.REVIEWED_PAST if is_past else _Deletion.REVIEWED_UPCOMING
+
+
+def _follow_deletion(pair: Pair, kind: Kind, situation: Situation, now: float, result: MergeResult) -> None:
+    """Cancel a booking that the citizen relies on, with a reason, and delete any other copy."""
+    deletion = _deletion_of(pair, kind, now)
     # A booking that is deleted for another patient's sake must leave no trace.
     is_expected = is_upcoming_booking(kind, pair.gosuslugi, now) and Hold.REASSIGNED not in pair.holds
-    if is_false_booking and (result.conflicts or situation.has_request or is_expected):
-        result.writes = {Side.GOSUSLUGI: _cancellation(kind, answers.CANCELLED_BY_CLINIC)}
-        replace_copy(pair, result)
-    elif situation.action is Action.END and not is_review:
-        result.writes = {Side.GOSUSLUGI: PlannedWrite("delete", {})}
-        edits = (pair.gosuslugi.current or {}).items()
-        result.decided = [
-            AutoResolution(name, Side.EMIAS, value) for name, value in edits if changed(pair.gosuslugi, name)
-        ]
-    if not is_review:
+    needs_reason = _is_false_booking(situation) and (result.conflicts or situation.has_request or is_expected)
+    match deletion:
+        case _Deletion.ANSWERED:
+            result.writes.clear()
+            result.conflicts.clear()
+        case _Deletion.CERTAIN | _Deletion.REVIEWED_UPCOMING if needs_reason:
+            result.writes = {Side.GOSUSLUGI: _cancellation(kind, answers.CANCELLED_BY_CLINIC)}
+            replace_copy(pair, result)
+        case _Deletion.CERTAIN if situation.action is Action.END:
+            result.writes = {Side.GOSUSLUGI: PlannedWrite("delete", {})}
+            edits = (pair.gosuslugi.current or {}).items()
+            result.decided = [
+                AutoResolution(name, Side.EMIAS, value)
+                for name, value in edits
+                if changed(pair.gosuslugi, name)
+            ]
+    if deletion is _Deletion.CERTAIN:
         result.conflicts.pop(WHOLE_RECORD, None)
 
 

@@ -38,7 +38,7 @@ def deletion_taken_for_a_lost_booking(patch: Patch) -> None:
     wrap(patch, suspicions, "admit", faulty)
 
 
-@violates("removed", **SHORT_RUN)
+@violates("removed", forced=(SHORT_FAULTS,), actions=100)
 def one_response_believed(patch: Patch) -> None:
     def faulty(original, read, known):
         verdict = original(read, known)

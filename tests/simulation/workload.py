@@ -87,6 +87,7 @@ FAULT_ACTIONS = {
     "patient corrected": ("correct_patient", 6),
     "schedule shortened": ("book_closed_hour", 4),
     "history removed": ("remove_history", 2),
+    "changed at both": ("change_both", 12),
 }
 REQUIRED_COLLECTION = {
     "advance_status": "visits",

@@ -300,9 +300,11 @@ class SilentSimulation(Simulation):
         return key
 
     def _book(self) -> None:
-        if self.portal.live_refs("policies") and not any(
+        is_linked = all(map(self.log.has_link, self.linked))  # the links are made in the first second
+        has_policies = self.portal.live_refs("policies") and not any(
             name == "policies" for name, _ in self.log.differences()
-        ):
+        )
+        if is_linked and has_policies:
             doc = self._new_visit("gosuslugi", self.doctors[0])
             self._request(doc, "book")
             self.portal.user_create("visits", doc)

@@ -266,3 +266,27 @@ def test_a_deletion_is_sent_when_a_visit_that_was_taken_for_deleted_returns(play
         assert run.booked(run.clinic) == run.booked(run.portal) == len(before)
 
     play(script, long_faults=True)
+
+
+@pytest.mark.parametrize("is_released", [False, True])
+@pytest.mark.parametrize("name", ["cancel", "delete"])
+def test_a_booking_that_ends_while_it_is_taken_for_deleted_ends_at_the_clinic(play, name, is_released):
+    def script(run):
+        run.clinic.denied.add("visits")
+        run.run_for(UPCOMING)
+        copy = run.portal.live_refs("visits")[0]
+        doc = run.portal.doc("visits", copy)
+        run._request(doc, name)
+        if name == "cancel":
+            run.portal.user_update("visits", copy, doc | {STATUS["gosuslugi"]: "Отменена"})
+        else:
+            run.portal.user_delete("visits", copy)
+        run.run_for(10.0)
+        if is_released:
+            Process.review_safety_stops(run.process)
+            run.run_for(10.0)
+        run.clinic.denied.clear()
+        run.run_for(UPCOMING)
+        assert run.booked(run.clinic) == run.booked(run.portal) == 3
+
+    play(script, long_faults=True)

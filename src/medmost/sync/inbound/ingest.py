@@ -16,6 +16,7 @@ from types import MappingProxyType
 from typing import Any, Final, Literal, NamedTuple, TypeVar
 
 from medmost.domain.corrections import keeps_wording
+from medmost.domain.horizon import starts_at
 from medmost.domain.pairing import apply_version, has_become_valid
 from medmost.domain.reassignment import end_quarantine
 from medmost.domain.record import BOTH, Fields, ListedVersions, Observation, Reading, Sent, Side, SideState
@@ -505,6 +506,7 @@ def _store_version(
     row.observed_at[observation.side.value] = work.now
     if observation.gone and previous.presence == Presence.HERE:
         review_possible_own_delete(work, row)
+        row.pair.unsent_deletion |= _is_unsendable_deletion(work, row, observation, previous)
     _update_key(work, row, record)
     patient.run_deferred_identity_check(work, row, record, first=previous.fields is None)
     replan(work, row)
@@ -514,6 +516,20 @@ def _store_version(
         compare.record_entry(work, row, observation, previous.fields, previous.presence)
     work.count(observation.side, observation.kind, row.state if changed else "unchanged")
     return changed
+
+
+def _is_unsendable_deletion(
+    work: UnitOfWork, row: PairRow, observation: Observation, previous: _Previous
+) -> bool:
+    """Return whether a citizen has deleted an upcoming booking whose visit is taken for deleted."""
+    pair = row.pair
+    kind = work.context.kind(pair.kind)
+    fields = previous.fields
+    if observation.side is Side.EMIAS or not kind.is_appointment or fields is None:
+        return False
+    was_booked = kind.has_initial_status(fields) and (starts_at(kind, fields) or 0) > work.now
+    is_by_citizen = previous.pending_write is None and not pair.holds
+    return was_booked and is_by_citizen and pair.emias.presence == Presence.GONE
 
 
 def _update_flags(row: PairRow, record: MappedObservation, previous: _Previous) -> None:

@@ -13,7 +13,7 @@ import pytest
 from contract.system_harness import SystemHarness, running
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
-from medmost.features.checks import clinic_api, connectivity, unnoticed_service
+from medmost.features.checks import connectivity
 from medmost.features.checks.connectivity import ERROR_FINDINGS, check
 from medmost.features.checks.findings import ADVICE, CheckReport
 from medmost.features.checks.schemas import CheckFinding
@@ -23,9 +23,7 @@ from medmost.systems.error_mapping import rate_limit_error
 from support.memory.systems import MemorySystem, both_systems
 
 MAPPINGS = load_mappings()
-CHECK_SOURCE = "".join(
-    Path(module.__file__ or "").read_text() for module in (connectivity, clinic_api, unnoticed_service)
-)
+CHECK_SOURCE = "".join(file.read_text() for file in Path(connectivity.__file__).parent.glob("*.py"))
 POLICY: dict[str, Any] = {
     "policyNumber": "7756410834123459",
     "policyType": "3",

@@ -76,7 +76,7 @@ UNITS = {
     "%",
 }
 MAY_BE_ZERO = ("growth.sqlite.idle", "workers.2.locked")
-TIMEOUT_SECONDS = 600
+TIMEOUT_SECONDS = 1200  # the run needs two CPU minutes, and shares two cores with the other tests
 
 
 def smoke_test(folder: Path, *arguments: str) -> set[str]:

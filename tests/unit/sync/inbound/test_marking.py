@@ -20,6 +20,7 @@ from medmost.sync.commit import finish
 from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
 from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.rewording import is_rewording
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import MemoryEnv, mappings, memory_env
 from support.memory.fhir_clinic import Clinic, coded, observation, patient, ref, report
@@ -419,3 +420,28 @@ async def test_new_wording_does_not_withdraw_the_copy_of_a_patient_without_conse
         clinic.put(observation(valueInteger=6))
         await env.synchronize()
         assert env.gosuslugi.refs("result") == []
+
+
+async def test_restriction_without_a_version_is_not_new_wording(tmp_path) -> None:
+    clinic = Clinic(patient())
+    async with clinic.synchronized(tmp_path) as env:
+        await deliver_in_earlier_wording(clinic, env)
+        pair = (await pair_of(env)).pair
+        record = env.context.map_observation(await clinic.record("result", "r"))
+        assert is_rewording(env.context, pair, record)
+        record.reading = replace(record.reading, restricted=True)
+        assert not is_rewording(env.context, pair, record)
+
+
+async def test_signed_copy_without_the_mark_does_not_keep_its_wording(tmp_path) -> None:
+    async with memory_env(tmp_path) as env:
+        result = await deliver_result(env)
+        env.emias.edit("result", result, observations=[potassium(12.1)])
+        await env.synchronize()
+        sign_results(env)
+        pair = (await pair_of(env)).pair
+        pair.gosuslugi.current = pair.gosuslugi.current | {"conclusion": None}
+        pair.gosuslugi.baseline = None
+        pair.emias.baseline = None
+        env.context.marks("result").match_copy(pair)
+        assert (pair.emias.baseline, pair.gosuslugi.baseline) == (None, None)

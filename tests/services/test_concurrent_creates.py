@@ -21,7 +21,8 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction, creates_by_key, lock_exclusive
 from medmost.sync.drift import schema_drift
-from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.inbound.actions import WEBHOOK
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.databases import FreshDatabase
 from support.memory.app import MemoryEnv, mappings, memory_env

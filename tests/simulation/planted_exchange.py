@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from medmost.domain import merge, pairing
 from medmost.domain.record import BOTH, Observation, Pair, Side
 from medmost.store.records import cursors
-from medmost.sync.inbound import ingest, poll
+from medmost.sync.inbound import poll, single_record
 from medmost.sync.matching import find_pair
 from medmost.sync.outbound import requests, results, send
 from medmost.sync.outbound.deliver import Deliverer
@@ -186,7 +186,7 @@ def older_version_replaces_newer(patch: Patch) -> None:
             state.version = min(state.version, observation.version - 1)
         return row
 
-    wrap(patch, ingest, "find_or_create_pair", faulty)
+    wrap(patch, single_record, "find_or_create_pair", faulty)
 
 
 @violates(

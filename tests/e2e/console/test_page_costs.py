@@ -18,7 +18,8 @@ import pytest
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Side
 from medmost.store.backends.postgresql import PostgresqlDatabase
-from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.inbound.actions import WEBHOOK
+from medmost.sync.inbound.ingest import ingest_mapped
 from support import query_plans
 from support.console.server import Client, ConsoleEnv, console_env
 from support.memory.clinic import VERA

@@ -14,7 +14,8 @@ from medmost.features.citizen import reports_service
 from medmost.features.notifications.state import Event
 from medmost.i18n.journal_entries import record_history
 from medmost.store.channels.citizen_reports import Topic
-from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.inbound.actions import WEBHOOK
+from medmost.sync.inbound.ingest import ingest_mapped
 from support.console.server import Client, console_env, policy
 from support.console.users import PASSWORD
 from support.memory.app import ManualClock

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from medmost.domain.record import Side
 from medmost.features.audit.compare import audit
-from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
+from medmost.sync.inbound.actions import REPAIR
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.rereads.patient_links import close_link
 from support.stored_links import all_links
 

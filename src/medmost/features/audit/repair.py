@@ -28,7 +28,8 @@ from medmost.features.audit.schemas import MISSING_AT, WRONG_COPIES, AuditFindin
 from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
+from medmost.sync.inbound.actions import REPAIR
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.repair import RepairResult, RepairTask, repair_pairs
 from medmost.sync.inbound.suspicions import missing_after_own_write
 from medmost.sync.pairs.context import Context, MappedObservation

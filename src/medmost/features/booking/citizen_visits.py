@@ -12,7 +12,8 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store.channels import availability
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.ingest import CITIZEN_REQUEST, ingest_mapped
+from medmost.sync.inbound.actions import CITIZEN_REQUEST
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.context import Context
 
 G: Final = Side.GOSUSLUGI

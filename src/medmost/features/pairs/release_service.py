@@ -36,7 +36,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.identity import releases
-from medmost.sync.inbound.ingest import ingest_record
+from medmost.sync.inbound.single_record import ingest_record
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork

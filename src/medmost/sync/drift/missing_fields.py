@@ -5,7 +5,7 @@ records individually. That record therefore retains its last known value until m
 
 If a later record contains the field, the field is optional. The affected records are then fetched again, and
 the empty value is propagated. If enough consecutive records omit the field, it is considered lost and is held
-(`sync.drift.schema_drift`).
+(`sync.drift.omissions`).
 """
 
 from __future__ import annotations

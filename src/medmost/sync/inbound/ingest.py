@@ -2,107 +2,38 @@
 
 Records from polling, webhooks, single reads, migration and repair all pass through this module. Each page is
 ingested in one transaction. `ingest_list_page` accepts a page of unmapped observations from a list, and
-`ingest_mapped` accepts observations that are already mapped. `ingest_record` implements the rules for a
-single record.
+`ingest_mapped` accepts observations that are already mapped. The rules for each record are in
+`single_record`.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from enum import Enum, auto
 from itertools import compress
 from types import MappingProxyType
-from typing import Any, Final, Literal, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
-from medmost.domain.corrections import keeps_wording
-from medmost.domain.horizon import starts_at
-from medmost.domain.pairing import apply_version, has_become_valid
-from medmost.domain.reassignment import end_quarantine
-from medmost.domain.record import BOTH, Fields, ListedVersions, Observation, Reading, Sent, Side, SideState
-from medmost.domain.rereads import Verdict
-from medmost.domain.retractions import was_synchronized
-from medmost.domain.states import DeliveryState, Hold, PairState, Presence
-from medmost.domain.visibility import Consent
-from medmost.domain.wait_reasons import WaitReason
+from medmost.domain.record import ListedVersions, Observation, Side
 from medmost.store.records import cursors, refs, unknown_keys
-from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.double_entry import compare
 from medmost.sync.drift import schema_drift
-from medmost.sync.drift.held_fields import apply_field_holds
-from medmost.sync.identity.filing import file_record
-from medmost.sync.inbound import suspicions
+from medmost.sync.inbound.actions import READ, REPAIR, VERIFY, WEBHOOK
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
 from medmost.sync.inbound.references import keep_references
-from medmost.sync.inbound.repair import reset_if_content_changed
-from medmost.sync.inbound.revisions import is_renumbered
-from medmost.sync.inbound.unstored_versions import lacks_summary, update_summary
-from medmost.sync.matching import old_records, patient, previous_pairs
-from medmost.sync.matching.find_pair import find_or_create_pair, follow_moved_visit
-from medmost.sync.matching.lost_deletes import review_possible_own_delete
-from medmost.sync.matching.reassignment import (
-    awaits_holder_review,
-    defer_until_policy,
-    is_correction,
-    reassign_record,
-    verify_mismatch,
-)
-from medmost.sync.matching.restored_records import reconcile_history
-from medmost.sync.pairs.authorization import consent_of
+from medmost.sync.inbound.single_record import ingest_record
+from medmost.sync.matching import old_records
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.result_marks import accept_wording
-from medmost.sync.pairs.rewording import is_rewording
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
 from medmost.sync.stops.safety_stops import PassCount
 from medmost.systems.adapter.record import unreadable_references
 
-WEBHOOK = "webhook"
-READ = "read"
-"""The actions for webhooks and single-record reads. A newer version may have been stored in the meantime."""
-CITIZEN_REQUEST = "asked"
-"""The action for a booking or cancellation that a citizen requests through medmost."""
-REPAIR = "audit.repair"
-"""The action for a repair that an operator requests.
-
-It also accepts fields that were previously missing from the same version.
-"""
-VERIFY = "verify"
-FOUND_AGAIN = "verify.found"
-"""The actions for a record that verification has read, and for one that it has found after its deletion."""
 MIN_SAMPLE_SIZE = 10
 MAX_SAMPLE_STEP = 50
 """Unchanged records are sampled for schema drift: about 10 per page, or every 50th on a large page."""
 _NO_COUNTS: Final[Mapping[tuple[Side, str], int]] = MappingProxyType({})
 T = TypeVar("T")
-
-
-class _Rewording(Enum):
-    """Whether a read only words the stored record differently, and whether the copy gets that wording."""
-
-    NONE = auto()
-    SENT = auto()
-    KEPT_FROM_COPY = auto()  # the copy is a signed document
-
-
-class _News(NamedTuple):
-    """The reasons for which a read of a pair's current record may contain new data."""
-
-    is_newer: bool
-    is_revised: bool  # the stored version has different content
-    is_mixed_up: bool  # the stored version names another patient
-    is_rechecked: bool  # a retraction may need the summary of a version whose values are not stored
-
-
-class _Previous(NamedTuple):
-    """The state of a record before a read replaces it."""
-
-    fields: Fields | None
-    presence: Presence
-    pending_write: Sent | None
-    was_known: bool
 
 
 class IngestResult(NamedTuple):
@@ -334,296 +265,3 @@ def _map(
         map_indexes(unchanged)
     context.refresh_indexes(mapped[index] for index in candidates)
     return {index: mapped[index] for index in sorted(mapped)}
-
-
-def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
-    """Ingest one observed record, and return whether it contained new data."""
-    observation = record.observation
-    work.count(observation.side, observation.kind, "detected")
-    verdict = suspicions.admit(work, record, is_repair=work.action == REPAIR)
-    is_idle_read = observation.inferred and observation.side is Side.EMIAS and verdict is Verdict.UNCHANGED
-    if verdict is Verdict.SUSPECTED or is_idle_read:
-        return _skip(work, observation)
-    return _ingest_admitted(work, record, verdict)
-
-
-def _skip(work: UnitOfWork, observation: Observation) -> Literal[False]:
-    """Count a read that contains no new data."""
-    work.count(observation.side, observation.kind, "unchanged")
-    return False
-
-
-def _ingest_admitted(work: UnitOfWork, record: MappedObservation, verdict: Verdict) -> bool:
-    """Ingest a read that is not in doubt, if it is the current record of a pair."""
-    observation = record.observation
-    reconcile_history(work, record, repairing=work.action in (REPAIR, FOUND_AGAIN))
-    # No pair was found or created. The record is an outdated version of a deleted record, a duplicate that
-    # needs manual review, or a record of an erased patient.
-    if (row := find_or_create_pair(work, record)) is None:
-        return _skip(work, observation)
-    # If a moved visit names its successor, the pair continues with the successor
-    # (rule: moved-visit-stays-paired).
-    if record.moved_to is not None and follow_moved_visit(
-        work, row, observation, record.moved_to, record.key_index
-    ):
-        work.count(observation.side, observation.kind, "unchanged")
-        return True
-    if row.pair.side(observation.side).ref != observation.ref:  # the pair has a later record
-        return _skip(work, observation)
-    row = previous_pairs.resume(work, row, record)
-    return row is None or _ingest_current(work, row, record, verdict)
-
-
-def _ingest_current(work: UnitOfWork, row: PairRow, record: MappedObservation, verdict: Verdict) -> bool:
-    """Ingest a read of a pair's current record, unless it is known or names another patient."""
-    observation = record.observation
-    state = row.pair.side(observation.side)
-    # Fields that the system has stopped returning retain their stored values.
-    schema_drift.check_schema_after_write(work, row, record)
-    unread_fields = apply_field_holds(work.context, record, row)
-    row.pair.requested = row.pair.requested or record.requested
-    readable = consent_of(work, record.patient_index or row.patient_index, row.pair) is Consent.GIVEN
-    is_newer = observation.version > state.version
-    rewording = _prepare_for_new_content(work, row, record)
-    if work.action == REPAIR:
-        reset_if_content_changed(work.context, row.pair, record)
-    other_patient = patient.refers_to_other_patient(work, row, record)
-    if Hold.QUARANTINED in row.pair.holds and work.context.kind(observation.kind).personal:
-        patient.record_reread(work, row, record, is_direct=work.action in (READ, REPAIR))
-    news = _news_in(work, row, record, verdict, is_newer=is_newer, other_patient=other_patient)
-    if not any(news) and not _needs_reprocessing(state, record.reading, readable):
-        _count_older_version(work, row, observation)
-        return _skip(work, observation)
-    if other_patient:
-        if awaits_holder_review(work, row, record) or defer_until_policy(work, row, record):
-            return _skip(work, observation)
-        record.silently_moved = news.is_revised and news.is_mixed_up
-        if not is_correction(work, row, record):
-            return _quarantine(work, row, record)
-        if (correct_row := _move_to_correct_patient(work, row, record, verdict)) is None:
-            return True
-        row = correct_row
-        rewording = _Rewording.NONE
-        news = news._replace(is_newer=True)
-    if observation.side is Side.EMIAS and (news.is_newer or news.is_revised) and row.pair.emias.sent is None:
-        row.pair.unread_fields = unread_fields
-    if news.is_revised:  # a version is applied again if its document is missing
-        row.pair.side(observation.side).doc = None
-    return _store_version(work, row, record, rewording, readable=readable, is_newer=news.is_newer)
-
-
-def _news_in(
-    work: UnitOfWork,
-    row: PairRow,
-    record: MappedObservation,
-    verdict: Verdict,
-    *,
-    is_newer: bool,
-    other_patient: bool,
-) -> _News:
-    state = row.pair.side(record.observation.side)
-    is_stored_version = record.observation.version == state.version
-    has_other_content = verdict is not Verdict.UNCHANGED and bool(record.requested_at)
-    is_repaired = work.action == REPAIR and was_synchronized(row.pair)
-    return _News(
-        is_newer=is_newer,
-        is_revised=is_stored_version and state.presence == Presence.HERE and has_other_content,
-        is_mixed_up=is_stored_version and other_patient and not is_renumbered(work, row, record),
-        is_rechecked=state.is_unread and (is_repaired or lacks_summary(work, row, record)),
-    )
-
-
-def _quarantine(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
-    """Treat a change of patient as an incident, and store none of its data (rule: patient-stays)."""
-    work.count(record.observation.side, record.observation.kind, "quarantined")
-    retracted = verify_mismatch(work, row, record, is_reread=work.action in (READ, REPAIR))
-    return patient.quarantine_observed(work, row, record) or retracted
-
-
-def _prepare_for_new_content(work: UnitOfWork, row: PairRow, record: MappedObservation) -> _Rewording:
-    """Derive what needs the stored document and the baselines, before a read replaces them."""
-    pair = row.pair
-    context = work.context
-    if record.observation.side is Side.EMIAS and was_synchronized(pair):
-        context.marks(pair.kind).remember_shown(pair, record.observation)
-    if not is_rewording(context, pair, record):
-        return _Rewording.NONE
-    is_signed = row.state == PairState.IN_SYNC and keeps_wording(context.kind(pair.kind), pair)
-    return (
-        _Rewording.KEPT_FROM_COPY if is_signed and record.observation.side is Side.EMIAS else _Rewording.SENT
-    )
-
-
-def _move_to_correct_patient(
-    work: UnitOfWork, row: PairRow, record: MappedObservation, verdict: Verdict
-) -> PairRow | None:
-    """Move a record whose patient was corrected. Return its new pair, or None if that patient was erased."""
-    correct_row = reassign_record(work, row, record)
-    if correct_row is not None:
-        correct_row.pair.replaced = row.pair.replaced
-        if verdict is Verdict.CONFIRMED and work.action != REPAIR:
-            suspicions.await_second_read(work, correct_row, record)
-    return correct_row
-
-
-def _store_version(
-    work: UnitOfWork,
-    row: PairRow,
-    record: MappedObservation,
-    rewording: _Rewording,
-    *,
-    readable: bool,
-    is_newer: bool,
-) -> bool:
-    """Store a version of the pair's current record and plan the resulting deliveries.
-
-    Return whether the version contained new data.
-    """
-    observation = record.observation
-    kind = work.context.kind(record.observation.kind)
-    state = row.pair.side(record.observation.side)
-    file_record(work, row, record, readable=readable)
-    if row.patient_index is None:
-        work.index_patient(row, record.patient_index)
-    is_reworded = rewording is not _Rewording.NONE
-    reading = _marked_reading(work, row, record) if readable else None
-    update_summary(work, row, record, readable=readable, is_reworded=is_reworded)
-    previous = _Previous(state.current, state.presence, state.sent, was_known=state.version >= 0)
-    changed = apply_version(
-        row.pair,
-        kind,
-        observation,
-        reading,
-        in_flight=work.is_in_flight(row.pair.id, observation.side),
-    )
-    if rewording is _Rewording.KEPT_FROM_COPY and previous.fields and state.current:
-        reworded = [name for name, value in state.current.items() if value != previous.fields.get(name)]
-        accept_wording(row.pair, reworded)
-    _update_flags(row, record, previous)
-    _count_for_safety_stops(
-        work, row, observation, previous._replace(fields=None) if is_reworded else previous
-    )
-    row.observed_at[observation.side.value] = work.now
-    if observation.gone and previous.presence == Presence.HERE:
-        review_possible_own_delete(work, row)
-        row.pair.unsent_deletion |= _is_unsendable_deletion(work, row, observation, previous)
-    _update_key(work, row, record)
-    patient.run_deferred_identity_check(work, row, record, first=previous.fields is None)
-    replan(work, row)
-    if changed:
-        _retry_stalled_deliveries(work, row)
-    if is_newer and previous.pending_write is None:
-        compare.record_entry(work, row, observation, previous.fields, previous.presence)
-    work.count(observation.side, observation.kind, row.state if changed else "unchanged")
-    return changed
-
-
-def _is_unsendable_deletion(
-    work: UnitOfWork, row: PairRow, observation: Observation, previous: _Previous
-) -> bool:
-    """Return whether a citizen has deleted an upcoming booking whose visit is taken for deleted."""
-    pair = row.pair
-    kind = work.context.kind(pair.kind)
-    fields = previous.fields
-    if observation.side is Side.EMIAS or not kind.is_appointment or fields is None:
-        return False
-    was_booked = kind.has_initial_status(fields) and (starts_at(kind, fields) or 0) > work.now
-    is_by_citizen = previous.pending_write is None and not pair.holds
-    return was_booked and is_by_citizen and pair.emias.presence == Presence.GONE
-
-
-def _update_flags(row: PairRow, record: MappedObservation, previous: _Previous) -> None:
-    """Store what a version says about its record, also if its body must not be stored."""
-    observation = record.observation
-    state = row.pair.side(observation.side)
-    state.mismatched = False
-    if record.reading is not None and observation.version == state.version:
-        state.restricted = record.reading.restricted
-    if observation.version >= state.unstored_version:
-        state.unstored_version = -1
-    if observation.gone and row.pair.hold == Hold.QUARANTINED and not state.must_recreate:
-        end_quarantine(row.pair, observation.side, known=previous.was_known)
-
-
-def _update_key(work: UnitOfWork, row: PairRow, record: MappedObservation) -> None:
-    """Index a pair's first key, and release the key of a canceled record."""
-    if row.key_index is None:
-        work.index_key(row, record.key_index, live=not row.pair.hold)
-    if record.reading is not None and work.context.kind(row.pair.kind).key_released(record.reading.fields):
-        row.key_live = False  # if the body is not stored, only this flag records the cancellation
-
-
-def _marked_reading(work: UnitOfWork, row: PairRow, record: MappedObservation) -> Reading | None:
-    """Return the reading to store, with the mark of its latest correction."""
-    observation = record.observation
-    if record.reading is None or observation.side is not Side.EMIAS:
-        return record.reading
-    marks = work.context.marks(observation.kind, row.pair)
-    state = row.pair.emias
-    is_applied_again = observation.version == state.version and (state.current is None or not state.has_doc)
-    if observation.version > state.version or is_applied_again:
-        marks.mark(row.pair, observation.doc, record.reading, observation.stamp, work.now)
-    return marks.rendered(row.pair, record.reading)
-
-
-def _count_older_version(work: UnitOfWork, row: PairRow, observation: Observation) -> None:
-    """Count a listed version that is older than the one stored before the cycle, as after a rollback."""
-    is_older = observation.version < row.pair.side(observation.side).version
-    if is_older and not work.may_be_outdated and _observed_before_cycle(work, row, observation):
-        work.older_versions[observation.side, observation.kind] += 1
-
-
-def _observed_before_cycle(work: UnitOfWork, row: PairRow, observation: Observation) -> bool:
-    """Return whether the record was last observed before the current polling cycle started."""
-    return row.observed_at.get(observation.side.value, work.now) < work.cycle_started_at(
-        observation.side, observation.kind
-    )
-
-
-def _count_for_safety_stops(
-    work: UnitOfWork, row: PairRow, observation: Observation, previous: _Previous
-) -> None:
-    """Count deletes and updates not made by medmost toward the safety stops (rule: stops-count-others)."""
-    pending_write = previous.pending_write
-    is_own_delete = pending_write is not None and pending_write.op == "delete"
-    if row.pair.side(observation.side).presence != Presence.GONE:
-        _count_update(work, row, observation, None if pending_write else previous.fields)
-    elif previous.presence == Presence.HERE and not (observation.superseded or is_own_delete):
-        work.count_delete(row.pair.id, observation.side)
-
-
-def _count_update(
-    work: UnitOfWork, row: PairRow, observation: Observation, old_fields: Fields | None
-) -> None:
-    """Count an external update to a known record, at most once per polling cycle."""
-    state = row.pair.side(observation.side)
-    if old_fields is not None and state.baseline is not None and state.current != old_fields:
-        observed_at = row.observed_at.get(observation.side.value, 0.0)
-        if observed_at < work.cycle_started_at(observation.side, observation.kind):
-            work.count_change(row.pair.id, observation.side)
-
-
-def _needs_reprocessing(state: SideState, reading: Reading | None, readable: bool) -> bool:
-    """Return whether an already known version must be processed again.
-
-    This is the case if a write is unconfirmed, if a previously invalid record can now be mapped, or if the
-    body is missing and may now be stored.
-    """
-    body_missing = readable and state.presence == Presence.HERE and not state.has_doc
-    return state.sent is not None or has_become_valid(state, reading) or body_missing
-
-
-def _retry_stalled_deliveries(work: UnitOfWork, row: PairRow) -> None:
-    """Retry deliveries that expired after three days or were waiting for a readable record."""
-    for side in BOTH:
-        delivery = work.delivery(row.pair.id, side)
-        if delivery is None:
-            continue
-        if delivery.state == DeliveryState.FAILED:
-            delivery.state = DeliveryState.DUE
-            delivery.first_at = work.now
-            delivery.attempts = 0
-            work.save_delivery(delivery)
-        elif delivery.state == DeliveryState.WAITING and delivery.reason == WaitReason.UNREADABLE:
-            delivery.state = DeliveryState.DUE
-            work.save_delivery(delivery)

@@ -21,15 +21,9 @@ from medmost.store.records import cursors, pairs, unknown_keys, wakeups
 from medmost.store.records import refs as record_refs
 from medmost.store.records.pair_queries import count_at_side
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.actions import READ
 from medmost.sync.inbound.failed_records import IsolatedIngest
-from medmost.sync.inbound.ingest import (
-    READ,
-    IngestResult,
-    delivery_topics,
-    ingest_list_page,
-    ingest_mapped,
-    sample,
-)
+from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_list_page, ingest_mapped, sample
 from medmost.sync.matching.patient import quarantine_ref
 from medmost.sync.pairs.context import Context
 from medmost.sync.stops.safety_stops import check_emptied

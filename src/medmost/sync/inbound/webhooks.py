@@ -26,8 +26,9 @@ from medmost.store.database import Database
 from medmost.store.records import inbox
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.actions import WEBHOOK
 from medmost.sync.inbound.failed_records import IsolatedIngest
-from medmost.sync.inbound.ingest import WEBHOOK, IngestResult, delivery_topics, ingest_mapped
+from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_mapped
 from medmost.sync.matching.patient import quarantine_ref
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System

@@ -16,8 +16,9 @@ from medmost.domain.rereads import Verdict
 from medmost.domain.safety_stops import Limit
 from medmost.store.records import suspicions
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.actions import FOUND_AGAIN, VERIFY
 from medmost.sync.inbound.failed_records import IsolatedIngest
-from medmost.sync.inbound.ingest import FOUND_AGAIN, VERIFY, IngestResult, delivery_topics, ingest_mapped
+from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_mapped
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.inbound.references import keep_references
 from medmost.sync.inbound.revisions import Assessment, assess

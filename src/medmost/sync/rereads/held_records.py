@@ -14,7 +14,8 @@ from medmost.domain.states import PairState
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.inbound.ingest import READ, IngestResult, delivery_topics, ingest_mapped
+from medmost.sync.inbound.actions import READ
+from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_mapped
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.contract import ComposesRecords

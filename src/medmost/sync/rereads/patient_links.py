@@ -18,7 +18,7 @@ from medmost.store.records.patients import group
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import compare_policies, finish
 from medmost.sync.drift import held_releases
-from medmost.sync.inbound.ingest import READ
+from medmost.sync.inbound.actions import READ
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.matching import previous_pairs
 from medmost.sync.matching.link_checks import review_next_batch

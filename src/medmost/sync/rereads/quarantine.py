@@ -19,7 +19,8 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.inbound.ingest import READ, REPAIR, ingest_mapped
+from medmost.sync.inbound.actions import READ, REPAIR
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.matching.patient import refers_to_other_patient
 from medmost.sync.pairs.context import Context, MappedObservation

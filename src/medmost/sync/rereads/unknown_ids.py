@@ -16,7 +16,7 @@ from medmost.domain.states import Presence
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.inbound.ingest import VERIFY
+from medmost.sync.inbound.actions import VERIFY
 from medmost.sync.inbound.suspicions import end_suspicion, suspect
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan

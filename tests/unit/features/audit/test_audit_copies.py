@@ -17,7 +17,7 @@ from medmost.features.audit.restores import changed_around_restore
 from medmost.features.audit.schemas import AuditReport
 from medmost.features.audit.verify_range import RangeVerifier
 from medmost.features.runs.slices.store import Slice
-from medmost.sync.inbound import ingest
+from medmost.sync.inbound import single_record
 from medmost.sync.matching import previous_pairs
 from medmost.sync.pairs import planning, replan
 from medmost.sync.rereads.patient_links import close_link
@@ -38,7 +38,7 @@ def earlier_release() -> Iterator[None]:
         patch.setattr(replan, "summary_of", lambda *_: None)
         patch.setattr(previous_pairs, "restore", lambda *_: None)
         for name in ("update_summary", "is_correction", "verify_mismatch"):
-            patch.setattr(ingest, name, lambda *_, **__: False)
+            patch.setattr(single_record, name, lambda *_, **__: False)
         yield
 
 

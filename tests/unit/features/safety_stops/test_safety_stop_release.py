@@ -21,7 +21,8 @@ from medmost.store.controls import safety_stops
 from medmost.store.controls import stages as kind_stages
 from medmost.store.history import events as event_log
 from medmost.store.records import cursors
-from medmost.sync.inbound.ingest import READ, WEBHOOK, ingest_mapped
+from medmost.sync.inbound.actions import READ, WEBHOOK
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.context import Limits
 from medmost.sync.stops import safety_stops as safety_stop_checks

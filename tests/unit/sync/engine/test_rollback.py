@@ -22,7 +22,8 @@ from medmost.store import erasure
 from medmost.store.records import links
 from medmost.store.recovery_files import RecoveryFiles, WithdrawalEntry
 from medmost.sync.engine.recovery import check_for_rollback, recover, withdraw_durably
-from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.inbound.actions import WEBHOOK
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.console.conflicts import listed_conflicts

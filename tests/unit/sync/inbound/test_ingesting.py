@@ -19,15 +19,8 @@ from medmost.store.history import journal
 from medmost.store.records import cursors, unknown_keys
 from medmost.store.records.cursors import CycleCounters
 from medmost.store.records.links import patient_index
-from medmost.sync.inbound.ingest import (
-    CITIZEN_REQUEST,
-    REPAIR,
-    WEBHOOK,
-    IngestResult,
-    _mark_unknown_keys,
-    ingest_list_page,
-    ingest_mapped,
-)
+from medmost.sync.inbound.actions import CITIZEN_REQUEST, REPAIR, WEBHOOK
+from medmost.sync.inbound.ingest import IngestResult, _mark_unknown_keys, ingest_list_page, ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome

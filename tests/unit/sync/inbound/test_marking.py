@@ -17,7 +17,8 @@ from medmost.mapping import remarks
 from medmost.mapping.drift.classify import LEARNED
 from medmost.store.records import pairs
 from medmost.sync.commit import finish
-from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
+from medmost.sync.inbound.actions import REPAIR
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.rewording import is_rewording

@@ -16,7 +16,7 @@ from medmost.mapping import load_mappings
 from medmost.store.controls import stages
 from medmost.store.history import events as event_log
 from medmost.store.records import pairs
-from medmost.sync.inbound import ingest
+from medmost.sync.inbound import single_record
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.matching.link_checks import report_death
@@ -346,10 +346,10 @@ async def legacy_quarantine(env: MemoryEnv, monkeypatch: pytest.MonkeyPatch, cha
     ref = env.emias.put("result", record("result", Side.EMIAS, policy_number=ANNA))
     await env.synchronize()
     with monkeypatch.context() as release:
-        release.setattr(ingest, "is_correction", lambda *_: False)
-        release.setattr(ingest, "verify_mismatch", lambda *_, **__: False)
-        release.setattr(ingest.patient, "record_reread", lambda *_, **__: None)
-        release.setattr(ingest, "end_quarantine", lambda *_, **__: None)
+        release.setattr(single_record, "is_correction", lambda *_: False)
+        release.setattr(single_record, "verify_mismatch", lambda *_, **__: False)
+        release.setattr(single_record.patient, "record_reread", lambda *_, **__: None)
+        release.setattr(single_record, "end_quarantine", lambda *_, **__: None)
         env.emias.edit("result", ref, policyNumber=BORIS)
         await env.synchronize()
         if change == "deleted":
@@ -566,8 +566,8 @@ async def test_late_webhook_for_quarantined_record_triggers_read(
         (ref,) = env.emias.refs("result")
         late = env.emias.observation("result", ref)
         with monkeypatch.context() as release:
-            release.setattr(ingest, "is_correction", lambda *_: False)
-            release.setattr(ingest, "verify_mismatch", lambda *_, **__: False)
+            release.setattr(single_record, "is_correction", lambda *_: False)
+            release.setattr(single_record, "verify_mismatch", lambda *_, **__: False)
             env.emias.edit("result", ref, conclusion="Норма")
             await env.synchronize()
         receiver = Receiver(env.context, env.database, env.emias, env.engine.wakeup, "whsec_" + "AAAA" * 8)

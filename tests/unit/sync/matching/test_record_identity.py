@@ -14,7 +14,8 @@ from medmost.features.pairs.release_service import release_pair
 from medmost.features.pairs.schemas import ReleasePair
 from medmost.store import erasure
 from medmost.store.records import links, pairs
-from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.inbound.actions import WEBHOOK
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.matching.link_extension import record_holder_decision
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.clinic import Clinic

@@ -15,7 +15,8 @@ from medmost.features.audit.compare import audit
 from medmost.features.audit.repair import repair
 from medmost.store.controls import drift
 from medmost.store.records import refs
-from medmost.sync.inbound.ingest import WEBHOOK, ingest_list_page, ingest_mapped
+from medmost.sync.inbound.actions import WEBHOOK
+from medmost.sync.inbound.ingest import ingest_list_page, ingest_mapped
 from medmost.sync.inbound.repair import RepairTask, repair_pairs
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork

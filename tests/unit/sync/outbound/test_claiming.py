@@ -26,7 +26,8 @@ from medmost.store.records import cursors
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
 from medmost.sync.drift.held_releases import TASKS_SETTING, Task
-from medmost.sync.inbound.ingest import CITIZEN_REQUEST, ingest_mapped
+from medmost.sync.inbound.actions import CITIZEN_REQUEST
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome

@@ -10,7 +10,8 @@ import msgspec
 import pytest
 
 from medmost.domain.record import Observation, Side
-from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.inbound.actions import WEBHOOK
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.systems.contract import Write
 from medmost.systems.error_mapping import lost_response_error
 from support.memory.app import ManualClock, MemoryEnv, memory_env

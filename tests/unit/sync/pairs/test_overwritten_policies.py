@@ -9,7 +9,8 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
+from medmost.sync.inbound.actions import REPAIR
+from medmost.sync.inbound.ingest import ingest_mapped
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.patients import document, result, visit, visits
 

@@ -14,7 +14,8 @@ from medmost.domain.errors import Fatal, Refused
 from medmost.domain.identity import Person
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.inbound.actions import WEBHOOK
+from medmost.sync.inbound.ingest import ingest_mapped
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.conflicts import resolve_conflicts
 from support.memory.patients import document, result, results, visit, visits

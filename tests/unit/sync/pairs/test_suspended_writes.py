@@ -3,7 +3,8 @@
 import pytest
 
 from medmost.domain.record import BOTH, Side
-from medmost.sync.inbound.ingest import CITIZEN_REQUEST, ingest_mapped
+from medmost.sync.inbound.actions import CITIZEN_REQUEST
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.matching.link_checks import report_death
 from support.memory.clinic import ANNA, FIRST, KINDS, ZOYA
 from support.memory.patients import records, visit

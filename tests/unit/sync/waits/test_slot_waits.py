@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Side
-from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.inbound.actions import WEBHOOK
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.waits.postpone import MAX_TEMPORARY_ATTEMPTS
 from medmost.systems.contract import Write
 from medmost.systems.error_mapping import lost_response_error

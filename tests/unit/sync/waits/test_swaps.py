@@ -13,7 +13,8 @@ from medmost.domain.record import BOTH, Doc, Side
 from medmost.features.conflicts.schemas import ResolveConflict
 from medmost.features.conflicts.service import resolve_conflict
 from medmost.sync.drift import held_releases
-from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.inbound.actions import WEBHOOK
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.console.conflicts import listed_conflicts
 from support.memory.app import ManualClock, MemoryEnv, memory_env

@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
+from medmost.sync.inbound.actions import REPAIR
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.systems.fhir.identifiers import SNILS
 from medmost.systems.http.transport import HttpRequest
 from support.memory.app import MemoryEnv

@@ -16,7 +16,8 @@ import pytest
 from medmost.features.checks.service import _in_person_findings
 from medmost.features.documents.dictionaries.schemas import DictionaryRows, LoadDictionaries
 from medmost.features.documents.dictionaries.service import load_dictionaries
-from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
+from medmost.sync.inbound.actions import REPAIR
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from medmost.systems.fhir import membership
 from medmost.systems.fhir.terminology import LOINC, SERVICES, STUDIES, TESTS

@@ -15,7 +15,6 @@ from simulation.silent_clinic import ALL
 from simulation.silent_oracle import key_of
 from simulation.silent_runs import AUDIT, SilentSimulation
 
-pytestmark = pytest.mark.smoke
 UPCOMING = AUDIT.verify_upcoming
 
 
@@ -58,6 +57,7 @@ def play(tmp_path):
     return run
 
 
+@pytest.mark.smoke
 def test_a_booking_that_a_replica_never_shows_gets_a_task_and_stays(play):
     def script(run):
         before = run.booked(run.portal)
@@ -74,6 +74,7 @@ def test_a_booking_that_a_replica_never_shows_gets_a_task_and_stays(play):
     play(script)
 
 
+@pytest.mark.smoke
 def test_lost_permissions_delete_nothing_and_a_booking_waits(play):
     def script(run):
         writes = len(run.portal.effects)
@@ -87,6 +88,7 @@ def test_lost_permissions_delete_nothing_and_a_booking_waits(play):
     play(script)
 
 
+@pytest.mark.smoke
 def test_a_data_type_that_vanishes_triggers_the_stop_above_three_deletions(play):
     def script(run):
         run.clinic.denied.add("visits")
@@ -100,6 +102,7 @@ def test_a_data_type_that_vanishes_triggers_the_stop_above_three_deletions(play)
     play(script)
 
 
+@pytest.mark.smoke
 def test_a_cancellation_does_not_overwrite_an_unannounced_edit(play):
     def script(run):
         ref = run.clinic.live_refs("visits")[0]
@@ -128,6 +131,7 @@ def test_visits_with_a_departed_doctor_stay_and_can_be_canceled(play):
     play(script)
 
 
+@pytest.mark.smoke
 def test_the_pass_over_upcoming_appointments_omits_past_visits(play):
     def script(run):
         visit = run._new_visit("emias", run.doctors[0])

@@ -27,6 +27,7 @@ ALPHAS = st.sampled_from([0.05, 0.01, 0.05 / 20, 1e-4])
 
 
 @given(st.integers(1, 1_000_000), st.integers(0, 60), ALPHAS)
+@pytest.mark.slow
 def test_error_bound_matches_scipy(stats: ModuleType, of: int, wrong: int, alpha: float) -> None:
     wrong = min(of, wrong)
     exact = 1.0 if wrong == of else stats.beta.ppf(1 - alpha, wrong + 1, of - wrong)

@@ -243,6 +243,7 @@ SCENARIOS: tuple[Callable[[Population], Iterator[Case]], ...] = (
 )
 
 
+@pytest.mark.slow
 def test_no_false_match_in_100_000_comparisons(capsys: pytest.CaptureFixture[str]) -> None:
     population = Population(2026)
     values = Counter[str]()

@@ -27,6 +27,7 @@ asyncio.run(main())
 
 
 @pytest.mark.parametrize(("blocked", "exit_code"), [("job", 0), ("thread", 1)])
+@pytest.mark.slow
 def test_blocked_work_does_not_prevent_the_exit(blocked: str, exit_code: int) -> None:
     command = [sys.executable, "-c", PROCESS, blocked]
     process = subprocess.run(command, capture_output=True, text=True, timeout=90, check=False)

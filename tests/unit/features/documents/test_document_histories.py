@@ -10,9 +10,10 @@ from pathlib import Path
 import pytest
 
 from support.documents.scenarios import run_scenario
+from support.seeds import seeds
 
 
-@pytest.mark.parametrize("seed", [4, 5])
+@pytest.mark.parametrize("seed", seeds([4, 5], quick=1))
 async def test_latest_version_is_eventually_registered(tmp_path: Path, seed: int) -> None:
     day = await run_scenario(seed, tmp_path)
     assert day.errors == []

@@ -42,6 +42,7 @@ async def download(client: Client, address: str, form: dict[str, str] | None) ->
     return content.decode()
 
 
+@pytest.mark.slow
 async def test_every_download_returns_a_file(tmp_path: Path) -> None:
     async with console_env(tmp_path) as env:
         paths = await populate_all_pages(env)

@@ -26,17 +26,20 @@ SIZE = 40
 PAGES = 4
 
 
-def test_fast_path_stores_same_rows_as_general_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("seeds", [range(1), pytest.param(range(1, 8), marks=pytest.mark.slow)])
+def test_fast_path_stores_same_rows_as_general_path(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seeds: range
+) -> None:
     fast_path = ingest.ingest_new_record
     fast_results = []
     monkeypatch.setattr(ingest, "ingest_new_record", lambda *args: fast_results.append(fast_path(*args)))
-    for seed in range(8):
+    for seed in seeds:
         pages = [page(Random(f"{seed} {number}"), number) for number in range(PAGES)]
         fast_rows = stored_rows(tmp_path / f"{seed}-quick", pages)
         with monkeypatch.context() as patch:
             patch.setattr(ingest, "is_new_record", lambda *_: False)
             assert stored_rows(tmp_path / f"{seed}-careful", pages) == fast_rows
-    assert len(fast_results) > 300
+    assert len(fast_results) > 38 * len(seeds)
 
 
 def page(chance: Random, number: int) -> list[Observation]:

@@ -52,6 +52,7 @@ async def count_failed(env: MemoryEnv) -> int:
     return await env.database.read(deliveries.count_failed)
 
 
+@pytest.mark.slow
 def test_history_uses_four_fifths_of_the_limit_in_full_batches(tmp_path: Path) -> None:
     api = LimitedApi(60)
 

@@ -67,6 +67,7 @@ class _Previous(NamedTuple):
     fields: Fields | None
     presence: Presence
     pending_write: Sent | None
+    must_recreate: bool  # medmost is deleting this copy in order to create it again
     was_known: bool
 
 
@@ -222,7 +223,7 @@ def _store_version(
     is_reworded = rewording is not _Rewording.NONE
     reading = _marked_reading(work, row, record) if readable else None
     update_summary(work, row, record, readable=readable, is_reworded=is_reworded)
-    previous = _Previous(state.current, state.presence, state.sent, was_known=state.version >= 0)
+    previous = _Previous(state.current, state.presence, state.sent, state.must_recreate, state.version >= 0)
     changed = apply_version(
         row.pair,
         kind,
@@ -275,7 +276,7 @@ def _update_flags(row: PairRow, record: MappedObservation, previous: _Previous) 
         state.restricted = record.reading.restricted
     if observation.version >= state.unstored_version:
         state.unstored_version = -1
-    if observation.gone and row.pair.hold == Hold.QUARANTINED and not state.must_recreate:
+    if observation.gone and row.pair.hold == Hold.QUARANTINED and not previous.must_recreate:
         end_quarantine(row.pair, observation.side, known=previous.was_known)
 
 

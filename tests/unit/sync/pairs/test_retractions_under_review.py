@@ -48,6 +48,19 @@ async def test_quarantined_result_is_retracted_after_new_reads(env, side, change
     assert (statuses(env, "result"), await env.states("result")) == (expected, {"quarantined": 1})
 
 
+@pytest.mark.parametrize("side", BOTH)
+async def test_quarantine_outlasts_a_retraction_whose_response_is_lost(env, side):
+    g, e = await deliver(env, "result")
+    ref = g if side is Side.GOSUSLUGI else e
+    await env.database.write(partial(quarantine_ref, context=env.context, kind="result", side=side, ref=ref))
+    env.emias.edit("result", e, conclusion="иное")
+    env.gosuslugi.drop_responses(1)
+    for _ in range(3):  # the list shows the tombstone before the write is read back
+        await env.engine.poll_once()
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+    assert (statuses(env, "result"), await env.states("result")) == ([], {"quarantined": 1})
+
+
 async def test_another_patient_must_be_confirmed_by_a_direct_read(env):
     _, e = await deliver(env, "result")
     env.emias.edit("result", e, policyNumber=BORIS, documentId="d-2")

@@ -5,8 +5,9 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import Literal, NamedTuple
 
+from medmost.domain.appointments.table import Phase
+from medmost.domain.appointments.values import is_upcoming_booking, last_agreed, shows_reason
 from medmost.domain.corrections import keeps_wording
-from medmost.domain.horizon import starts_at
 from medmost.domain.pairing import apply_version, has_become_valid
 from medmost.domain.reassignment import end_quarantine
 from medmost.domain.record import BOTH, Fields, Observation, Reading, Sent, Side, SideState
@@ -222,6 +223,7 @@ def _store_version(
         work.index_patient(row, record.patient_index)
     is_reworded = rewording is not _Rewording.NONE
     reading = _marked_reading(work, row, record) if readable else None
+    is_unsendable_deletion = _is_unsendable_deletion(work, row, observation)
     update_summary(work, row, record, readable=readable, is_reworded=is_reworded)
     previous = _Previous(state.current, state.presence, state.sent, state.must_recreate, state.version >= 0)
     changed = apply_version(
@@ -241,7 +243,7 @@ def _store_version(
     row.observed_at[observation.side.value] = work.now
     if observation.gone and previous.presence == Presence.HERE:
         review_possible_own_delete(work, row)
-        row.pair.unsent_deletion |= _is_unsendable_deletion(work, row, observation, previous)
+        row.pair.unsent_deletion |= is_unsendable_deletion
     _update_key(work, row, record)
     patient.run_deferred_identity_check(work, row, record, first=previous.fields is None)
     replan(work, row)
@@ -253,18 +255,22 @@ def _store_version(
     return changed
 
 
-def _is_unsendable_deletion(
-    work: UnitOfWork, row: PairRow, observation: Observation, previous: _Previous
-) -> bool:
-    """Return whether a citizen has deleted an upcoming booking whose visit is taken for deleted."""
+def _is_unsendable_deletion(work: UnitOfWork, row: PairRow, observation: Observation) -> bool:
+    """Return whether a read is a citizen's deletion of a booking whose visit is taken for deleted.
+
+    A record that the citizen has canceled counts too, because that request could not be sent either.
+    """
     pair = row.pair
-    kind = work.context.kind(pair.kind)
-    fields = previous.fields
-    if observation.side is Side.EMIAS or not kind.is_appointment or fields is None:
+    copy = pair.gosuslugi
+    is_copy_deleted = observation.gone and observation.side is Side.GOSUSLUGI
+    if not is_copy_deleted or pair.emias.presence != Presence.GONE or copy.current is None:
         return False
-    was_booked = kind.has_initial_status(fields) and (starts_at(kind, fields) or 0) > work.now
-    is_by_citizen = previous.pending_write is None and not pair.holds
-    return was_booked and is_by_citizen and pair.emias.presence == Presence.GONE
+    kind = work.context.declared_kind(pair.kind)
+    if not kind.is_appointment or copy.sent is not None or pair.holds or shows_reason(kind, copy):
+        return False
+    if kind.key_released(copy.current):
+        return last_agreed(kind, copy).phase is Phase.BOOKED
+    return is_upcoming_booking(kind, copy, work.now)
 
 
 def _update_flags(row: PairRow, record: MappedObservation, previous: _Previous) -> None:

@@ -26,9 +26,13 @@ UNDATED_REVIEW_SECONDS: Final = 24 * 3600.0
 
 def may_be_own_delete(tx: Transaction, context: Context, row: PairRow) -> bool:
     """Return whether a two-way record was deleted only at Gosuslugi, and before the last recovery."""
+    is_deleted = row.pair.gosuslugi.presence == Presence.GONE and row.pair.emias.presence == Presence.HERE
+    return is_deleted and was_deleted_before_recovery(tx, context, row)
+
+
+def was_deleted_before_recovery(tx: Transaction, context: Context, row: PairRow) -> bool:
+    """Return whether a rollback may have lost what preceded the deletion of a two-way record's copy."""
     copy = row.pair.gosuslugi
-    if copy.presence != Presence.GONE or row.pair.emias.presence != Presence.HERE:
-        return False
     recovered_at = rollback.recovered_at(tx) if _is_two_way(context.kind(row.pair.kind)) else None
     if recovered_at is None:
         return False

@@ -14,6 +14,7 @@ from medmost.store import settings
 from medmost.store.records import cursors, refs
 from medmost.store.records.pairs import PairRow
 from medmost.sync.matching.find_pair import is_for_other_patient
+from medmost.sync.matching.lost_deletes import was_deleted_before_recovery
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import identifying_fields, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -99,7 +100,8 @@ def _follow_restore(
     if not repairing:
         _report(work, record)
     elif pair.unsent_deletion and history is _History.REVERTED:  # rule: rereads-need-evidence
-        pair.closed = False
+        # Before a rollback, the citizen may only have deleted a copy that medmost had canceled.
+        pair.closed = pair.closed and was_deleted_before_recovery(work.tx, work.context, row)
         pair.unsent_deletion = False
     if history is _History.REUSED or pair.closed:
         _detach(work, row, record.observation.side)

@@ -1,0 +1,115 @@
+"""A deletion at the portal ends a visit that was taken for deleted only if the citizen asked for that."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from simulation.documents import STATUS, slot_fields
+from simulation.medmost_process import Process
+from simulation.restores import RecoveringProcess
+from simulation.runner import silent_plan
+from simulation.silent_runs import SilentProcess
+from simulation.test_silent_scenarios import UPCOMING, Scenario
+
+pytestmark = pytest.mark.smoke
+CANCELED = {STATUS["gosuslugi"]: "Отменена"}
+
+
+class RestorableProcess(RecoveringProcess, SilentProcess):
+    pass
+
+
+class HiddenVisits(Scenario):
+    """A run whose script starts when all four visits are taken for deleted, and a stop holds their copies."""
+
+    process_class = RestorableProcess
+
+    def _run_workload(self):
+        self.run_for(30.0)
+        self.copy = self.portal.live_refs("visits")[0]
+        self.booking = self.portal.doc("visits", self.copy)
+        self.clinic.denied.add("visits")
+        self.run_for(UPCOMING)
+        self.script(self)
+        self.clinic.denied.clear()
+        self.run_for(UPCOMING)
+        self.release_stops()
+        self.run_for(UPCOMING)
+        self.booked_visits = self.booked(self.clinic)
+        self._workload_running = False
+
+    def release_stops(self):
+        Process.review_safety_stops(self.process)
+        self.run_for(10.0)
+
+    def delete_copy(self):
+        self.portal.user_delete("visits", self.copy)
+        self.run_for(10.0)
+
+    def restore(self, backup):
+        self._kill("restored from a backup")
+        self.path.write_bytes(backup)
+        self.run_for(120.0)
+
+
+def tidy_away(run):
+    run.release_stops()
+    assert run.portal.doc("visits", run.copy).items() >= CANCELED.items()
+    run.delete_copy()
+
+
+def tidy_away_before_a_restore(run):
+    backup = run.path.read_bytes()
+    tidy_away(run)
+    run.restore(backup)
+
+
+def delete_after_a_restore(run):
+    run.restore(run.path.read_bytes())
+    run.run_for(UPCOMING)
+    run._request(run.booking, "delete")
+    run.delete_copy()
+
+
+def cancel_and_delete(run):
+    run._request(run.booking, "cancel")
+    run.portal.user_update("visits", run.copy, run.booking | CANCELED)
+    run.run_for(10.0)
+    run._request(run.booking, "delete")
+    run.delete_copy()
+
+
+def withdraw_and_tidy_away(run):
+    patient = run.booking["Номер полиса"]
+    run.process.withdraw(patient)
+    run.run_for(10.0)
+    tidy_away(run)
+    run.process.link(patient)
+
+
+def move_and_tidy_away(run):
+    moved = run.booking | slot_fields(True, run._new_slot())
+    run.portal.user_update("visits", run.copy, moved)
+    run.run_for(10.0)
+    tidy_away(run)
+
+
+@pytest.mark.parametrize(
+    ("script", "booked"),
+    [
+        (tidy_away, 4),
+        (move_and_tidy_away, 4),
+        (withdraw_and_tidy_away, 4),
+        (tidy_away_before_a_restore, 4),
+        (delete_after_a_restore, 3),
+        (cancel_and_delete, 3),
+    ],
+)
+def test_a_visit_that_returns_is_ended_only_at_the_citizens_request(tmp_path, script, booked):
+    run = HiddenVisits(replace(silent_plan(0), idle_seconds=0.0), tmp_path)
+    run.per_minute = 60_000
+    run.log.has_only_short_faults = False
+    run.script = script
+    assert (run.run().problems, run.booked_visits) == ([], booked)

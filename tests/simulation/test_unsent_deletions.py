@@ -10,6 +10,7 @@ from simulation.documents import STATUS, slot_fields
 from simulation.medmost_process import Process
 from simulation.restores import RecoveringProcess
 from simulation.runner import silent_plan
+from simulation.silent_oracle import key_of
 from simulation.silent_runs import SilentProcess
 from simulation.test_silent_scenarios import UPCOMING, Scenario
 
@@ -60,6 +61,29 @@ def tidy_away(run):
     run.delete_copy()
 
 
+def tidy_away_before_the_response(run):
+    """Kill medmost when its cancellation has been applied, so that it reads only the tombstone."""
+    Process.review_safety_stops(run.process)
+    while run.portal.doc("visits", run.copy) == run.booking:
+        run.loop._run_once()
+    run._kill("before a response")
+    run.delete_copy()
+
+
+def tidy_away_the_clinics_cancellation(run):
+    key = key_of("gosuslugi", "visits", run.booking)
+    visits = {ref: run.clinic.doc("visits", ref) for ref in run.clinic.live_refs("visits")}
+    (ref,) = (ref for ref, visit in visits.items() if key_of("emias", "visits", visit) == key)
+    run.clinic.denied.clear()
+    run.clinic.user_update("visits", ref, visits[ref] | {"status": "CANCELLED"})
+    run.run_for(UPCOMING)
+    run.release_stops()
+    assert run.portal.doc("visits", run.copy).items() >= CANCELED.items()
+    run.clinic.denied.add("visits")
+    run.run_for(UPCOMING)
+    run.delete_copy()
+
+
 def tidy_away_before_a_restore(run):
     backup = run.path.read_bytes()
     tidy_away(run)
@@ -100,6 +124,8 @@ def move_and_tidy_away(run):
     ("script", "booked"),
     [
         (tidy_away, 4),
+        (tidy_away_before_the_response, 4),
+        (tidy_away_the_clinics_cancellation, 3),
         (move_and_tidy_away, 4),
         (withdraw_and_tidy_away, 4),
         (tidy_away_before_a_restore, 4),

@@ -383,6 +383,11 @@ def test_the_details_with_which_the_clinic_stores_a_booking_are_shown(sent, stor
     assert outcome(pair) == ({Side.GOSUSLUGI: shown} if shown else {}, [])
 
 
+def test_a_doctor_whom_the_clinic_assigns_declines_a_move():
+    writes, _ = outcome(visit(ELEVEN, DOCTOR, agreed={"doctor_snils": None}))
+    assert writes == {Side.GOSUSLUGI: TEN | DOCTOR}
+
+
 def test_a_doctor_who_only_becomes_known_does_not_decline_a_move():
     pair = visit(ELEVEN, DOCTOR, agreed={"doctor_snils": None})
     pair.gosuslugi.gaps = (Problem("doctor_snils", "missing", "missing"),)

@@ -404,6 +404,22 @@ async def test_deletions_found_since_the_previous_pass_count_for_the_next(tmp_pa
         assert await stops(world) == expected
 
 
+async def test_deletions_of_a_later_pass_count_for_a_long_one(tmp_path):
+    async with synchronized(tmp_path, 30) as world:
+        clock = world.env.context.clock
+        long_pass = world.verification.collector("result")
+        clock.skipped_seconds += 10
+        for first, records in ((0, world.verification.collector("result")), (12, long_pass)):
+            refs = [str(n) for n in range(first, first + 12)]
+            for ref in refs:
+                del world.clinic.tables["results"][ref]
+            await records.read(refs)
+            await records.finish()
+            clock.skipped_seconds += MAX_WAIT_SECONDS
+            await world.verification.confirm_due()
+        assert await stops(world) == ["MM-BRAKE-DELETES"]
+
+
 async def test_a_pass_does_not_move_to_the_count_of_another(tmp_path):
     async with synchronized(tmp_path, 30) as world:
         clock = world.env.context.clock

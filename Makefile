@@ -130,7 +130,7 @@ booking: setup-dev ## simulate random days of booking through КУ ФЭР; ARGS=
 chaos-remd: setup-dev ## repeatedly kill medmost while the РЭМД simulator returns errors; ARGS="--kills 20 --patients 10 --seed N"
 	PYTHONPATH=tests $(BIN)/python -m support.e2e.register_kills $(ARGS)
 
-mutants: setup-dev ## run mutation tests on the domain logic; ARGS="merge identity --jobs 2", or "way" for the sync engine
+mutants: setup-dev ## run mutation tests on the domain logic; ARGS="merge identity --jobs 2", or "way --tests FILE" for the sync engine
 	$(BIN)/python -m tools.mutants $(ARGS)
 
 malformed: setup-dev ## send a million malformed inputs to the parsers of external data; ARGS="-k tokens"

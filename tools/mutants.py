@@ -49,8 +49,8 @@ def module_files(name: str) -> list[Path]:
     raise argparse.ArgumentTypeError(f"{name!r} is not a module of medmost.domain or medmost.sync")
 
 
-def prepare(files: list[Path], seconds: float) -> None:
-    """Copy the project, and configure mutmut to mutate only `files`."""
+def prepare(files: list[Path], tests: list[str], seconds: float) -> None:
+    """Copy the project, and configure mutmut to mutate only `files`. `tests` defaults to their layers."""
     shutil.rmtree(WORK, ignore_errors=True)
     for name in ("src", *SUPPORT_DIRECTORIES):
         shutil.copytree(ROOT / name, WORK / name, ignore=shutil.ignore_patterns("__pycache__"))
@@ -61,7 +61,7 @@ def prepare(files: list[Path], seconds: float) -> None:
         "only_mutate": [str(file.relative_to(ROOT)) for file in files],
         "also_copy": [*SUPPORT_DIRECTORIES, "hatch_build.py"],
         "pytest_add_cli_args": ["-m", "not slow", "-W", "ignore"],
-        "pytest_add_cli_args_test_selection": [f"tests/unit/{layer}" for layer in layers],
+        "pytest_add_cli_args_test_selection": tests or [f"tests/unit/{layer}" for layer in layers],
         "timeout_constant": seconds,
         "use_git_change_detection": False,
     }
@@ -85,12 +85,12 @@ def main() -> int:
     parser.add_argument("--jobs", default=str(os.cpu_count()), help="number of parallel processes")
     parser.add_argument("--only", nargs="+", default=[""], help="mutate only these functions")
     parser.add_argument("--sample", type=int, default=0, help="test only this many mutants of each function")
+    parser.add_argument("--tests", nargs="+", default=[], help="run these test files instead of the layer's")
     parser.add_argument("--seconds", type=float, default=1.0, help="mutmut's timeout_constant")
     parser.add_argument("--survivors", action="store_true", help="print the diff of each undetected mutant")
     args = parser.parse_args()
-    prepare(
-        [file for files in args.modules or map(module_files, DEFAULT_MODULES) for file in files], args.seconds
-    )
+    modules = args.modules or map(module_files, DEFAULT_MODULES)
+    prepare([file for files in modules for file in files], args.tests, args.seconds)
     numbers = range(1, args.sample + 1) or "*"
     patterns = [f"*{function}__mutmut_{number}" for function in args.only for number in numbers]
     mutmut("run", "--max-children", args.jobs, *(patterns if args.sample or any(args.only) else ()))

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
+
 import pytest
 from msgspec.structs import replace
 
 from medmost.domain import decisions, pairing
 from medmost.domain.appointments import answers, notices
 from medmost.domain.appointments.plans import answer_blocked, merge_appointment
-from medmost.domain.appointments.values import retained_baseline, unknown_sides
+from medmost.domain.appointments.table import Action, Flow
+from medmost.domain.appointments.values import assess, last_agreed, retained_baseline, unknown_sides, value_of
 from medmost.domain.kinds import Owner, Review
 from medmost.domain.merge import AutoResolution, PlannedWrite
 from medmost.domain.reasons import Reason
@@ -498,3 +501,301 @@ def test_a_notice_is_remembered_until_the_booking_returns(portal, has_notice):
     pair = visit(portal, NOON, has_notice=True)
     notices.update_notice(pair, VISIT, None, retracts=False)
     assert pair.has_notice == has_notice
+
+
+# ---------------------------------------------------------------- what the citizen is told
+NOT_ACCEPTED = replace(DECLINED, meaning=None)
+START = datetime.fromisoformat(TEN["starts_at"]).timestamp()
+HELD = Rejection("emias", "X")
+ARRIVED = {"status": "arrived"}
+
+
+def with_state(pair, side, **values):
+    pair.put(side, replace(pair.side(side), **values))
+    return pair
+
+
+def unstored(pair):
+    return unstore(unstore(pair, Side.GOSUSLUGI), Side.EMIAS)
+
+
+def test_unexplained_rejection_says_whether_a_booking_or_a_change_was_declined():
+    booking = visit({}, NEVER, declined=NOT_ACCEPTED)
+    assert outcome(booking) == ({Side.GOSUSLUGI: rejected(answers.NOT_ACCEPTED)}, [])
+    writes = merge_appointment(visit(CANCELLED, declined=NOT_ACCEPTED), VISIT, BEFORE).writes
+    assert writes[Side.GOSUSLUGI].note == f"[Отмена отклонена: {answers.CHANGE_NOT_ACCEPTED.ru}]"
+
+
+def test_move_that_a_block_undoes_is_explained_without_its_time():
+    writes = answer_blocked(unstored(visit(ELEVEN)), VISIT, frozenset({Reason.IDENTITY}), BEFORE)
+    assert writes[Side.GOSUSLUGI].note == f"[Перенос отклонён: {answers.UNDER_REVIEW.ru}]"
+
+
+def test_restored_copy_has_the_reason_for_its_return():
+    writes = merge_appointment(visit(NEVER, {}, note="[Отмена отклонена]"), VISIT, BEFORE).writes
+    assert writes[Side.GOSUSLUGI].note == "[Отмена отклонена]"
+
+
+@pytest.mark.parametrize(
+    "portal", [CANCELLED | {"cancel_reason": answers.SLOT_TAKEN.ru}, {"status": "rejected"}]
+)
+def test_ending_is_a_request_unless_both_its_status_and_its_reason_are_medmosts(portal):
+    assert outcome(visit(portal)) == ({Side.EMIAS: portal}, [])
+
+
+@pytest.mark.parametrize(
+    ("entries", "comment"),
+    [(("*", "slot_taken", "X"), "X"), (("*", "slot_taken"), "slot_taken"), (("*",), "*")],
+)
+def test_most_specific_entry_of_the_mapping_rejects_a_booking(entries, comment):
+    kind = replace(
+        VISIT,
+        on_rejection={name: {"status": "rejected", "comment": name} for name in entries},
+        rejecting_sides=dict.fromkeys(entries, Side.EMIAS),
+    )
+    values = {"status": "rejected", "comment": comment}
+    assert outcome(visit({}, NEVER, declined=DECLINED), kind) == ({Side.GOSUSLUGI: values}, [])
+
+
+def test_mapping_from_before_the_default_entry_still_rejects_a_blocked_booking():
+    kind = replace(VISIT, on_rejection={"slot_taken": VISIT.on_rejection["slot_taken"]})
+    assert blocked(visit({}, NEVER), kind=kind) == {Side.GOSUSLUGI: rejected(answers.NOT_LINKED)}
+    assert notices.notice_for(visit(), kind, AGREED, UNLINKED).items() >= rejected(answers.NOT_LINKED).items()
+
+
+@pytest.mark.parametrize(
+    ("incarnation", "holds", "is_rejected"), [(0, set(), False), (1, set(), True), (0, {Hold.ORPHANED}, True)]
+)
+def test_copy_is_not_rejected_while_its_source_may_still_be_read(incarnation, holds, is_rejected):
+    pair = with_state(visit({}, NEVER, holds=holds), Side.GOSUSLUGI, origin="mm-1")
+    pair.emias.incarnation = incarnation
+    assert bool(answer_blocked(pair, VISIT, UNLINKED, BEFORE)) == is_rejected
+
+
+def test_rejected_booking_at_a_read_only_clinic_needs_no_operator():
+    assert not merge_appointment(visit({}, NEVER), replace(VISIT, source=Side.EMIAS), BEFORE).foreign
+
+
+def test_booking_stops_being_upcoming_at_its_start():
+    pair = visit({}, NOON)
+    doubtful = visit({"comment": "a"}, DELETED, holds={Hold.REASSIGNED})
+    for now, is_upcoming in ((START - 1, True), (START, False)):
+        assert notices.needs_notice(pair, VISIT, UNLINKED, now) == is_upcoming
+        assert bool(notices.plan_notice(visit(NEVER, NOON, notice=TEN), VISIT, UNLINKED, now)) == is_upcoming
+        assert bool(retained_baseline(pair, VISIT, pair.gosuslugi, now)) == is_upcoming
+        assert bool(outcome(doubtful, now=now)[0]) == is_upcoming
+        assert bool(answer_blocked(visit(DELETED), VISIT, UNLINKED, now)) == is_upcoming
+
+
+@pytest.mark.parametrize(
+    ("pair", "kind"),
+    [
+        (visit({}, NOON), replace(VISIT, channel="fer")),
+        (visit({}, NOON, notice=TEN), VISIT),
+        (visit({}, DELETED), VISIT),
+    ],
+    ids=["the hub has no copy", "already read", "deleted by the clinic"],
+)
+def test_booking_is_not_read_for_a_notice_that_needs_no_values(pair, kind):
+    assert not notices.needs_notice(pair, kind, UNLINKED, BEFORE)
+
+
+def test_values_of_a_notice_are_erased_if_the_booking_is_updated_instead():
+    pair = visit(notice=TEN)
+    notices.update_notice(pair, VISIT, PlannedWrite("put", CANCELLED), retracts=True)
+    assert pair.notice is None
+
+
+# ---------------------------------------------------------------- what the journal and the operator get
+@pytest.mark.parametrize(
+    ("portal", "clinic", "lost"),
+    [
+        (ELEVEN, NOON | {"room": "2"}, ELEVEN),
+        (ENDED_BY_CLINIC, {}, {}),
+        (DONE | {"comment": "a"}, DELETED, DONE | {"comment": "a"}),
+    ],
+)
+def test_only_the_citizens_own_edits_are_recorded_as_lost(portal, clinic, lost):
+    decided = merge_appointment(visit(portal, clinic), VISIT, BEFORE).decided
+    assert decided == [AutoResolution(name, Side.EMIAS, value) for name, value in lost.items()]
+
+
+def test_reviewed_move_shows_the_operator_both_times():
+    reviewed = replace(VISIT, review={Side.GOSUSLUGI: Review(fields=("starts_at",))})
+    conflicts = merge_appointment(visit(ELEVEN), reviewed, BEFORE).conflicts
+    assert conflicts == {"starts_at": (ELEVEN["starts_at"], TEN["starts_at"])}
+
+
+@pytest.mark.parametrize("side", BOTH)
+def test_later_move_supersedes_the_operators_choice(side):
+    pair = visit()
+    decisions.decide(pair, "comment", "a")
+    decisions.decide(pair, "starts_at", NOON["starts_at"])
+    decisions.decide(pair, "room", "1")
+    pair.side(side).current |= ELEVEN | {"comment": "b"}
+    assert merge_appointment(pair, VISIT, BEFORE).superseded == ["comment", "starts_at"]
+
+
+@pytest.mark.parametrize(
+    ("pair", "kind", "now", "conflicts"),
+    [
+        (visit(DELETED, CANCELLED), VISIT, AFTER, []),
+        (visit(DELETED, CANCELLED | {"room": "1"}, CANCELLED), VISIT, BEFORE, []),
+        (visit(DELETED, CANCELLED, holds={Hold.REASSIGNED}), VISIT, BEFORE, ["*"]),
+        (visit(DELETED), replace(VISIT, source=Side.EMIAS), BEFORE, []),
+    ],
+)
+def test_citizens_deletion_that_has_nothing_to_cancel_writes_nothing(pair, kind, now, conflicts):
+    merged = merge_appointment(pair, kind, now)
+    assert (merged.writes, list(merged.conflicts), merged.note) == ({}, conflicts, None)
+
+
+def test_block_does_not_bypass_the_review_of_deletions():
+    reviewed = replace(VISIT, review={Side.GOSUSLUGI: Review(deletes="all")})
+    assert answer_blocked(visit(DELETED), reviewed, UNLINKED, BEFORE) == {}
+    assert list(answer_blocked(visit(CANCELLED), reviewed, UNLINKED, BEFORE)) == [Side.EMIAS]
+
+
+def test_clinics_deletion_of_a_past_visit_can_need_a_review():
+    reviewed = replace(VISIT, review={Side.EMIAS: Review(deletes="past")})
+    pair = with_state(visit({}, DELETED), Side.EMIAS, stamp=datetime.fromtimestamp(AFTER, UTC))
+    assert outcome(pair, reviewed, AFTER) == ({}, ["*"])
+
+
+# ---------------------------------------------------------------- what is left to the ordinary merge
+@pytest.mark.parametrize(
+    ("portal", "clinic", "writes"),
+    [
+        (ELEVEN, {}, {}),
+        ({}, NEVER, {}),
+        (NEVER, {}, {Side.GOSUSLUGI: "create"}),
+        (DONE, DELETED, {Side.GOSUSLUGI: "delete"}),
+    ],
+)
+def test_rejection_by_the_clinic_stops_only_the_writes_to_it(portal, clinic, writes):
+    assert outcome(visit(portal, clinic, rejection=HELD)) == (writes, [])
+
+
+@pytest.mark.parametrize(
+    ("pair", "writes"),
+    [
+        (visit({"comment": "a"}, NOON, rejection=HELD), {Side.GOSUSLUGI: "delete"}),
+        (visit({}, NOON, rejection=HELD), {Side.GOSUSLUGI: "delete"}),
+        (visit({}, DELETED), {Side.GOSUSLUGI: "delete"}),
+    ],
+)
+def test_update_that_the_portal_has_rejected_is_not_repeated(pair, writes):
+    assert outcome(with_state(pair, Side.GOSUSLUGI, must_recreate=True)) == (writes, [])
+
+
+def test_blocked_move_that_cannot_be_undone_is_withdrawn():
+    pair = with_state(unstored(visit(ELEVEN)), Side.GOSUSLUGI, must_recreate=True)
+    assert blocked(pair) == {Side.GOSUSLUGI: "delete"}
+
+
+def test_blocked_move_deletes_nothing_at_the_hub_which_has_no_copy():
+    assert blocked(unstored(visit(ELEVEN, NOON)), kind=replace(VISIT, channel="fer")) == {}
+
+
+@pytest.mark.parametrize("side", BOTH)
+def test_nothing_is_merged_while_a_record_is_not_stored(side):
+    assert outcome(unstore(visit(ELEVEN, NOON), side)) == ({}, [])
+
+
+def test_details_of_an_unchanged_slot_use_the_ordinary_merge():
+    assert outcome(visit({"room": "1"}, CANCELLED)) == (
+        {Side.GOSUSLUGI: CANCELLED, Side.EMIAS: {"room": "1"}},
+        [],
+    )
+
+
+@pytest.mark.parametrize(("reason", "room"), [("missing", {"room": None}), ("format", {})])
+def test_move_by_the_clinic_clears_a_removed_room_but_not_an_unreadable_one(reason, room):
+    pair = with_state(visit({}, NOON | {"room": None}), Side.EMIAS, gaps=(Problem("room", reason, ""),))
+    assert outcome(pair) == ({Side.GOSUSLUGI: NOON | room}, [])
+
+
+def test_move_by_the_clinic_does_not_overwrite_a_field_that_only_the_portal_writes():
+    kind = with_field("cancel_reason", source=Side.GOSUSLUGI)
+    writes, _ = outcome(visit({}, NOON | {"cancel_reason": "a"}), kind)
+    assert writes[Side.GOSUSLUGI] == NOON
+
+
+def test_field_that_only_the_clinic_writes_does_not_decline_a_cancellation():
+    assert outcome(visit(CANCELLED), with_field("starts_at", source=Side.EMIAS)) == (
+        {Side.EMIAS: CANCELLED},
+        [],
+    )
+
+
+@pytest.mark.parametrize(
+    ("pair", "writes"),
+    [
+        (visit(ELEVEN, NOON, declined=DECLINED), {Side.GOSUSLUGI: NOON}),
+        (visit(ELEVEN, CANCELLED), {Side.GOSUSLUGI: TEN | CANCELLED}),
+        (visit(ELEVEN | CANCELLED, NOON), {Side.EMIAS: CANCELLED}),
+    ],
+)
+def test_owner_in_the_mapping_decides_only_between_two_open_moves(pair, writes):
+    assert outcome(pair, with_field("starts_at", owner=Owner.GOSUSLUGI)) == (writes, [])
+
+
+def test_slot_that_each_system_stores_in_its_own_way_is_not_rewritten():
+    pair = visit({}, {"comment": "a"})
+    for fields in (pair.gosuslugi.baseline, pair.gosuslugi.current):
+        fields.update(ELEVEN)
+    assert outcome(pair) == ({Side.GOSUSLUGI: {"comment": "a"}}, [])
+    assert answer_blocked(pair, VISIT, UNLINKED, BEFORE) == {}
+
+
+def test_copy_that_the_portal_stores_in_its_own_way_makes_no_request():
+    pair = visit({}, NOON)
+    for fields in (pair.gosuslugi.baseline, pair.gosuslugi.current):
+        fields.update(ELEVEN)
+    assert not assess(pair, VISIT, Flow.OPEN).has_request
+
+
+def test_clinic_decides_the_attendance():
+    pair = visit({"status": "noshow"}, DONE, ARRIVED)
+    assert assess(pair, VISIT, Flow.OPEN).action is Action.SHOW
+
+
+def test_copy_that_medmost_ended_in_its_slot_has_no_open_move():
+    writes = merge_appointment(visit(ENDED_BY_CLINIC, NOON), VISIT, BEFORE).writes
+    assert writes[Side.GOSUSLUGI].note is None
+
+
+@pytest.mark.parametrize(("agreed", "gaps"), [({"doctor_snils": None}, ()), ({}, ("doctor_snils",))])
+def test_other_doctor_declines_a_move_unless_the_copy_could_never_show_one(agreed, gaps):
+    pair = visit(ELEVEN, OTHER_DOCTOR, agreed)
+    pair.gosuslugi.gaps = tuple(Problem(name, "missing", "missing") for name in gaps)
+    assert Side.EMIAS not in outcome(pair)[0]
+
+
+def test_summaries_recognize_a_cancellation_and_an_agreed_slot_without_baselines():
+    pair = unstored(visit(CANCELLED))
+    pair.gosuslugi.baseline = pair.emias.baseline = None
+    assert blocked(pair) == {Side.EMIAS: CANCELLED}
+    assert last_agreed(VISIT, pair.emias) == value_of(VISIT, visit().emias)
+
+
+@pytest.mark.parametrize(
+    ("portal", "op", "fields", "is_read_back"),
+    [
+        (ELEVEN, "put", {"comment": "a"}, False),
+        (ELEVEN, "put", TEN, True),
+        (ELEVEN, "delete", {}, True),
+        (DELETED, "put", {"comment": "a"}, True),
+    ],
+)
+def test_unconfirmed_comment_delays_a_request_only_if_it_may_explain_a_deletion(
+    portal, op, fields, is_read_back
+):
+    pair = visit(portal)
+    record_write(pair, Side.GOSUSLUGI, op, fields)
+    assert (assess(pair, VISIT, Flow.OPEN).action is Action.READ_BACK) == is_read_back
+
+
+def test_clinics_record_is_not_read_again_if_it_is_known_or_the_booking_has_ended():
+    assert unknown_sides(visit(), VISIT, is_linked=True) == []
+    assert unknown_sides(with_state(visit(CANCELLED), Side.EMIAS, current=None), VISIT, is_linked=True) == []

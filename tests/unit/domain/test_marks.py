@@ -60,6 +60,19 @@ def test_findings_are_compared_without_the_order_of_rows(after, change):
         (result(("Калий (Моча) (02.11.2026)", "5")), result(("Калий", "5")), None),
         (result(("Калий", "5"), ("Калий общий", "5")), result(("Калий общий", "5"), ("Калий", "5")), None),
         (result(("МПК", "8"), conclusion="МПК: устойчив"), result(("МПК — устойчив", "8")), None),
+        (result(("Калий (Кровь)", "5")), result(("Калий", "5")) | {"title": "Анализ крови"}, None),
+        (result(("Калий", "5"), conclusion="Калий (02.11.2026): 5"), result(("Калий", "5")), None),
+        (
+            result(("Калий", "5"), ("Калий общий", "5")),
+            result(("Калий общий", "5"), ("Калий в сыворотке", "5")),
+            None,
+        ),
+        (
+            result(("Калий общий", "5"), ("Калий, ион", "5")),
+            result(("Калий общий, ион", "5"), ("Калий общий", "5")),
+            None,
+        ),
+        (result() | {"observations": [{"name": "Посев", "flag": "A"}]}, result(), Change.CORRECTED),
         (result(("Калий", "5")), result(("Калий", "5"), ("Натрий", "5")), Change.EXTENDED),
         (result(("Калий", "5")), result(("Калий", "6")), Change.CORRECTED),
         (result(("Калий", "5", "г")), result(("Калий", "5", "мг")), Change.CORRECTED),
@@ -77,6 +90,9 @@ def test_new_wording_only_adds_or_moves_context(copy, new, change):
         (result(("Калий (Моча) (02.11.2026)", "5")), result(("Калий", "5")), None),
         (result(("Калий", "5")), result(("Раздел: Калий (Моча)", "5")), None),
         (result(("МПК", "8"), conclusion="МПК: устойчив"), result(("МПК — устойчив", "8")), None),
+        (result(("Моча: Калий", "5")), result(("Калий", "5")), None),
+        (result(conclusion="Моча: Посев: рост"), result(conclusion="Рост (Посев мочи)"), None),
+        (result(("Калий (02.11.2026) общий", "5")), result(("Калий общий", "5")), None),
         (result(("Калий", "5")), result(("Калий", "5", "ммоль/л")), Change.CORRECTED),
         (result(("Билирубин прямой", "5")), result(("Билирубин не прямой", "5")), Change.CORRECTED),
         (result(conclusion="Рост: есть"), result(conclusion="Рост: есть сомнения"), Change.CORRECTED),
@@ -121,6 +137,24 @@ def test_undelivered_correction_keeps_its_date_until_the_findings_change_again(r
     assert (correction and correction.line) == line
 
 
+def test_new_mark_gets_another_date_if_the_findings_change_before_its_delivery():
+    pair = delivered(shown=Shown(findings("a")))
+    pair.correction = corrections.correction_for(pair, result(), Statement(findings("b")), AT.replace(day=2))
+    assert corrections.correction_for(pair, result(), Statement(findings("c")), AT).line == CORRECTED
+
+
+def test_mark_of_an_earlier_release_stays_until_the_next_correction():
+    written = Correction(EARLIER.line, 0)
+    statement = Statement(findings("b"))
+    assert corrections.correction_for(delivered(correction=written), result(), statement, AT) == written
+    pair = delivered(shown=Shown(findings("a"), written), correction=written)
+    assert corrections.correction_for(pair, result(), statement, AT).line == CORRECTED
+
+
+def test_order_of_a_findings_members_is_not_a_change():
+    assert digest({"value": 1, "unit": "г"}) == digest({"unit": "г", "value": 1})
+
+
 def test_mark_follows_the_warnings_and_does_not_repeat_the_sources_own():
     pair = delivered(shown=Shown(findings("a")))
     fields = result(conclusion="Внимание\nТекст")
@@ -150,6 +184,17 @@ def test_unconfirmed_write_counts_as_delivered():
     assert corrections.delivered_fields(Pair(id=2, kind="result")) is None
 
 
+def test_result_counts_as_delivered_only_with_a_copy_or_an_unconfirmed_create():
+    pair = delivered()
+    assert corrections.delivered_fields(pair) == result()
+    pair.gosuslugi = SideState()
+    assert corrections.delivered_fields(pair) is None
+    record_pending_write(
+        pair, Side.GOSUSLUGI, op="create", fields=result(), doc={}, key="k", origin="o", until=1
+    )
+    assert corrections.delivered_fields(pair) == result()
+
+
 def test_critical_value_is_stated_with_a_decimal_comma():
     assert marks.headline("Калий", "7.0", "") == "Внимание, критическое значение: Калий 7,0"
     assert marks.marked_name("Калий", "критически высокое") == "Калий — критически высокое"
@@ -158,6 +203,13 @@ def test_critical_value_is_stated_with_a_decimal_comma():
 def test_title_mentions_a_specimen_in_any_grammatical_case():
     assert marks.mentions("Общий анализ мочи", "моча")
     assert not marks.mentions("Мочевина", "моча")
+
+
+@pytest.mark.parametrize(
+    ("text", "phrase"), [("IgM", "IgG"), ("АЛТ", "АЛП"), ("Мозг", "моча"), ("Кровать", "кровь")]
+)
+def test_word_with_another_stem_is_not_a_mention(text, phrase):
+    assert not marks.mentions(text, phrase)
 
 
 def test_only_a_signed_document_keeps_its_wording():

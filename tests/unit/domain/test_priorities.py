@@ -6,7 +6,14 @@ from collections import Counter, defaultdict
 
 import pytest
 
-from medmost.domain.traffic.priorities import URGENT_RANK, Priority, Rotation, history_rank, lane_of
+from medmost.domain.traffic.priorities import (
+    FIRST_HISTORY_RANK,
+    URGENT_RANK,
+    Priority,
+    Rotation,
+    history_rank,
+    lane_of,
+)
 from medmost.domain.traffic.rate_limits import SharedWindow
 
 NOW = 1_795_000_000.0
@@ -18,6 +25,8 @@ DAY = 86400
     [
         (URGENT_RANK, Priority.URGENT),
         (0, Priority.CURRENT),
+        (FIRST_HISTORY_RANK - 1, Priority.CURRENT),
+        (FIRST_HISTORY_RANK, Priority.RECENT_HISTORY),
         (history_rank(NOW), Priority.RECENT_HISTORY),
         (history_rank(NOW - 90 * DAY), Priority.RECENT_HISTORY),
         (history_rank(NOW - 91 * DAY), Priority.OLD_HISTORY),
@@ -42,6 +51,23 @@ def test_urgent_lanes_share_most_claims_and_no_lane_starves() -> None:
         claims.append(lane.kind)
     assert claims[:2] == ["visit", "result"]
     assert Counter(claims) == {"visit": 40, "result": 40, "slot": 10, "policy": 10}
+
+
+def test_every_fifth_claim_goes_to_history_that_was_hidden_behind_current_changes() -> None:
+    current = [lane_of(0, "policy", NOW), lane_of(1, "result", NOW)]
+    history = lane_of(history_rank(0), "result", NOW)
+    rotation = Rotation()
+    claims = []
+    for number in range(1, 11):
+        lanes = [*current, history] if rotation.is_shared_claim else current
+        rotation.record(lane := rotation.order(lanes, defaultdict(set))[0], lanes)
+        claims += [number] if lane == history else []
+    assert claims == [5, 10]
+
+
+def test_history_of_one_day_has_one_rank() -> None:
+    midnight = NOW - NOW % DAY
+    assert history_rank(midnight - 1) > history_rank(midnight) == history_rank(midnight + DAY - 1)
 
 
 def test_parent_precedes_a_child_that_became_due_with_it_and_then_takes_turns() -> None:

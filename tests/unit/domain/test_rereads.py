@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
+
 import pytest
 
 from medmost.domain.reasons import Reason, reasons_of
@@ -139,3 +141,22 @@ def test_only_a_listed_suspicion_is_a_reason(digest, reason):
 def test_an_unread_change_is_a_reason_only_with_a_copy(presence):
     pair = Pair(id=1, kind="visit", gosuslugi=SideState(presence=presence), unread_fields=("status",))
     assert (Reason.UNREAD_CHANGE in reasons_of(pair)) == (presence == Presence.HERE)
+
+
+def test_the_digest_does_not_depend_on_the_order_of_fields():
+    assert content_digest(Reading({"a": 1, "b": 2})) == content_digest(Reading({"b": 2, "a": 1}))
+
+
+def test_the_digest_of_a_stored_suspicion_is_still_recognized():
+    assert content_digest(Reading({"a": 1})).hex() == "0dd123556988d250"
+
+
+def test_a_result_is_recent_for_thirty_days_after_its_last_change():
+    changed = datetime(2026, 12, 1, tzinfo=UTC)
+    pair = Pair(id=1, kind="result", emias=SideState(stamp=changed))
+    times = [changed.timestamp() + 30 * DAY + seconds for seconds in (0, 1)]
+    assert [StatedTimes().of(mappings()["result"].kind, pair, now) for now in times] == [3600, DAY]
+
+
+def test_a_visit_without_a_known_start_is_not_upcoming():
+    assert StatedTimes().of(mappings()["visit"].kind, Pair(id=1, kind="visit"), DAY) == DAY

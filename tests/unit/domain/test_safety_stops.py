@@ -163,6 +163,7 @@ def test_fingerprint_ignores_only_line_ending_style() -> None:
         (dict.fromkeys("abcd", 30), [], []),
         (dict.fromkeys("abcdefg", 3), [], []),
         ({"a": 100} | dict.fromkeys("bcdefgh", 3), ["a"], []),
+        ({"a": 12, "b": 6, "c": 6}, [], ["a"]),
         ({"": 25}, [], []),
         ({"a": 16, "": 8}, [], ["a"]),
     ],
@@ -173,3 +174,12 @@ def test_only_a_concentrated_excess_has_suspect_clinics(counts, held, suspects) 
 
 def test_trigger_names_the_system_and_the_change() -> None:
     assert safety_stops.Suspect.DELETES.at("emias") == "emias:deletes"
+
+
+def test_clinic_that_has_used_exactly_a_third_of_the_limit_is_not_suspect() -> None:
+    assert safety_stops.suspect_clinics({"a": 20, "b": 7}, 21) == ["a"]
+
+
+def test_flip_records_the_side_that_was_written() -> None:
+    history = safety_stops.add_flip(flip_history("a"), b"b", 1.0, "emias")
+    assert [flip.to for flip in history] == ["", "emias"]

@@ -35,6 +35,11 @@ list: {ask: {since: "{since}"}, items: rows, order: any, pages: {by: whole}}
 read: {gone: [404]}
 read_only: true
 """
+WITH_VISITS = FILE.replace("result: results", "result: results, visit: visits")
+SORTED = FILE.replace(
+    "}, items: rows, order: any, pages: {by: whole}",
+    ', size: "{size}"}, items: rows, pages: {by: link, at: next, stable: true}',
+)
 BY_CARD = "kinds: {result: {ids: {patient: {of: patients, id: card, shows: policyNumber}}}}\n"
 NUMBER_OF_CARD = """
 extends: result
@@ -58,12 +63,13 @@ class Clinic:
     """An API whose rows are edited directly, so their timestamps stay. A missing row is a 404."""
 
     def __init__(self, results):
-        self.tables = {"clinics": {}, "patients": {}, "results": {}, "values": {}}
+        self.tables = {"clinics": {}, "patients": {}, "results": {}, "values": {}, "visits": {}}
         self.add("clinics", "1", sample("organization") | {"parentOid": None})
         self.add("patients", "1", sample("policy"))
         for n in range(results):
             self.add("results", str(n), sample("result") | {"documentId": f"doc-{n}"}, days=2 + 40 * (n % 2))
         self.calls = []
+        self.listed_since = []  # the start of each requested list
         self.reads_work = True
         self.failures = {}  # the status of each path that fails
         self.on_call = lambda: None
@@ -91,6 +97,7 @@ class Clinic:
             found = id_ in rows and self.reads_work
             return HttpResponse(200 if found else 404, headers, orjson.dumps(rows[id_]) if found else b"{}")
         since = datetime.fromisoformat(dict(parse_qsl(url.query)).get("since", "1970-01-01T00:00:00Z"))
+        self.listed_since.append(since)
         listed = [row for row in rows.values() if datetime.fromisoformat(row["saved"]) >= since]
         return HttpResponse(200, headers, orjson.dumps({"rows": listed}))
 
@@ -109,7 +116,7 @@ async def synchronized(folder, results=2, file=FILE, *, by_card=False):
     systems = {Side.GOSUSLUGI: portal, Side.EMIAS: system}
     definition = load_system(folder / "system.yaml")
     overlay = kind_folders(folder, {Side.EMIAS: definition})
-    times = stated_times(KINDS, definition, AuditSettings())
+    times = stated_times(definition.collections, definition, AuditSettings())
     async with memory_env(folder, overlay=overlay, systems=systems, stated_times=times) as env:
         await env.link(NUMBER)
         await env.synchronize()

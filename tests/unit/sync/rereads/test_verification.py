@@ -2,28 +2,40 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from datetime import UTC, datetime, timedelta
+from functools import partial
+
 import pytest
 
 from medmost.config.settings import AuditSettings
 from medmost.domain.record import Side
+from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.domain.traffic.rate_limits import SharedWindow
 from medmost.features.audit import compare
 from medmost.features.audit.schemas import AuditNow
 from medmost.features.audit.service import audit_now
 from medmost.operations.progress import no_progress
+from medmost.store import settings
+from medmost.store.controls import stages
+from medmost.sync.rereads import verification as verification_module
 from medmost.sync.rereads.promises import promises_for
 from medmost.sync.rereads.verification import Verification
+from medmost.sync.stops.safety_stops import RELOAD_ACCEPTED_AT
 from medmost.systems.adapter.definition.load import load_system, shipped
-from medmost.systems.http.limits import CallLimits
+from medmost.systems.http.limits import PURPOSE, VERIFY_SHARE, CallLimits
 from support.console.server import app_of
 from support.memory import fhir_clinic as fhir
 from support.memory.app import mappings, memory_env
+from support.memory.patients import records, visit
 from support.memory.unannounced_clinic import (
     DAY,
     FILE,
     HOUR,
     KINDS,
     NUMBER,
+    SORTED,
+    WITH_VISITS,
     sample,
     states,
     synchronized,
@@ -211,3 +223,192 @@ async def test_a_fhir_label_without_a_new_version_withdraws_the_copy(tmp_path, t
         assert await copies_after(DAY) == 1
         clinic.server.records[type_][id_]["meta"]["security"] = [{"code": "R"}]  # as `$meta-add` does
         assert await copies_after(DAY) == 0
+
+
+# ---------------------------------------------------------------- when a pass starts
+async def calls_of(world, run, seconds=0):
+    """Let time pass, and return the paths that `run` requests."""
+    world.env.context.clock.skipped_seconds += seconds
+    world.clinic.calls.clear()
+    await run()
+    return list(world.clinic.calls)
+
+
+async def test_a_pass_is_due_after_half_of_its_time_unless_its_kind_is_stopped(tmp_path):
+    async with synchronized(tmp_path, 1) as world:
+        recent = partial(world.verification.run_due, "recent")
+        assert await calls_of(world, recent, HOUR / 2 - 120) == []
+        assert await calls_of(world, recent, 120) == ["/results"]
+        assert await calls_of(world, recent) == []
+        assert await calls_of(world, recent, -60) == ["/results"]  # the clock was set back
+        await world.env.database.write(lambda tx: stages.set_stage(tx, "result", "stopped"))
+        assert await calls_of(world, recent, HOUR) == []
+
+
+async def test_an_accepted_reload_starts_one_pass_over_all_records(tmp_path):
+    async with synchronized(tmp_path, 1) as world:
+        accepted_at = str(world.env.context.clock.now() + 100)
+        await world.env.database.write(lambda tx: settings.set_setting(tx, RELOAD_ACCEPTED_AT, accepted_at))
+        recent = partial(world.verification.run_due, "recent")
+        every = partial(world.verification.run_due, "all")
+        assert await calls_of(world, every) == []  # a time in the future would start passes without end
+        assert await calls_of(world, recent, 100) == []
+        assert sorted(await calls_of(world, every)) == ["/clinics", "/patients", "/results"]
+        assert await calls_of(world, every) == []
+
+
+@pytest.mark.parametrize(("group", "wait_seconds"), [("recent", 300), ("upcoming", 900 / 8)])
+async def test_a_failed_pass_is_repeated_after_a_wait(tmp_path, group, wait_seconds):
+    async with synchronized(tmp_path, 1, file=WITH_VISITS) as world:
+        await add_visits(world, 9)
+        world.clinic.failures = {"/results": 400, "/visits": 400, "/visits/9": 400}
+        run = partial(world.verification.run_due, group)
+        assert await calls_of(world, run, HOUR)
+        assert not await calls_of(world, run, wait_seconds - 10)
+        assert await calls_of(world, run, 10)
+        assert await calls_of(world, run, -400)  # the clock was set back
+
+
+async def test_only_background_passes_are_limited_to_their_share(tmp_path, monkeypatch):
+    monkeypatch.setattr(verification_module, "COMMAND_WAIT_SECONDS", 0.0)
+    async with synchronized(tmp_path, 3) as world:
+        limits = set()
+        world.clinic.on_call = lambda: limits.add((PURPOSE.get(), VERIFY_SHARE.get()))
+        poller = world.env.engine.pollers[Side.EMIAS]
+        definition = load_system(tmp_path / "system.yaml")
+        verification = Verification(
+            poller, definition, poller.system._settings, AuditSettings(verify_share=0.4)
+        )
+        del world.clinic.tables["results"]["0"]
+        await calls_of(world, partial(verification.run_due, "all"), DAY)
+        assert limits == {("verify", 0.4)}
+        limits.clear()
+        assert "/results/0" in await calls_of(world, verification.confirm_due, MAX_WAIT_SECONDS)
+        del world.clinic.tables["results"]["1"]
+        await verification.run_for_command(["result"], in_service=False)
+        assert {purpose for purpose, _ in limits} == {"audit"}
+
+
+async def test_a_command_runs_the_widest_due_pass_unless_the_service_does(tmp_path, monkeypatch):
+    async with synchronized(tmp_path) as world:
+        command = partial(world.verification.run_for_command, ["result"])
+        monkeypatch.setattr(verification_module, "MAX_SMALL_KIND_PAIRS", 2)
+        assert await calls_of(world, partial(command, in_service=True)) == ["/results"]
+        monkeypatch.setattr(verification_module, "MAX_SMALL_KIND_PAIRS", 1)
+        assert await calls_of(world, partial(command, in_service=False)) == []
+        assert await calls_of(world, partial(command, in_service=True), DAY) == []
+        assert await calls_of(world, partial(command, in_service=False)) == ["/results"]
+        assert world.clinic.listed_since[-1].year == 1970
+
+
+@pytest.mark.parametrize("path", ["/results", "/results/0"], ids=["pass", "confirmation"])
+async def test_a_command_reports_the_kind_that_it_could_not_verify(tmp_path, monkeypatch, path):
+    monkeypatch.setattr(verification_module, "COMMAND_WAIT_SECONDS", 0.0)
+    async with synchronized(tmp_path, 3) as world:
+        clinic = world.clinic
+        del clinic.tables["results"]["0"]
+
+        def fail_after_the_first_read():
+            if path == "/results" or clinic.calls.count(path) > 1:
+                clinic.failures[path] = 400
+
+        clinic.calls.clear()
+        clinic.on_call = fail_after_the_first_read
+        errors = await world.verification.run_for_command(["result", "policy"], in_service=False)
+        assert {kind: bool(error.code) for kind, error in errors.items()} == {"result": True}
+        assert clinic.calls.count(path) == (1 if path == "/results" else 2)
+
+
+async def test_a_stopped_kind_raises_no_alert(tmp_path):
+    async with synchronized(tmp_path, 1) as world:
+        await world.verification.check_ages()
+        await world.env.database.write(lambda tx: stages.set_stage(tx, "result", "stopped"))
+        await calls_of(world, world.verification.check_ages, DAY + 1)
+        query = "SELECT system, kind FROM trouble WHERE code = 'MM-UNVERIFIED' ORDER BY kind"
+        alerts = await world.env.database.read(lambda tx: tx.execute(query).fetchall())
+        assert alerts == [("emias", "organization"), ("emias", "policy")]
+
+
+# ---------------------------------------------------------------- what a pass reads
+async def test_an_interrupted_pass_resumes_and_vouches_for_its_first_start(tmp_path, monkeypatch):
+    async with synchronized(tmp_path, 0, file=SORTED) as world:
+        clinic = world.clinic
+        for n, days in enumerate((300, 200, 100)):
+            clinic.add("results", str(n), sample("result") | {"documentId": f"doc-{n}"}, days=days)
+        await world.after(DAY)
+        monkeypatch.setattr(verification_module, "RANGE_RECORDS", 1)
+        for id_ in "012":
+            clinic.set_value(id_, 24.8)
+        clinic.calls.clear()
+        clinic.on_call = lambda: (
+            clinic.calls.count("/results") == 2 and clinic.failures.update({"/results": 400})
+        )
+        await calls_of(world, partial(world.verification.run_due, "all"), DAY)
+        clinic.on_call = clinic.failures.clear
+        assert await world.after(0) == {"doc-0": "24,8", "doc-1": "134,5", "doc-2": "134,5"}
+        clinic.listed_since.clear()
+        assert await calls_of(world, partial(world.verification.run_due, "all"), 400) == ["/results"] * 3
+        assert [(datetime.now(UTC) - since).days for since in clinic.listed_since] == [300, 200, 100]
+        assert await world.after(0) == {"doc-0": "24,8", "doc-1": "24,8", "doc-2": "24,8"}
+        (age,) = [
+            age for age in await world.verification.ages() if (age.kind, age.group) == ("result", "all")
+        ]
+        assert 400 <= age.pass_seconds <= age.seconds < HOUR
+
+
+async def add_visits(world, *days):
+    """Synchronize visits that start in these numbers of days, which are also their IDs."""
+    for day in days:
+        date = (datetime.now(UTC) + timedelta(days=day)).date()
+        times = {"starts_at": f"{date}T09:00:00+03:00", "ends_at": f"{date}T09:15:00+03:00"}
+        world.clinic.add("visits", str(day), visit(Side.EMIAS, NUMBER, 9, **times), days=0)
+    await world.after(0)
+    assert len(world.env.gosuslugi.refs("visit")) == len(days)
+
+
+def statuses(world):
+    return [fields["status"] for fields in records(world.env, Side.GOSUSLUGI, "visit")]
+
+
+@pytest.mark.parametrize(
+    ("days", "calls"),
+    [((-3, 2), []), ((9, -3, 2), ["/visits/9"]), ((9, 10, -3, 2), ["/visits"])],
+    ids=["none", "by ID", "in a list"],
+)
+async def test_a_pass_over_upcoming_visits_takes_the_fewest_requests_and_skips_past_ones(
+    tmp_path, days, calls
+):
+    async with synchronized(tmp_path, 0, file=WITH_VISITS) as world:
+        await add_visits(world, *days)
+        await world.after(4 * DAY)
+        for row in world.clinic.tables["visits"].values():
+            row["status"] = "CANCELLED"
+        assert await calls_of(world, partial(world.verification.run_due, "upcoming"), 900) == calls
+        await world.env.engine.run_until_idle(0.0)
+        assert Counter(statuses(world)) == Counter("cancelled" if day > 4 else "booked" for day in days)
+
+
+async def test_a_visit_that_an_earlier_release_stored_is_verified_as_upcoming(tmp_path, monkeypatch):
+    monkeypatch.setattr(verification_module, "INDEX_BATCH_SIZE", 1)
+    async with synchronized(tmp_path, 0, file=WITH_VISITS) as world:
+        await add_visits(world, 9, 10)
+        await world.env.database.write(lambda tx: tx.execute("DELETE FROM upcoming_appointment").close())
+        for row in world.clinic.tables["visits"].values():
+            row["status"] = "CANCELLED"
+        await calls_of(world, partial(world.verification.run_due, "upcoming"), 900)
+        await world.env.engine.run_until_idle(0.0)
+        assert statuses(world) == ["cancelled", "cancelled"]
+
+
+async def test_an_upcoming_visit_that_was_taken_for_deleted_returns_within_its_time(tmp_path):
+    async with synchronized(tmp_path, 0, file=WITH_VISITS) as world:
+        await add_visits(world, 9, 10)
+        upcoming = partial(world.verification.run_due, "upcoming")
+        row = world.clinic.tables["visits"].pop("9")
+        await calls_of(world, upcoming, 900)
+        await world.after(0)
+        assert sorted(statuses(world)) == ["booked", "cancelled"]
+        world.clinic.tables["visits"]["9"] = row
+        await calls_of(world, upcoming, 900)
+        await world.env.engine.run_until_idle(0.0)
+        assert statuses(world) == ["booked", "booked"]

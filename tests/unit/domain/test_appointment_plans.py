@@ -572,6 +572,10 @@ def test_copy_is_not_rejected_while_its_source_may_still_be_read(incarnation, ho
     assert bool(answer_blocked(pair, VISIT, UNLINKED, BEFORE)) == is_rejected
 
 
+def test_attended_visit_that_the_clinic_declined_is_not_marked_as_rejected():
+    assert blocked(visit(DONE, NEVER, declined=DECLINED)) == {}
+
+
 def test_rejected_booking_at_a_read_only_clinic_needs_no_operator():
     assert not merge_appointment(visit({}, NEVER), replace(VISIT, source=Side.EMIAS), BEFORE).foreign
 
@@ -721,6 +725,18 @@ def test_move_by_the_clinic_does_not_overwrite_a_field_that_only_the_portal_writ
     assert writes[Side.GOSUSLUGI] == NOON
 
 
+def test_room_of_a_declined_move_does_not_reach_a_clinic_that_has_none():
+    pair = visit(ELEVEN | {"room": "1"}, NOON, {"room": None})
+    pair.emias.gaps = (Problem("room", "missing", ""),)
+    assert outcome(pair) == ({Side.GOSUSLUGI: NOON | {"room": None}}, [])
+
+
+def test_citizens_reason_for_a_cancellation_reaches_the_clinic_but_medmosts_does_not():
+    reason = {"cancel_reason": "a"}
+    assert outcome(visit(reason, agreed=CANCELLED)) == ({Side.EMIAS: reason}, [])
+    assert Side.EMIAS not in outcome(visit(ENDED_BY_CLINIC, agreed=CANCELLED))[0]
+
+
 def test_field_that_only_the_clinic_writes_does_not_decline_a_cancellation():
     assert outcome(visit(CANCELLED), with_field("starts_at", source=Side.EMIAS)) == (
         {Side.EMIAS: CANCELLED},
@@ -760,8 +776,9 @@ def test_clinic_decides_the_attendance():
     assert assess(pair, VISIT, Flow.OPEN).action is Action.SHOW
 
 
-def test_copy_that_medmost_ended_in_its_slot_has_no_open_move():
-    writes = merge_appointment(visit(ENDED_BY_CLINIC, NOON), VISIT, BEFORE).writes
+@pytest.mark.parametrize("portal", [TEN, NOON], ids=["not moved", "moved to the same time"])
+def test_returning_visit_declines_no_move_unless_another_time_was_requested(portal):
+    writes = merge_appointment(visit(portal | ENDED_BY_CLINIC, NOON), VISIT, BEFORE).writes
     assert writes[Side.GOSUSLUGI].note is None
 
 

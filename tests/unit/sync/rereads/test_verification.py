@@ -11,13 +11,16 @@ import pytest
 from medmost.config.settings import AuditSettings
 from medmost.domain.record import Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS
+from medmost.domain.safety_stops import Limit
 from medmost.domain.traffic.rate_limits import SharedWindow
+from medmost.domain.values.maintenance_windows import Window
 from medmost.features.audit import compare
 from medmost.features.audit.schemas import AuditNow
 from medmost.features.audit.service import audit_now
 from medmost.operations.progress import no_progress
 from medmost.store import settings
 from medmost.store.controls import stages
+from medmost.sync.rereads import list_ranges
 from medmost.sync.rereads import verification as verification_module
 from medmost.sync.rereads.promises import promises_for
 from medmost.sync.rereads.verification import Verification
@@ -38,6 +41,8 @@ from support.memory.unannounced_clinic import (
     WITH_VISITS,
     sample,
     states,
+    stops,
+    suspect,
     synchronized,
 )
 
@@ -264,9 +269,28 @@ async def test_a_failed_pass_is_repeated_after_a_wait(tmp_path, group, wait_seco
         world.clinic.failures = {"/results": 400, "/visits": 400, "/visits/9": 400}
         run = partial(world.verification.run_due, group)
         assert await calls_of(world, run, HOUR)
-        assert not await calls_of(world, run, wait_seconds - 10)
-        assert await calls_of(world, run, 10)
+        assert not await calls_of(world, run, wait_seconds - 60)
+        assert await calls_of(world, run, 60)
         assert await calls_of(world, run, -400)  # the clock was set back
+
+
+async def test_a_failed_confirmation_is_repeated_after_a_wait(tmp_path):
+    async with synchronized(tmp_path, 3) as world:
+        del world.clinic.tables["results"]["0"]
+        await suspect(world)
+        world.clinic.failures["/results/0"] = 400
+        assert await calls_of(world, world.verification.confirm_due, MAX_WAIT_SECONDS)
+        assert not await calls_of(world, world.verification.confirm_due, 900 / 8 - 60)
+        assert not await calls_of(world, partial(world.verification.confirm_for_command, ["policy"]))
+        assert await calls_of(world, world.verification.confirm_due, 60)
+
+
+async def test_a_pass_ends_when_a_maintenance_window_starts(tmp_path, monkeypatch):
+    monkeypatch.setattr(list_ranges, "RETRY_SECONDS", 0.0)
+    async with synchronized(tmp_path, 1) as world:
+        world.env.context.limits.windows = {Side.EMIAS: (Window(None, 0, 24 * 60),)}
+        errors = await world.verification.run_for_command(["result"], in_service=False)
+        assert errors["result"].code == "MM-SYS-WAIT"
 
 
 async def test_only_background_passes_are_limited_to_their_share(tmp_path, monkeypatch):
@@ -354,6 +378,26 @@ async def test_an_interrupted_pass_resumes_and_vouches_for_its_first_start(tmp_p
             age for age in await world.verification.ages() if (age.kind, age.group) == ("result", "all")
         ]
         assert 400 <= age.pass_seconds <= age.seconds < HOUR
+
+
+async def test_errors_do_not_divide_the_count_of_a_pass(tmp_path):
+    async with synchronized(tmp_path, 6) as world:
+        world.env.context.limits.changes = Limit(percent=0, least=3)
+        del world.clinic.tables["results"]["5"]
+        world.clinic.failures["/results/5"] = 400
+        for ids in ("01", "23"):
+            assert await stops(world) == []
+            for id_ in ids:
+                world.clinic.set_value(id_, 24.8)
+            await suspect(world)
+        assert await stops(world) == ["MM-BRAKE-CHANGES"]
+
+
+async def test_recent_records_are_selected_by_the_clinics_clock(tmp_path):
+    async with synchronized(tmp_path, 1) as world:
+        world.env.context.skews[Side.EMIAS] = -2 * DAY
+        await calls_of(world, partial(world.verification.run_due, "recent"), HOUR)
+        assert round((datetime.now(UTC) - world.clinic.listed_since[-1]) / timedelta(days=1)) == 32
 
 
 async def add_visits(world, *days):

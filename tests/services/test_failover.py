@@ -247,9 +247,16 @@ def test_lock_timeouts_leave_no_stale_prepared_statement(fresh_postgresql: Fresh
 
 
 async def test_an_old_server_is_rejected(postgresql_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(psycopg.ConnectionInfo, "server_version", 130_022)
-    with pytest.raises(Unusable, match=r"MM-STATE-VERSION.*PostgreSQL 13, but 14"):
+    monkeypatch.setattr(psycopg.ConnectionInfo, "server_version", 120_022)
+    with pytest.raises(Unusable, match=r"MM-STATE-VERSION.*PostgreSQL 12, but 13"):
         await PostgresqlDatabase(postgresql_url).open()
+
+
+async def test_oldest_server_of_earlier_releases_is_accepted(
+    fresh_postgresql: FreshDatabase, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(psycopg.ConnectionInfo, "server_version", 130_000)
+    await (await PostgresqlDatabase(fresh_postgresql()).open()).close()
 
 
 @pytest.mark.parametrize("encoding", ["SQL_ASCII", "WIN1251"])

@@ -1346,10 +1346,10 @@ database:
         - 'Создайте базу заново: `createdb --encoding=UTF8 --template=template0`.'
     MM-STATE-VERSION:
       en:
-        - SQLite is older than 3.35, or PostgreSQL is older than 14.
+        - SQLite is older than 3.35, or PostgreSQL is older than 13.
         - Install a newer version. See [Requirements](installation.md#requirements).
       ru:
-        - Версия SQLite ниже 3.35 или версия PostgreSQL ниже 14.
+        - Версия SQLite ниже 3.35 или версия PostgreSQL ниже 13.
         - Установите более новую версию. См. [Требования](installation.md#требования).
     MM-STATE-POOLER:
       en:

@@ -35,7 +35,8 @@ _END_SILENT = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity
 WHERE datname = current_database() AND usename = current_user AND application_name ~ '^medmost [0-9]+$'
 AND xact_start IS NOT NULL AND wait_event = 'ClientRead'
 AND state_change < clock_timestamp() - %s * interval '1s'"""
-MIN_SERVER_VERSION = 14
+MIN_SERVER_VERSION = 13
+"""The first version with `pg_current_snapshot`."""
 POOLING_PROBES = 5
 _FULL = (errors.DiskFull, errors.OutOfMemory)
 

@@ -28,6 +28,7 @@ STAFF_ADDRESS = "127.0.0.3"
 """The only client address that the test nginx treats as internal."""
 POOLS = {
     "session": "pool_mode=session",
+    "pair": "pool_mode=session pool_size=2",
     "transaction": "pool_mode=transaction",
     "statement": "pool_mode=statement",
 }

@@ -12,6 +12,8 @@ import pytest
 
 from medmost.domain.errors import Unusable
 from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.database import Reader, reading_on
+from medmost.store.transaction import Transaction
 from support.e2e.processes import command, simulator_process
 from support.e2e.production import (
     CONSOLE_ROLES,
@@ -50,6 +52,24 @@ async def test_shared_sessions_are_rejected(pgbouncer: dict[str, Any], mode: str
         await PostgresqlDatabase(url).open()
     with psycopg.connect(pgbouncer["direct"]) as direct:
         assert direct.execute("SELECT 1 FROM pg_locks WHERE locktype = 'advisory'").fetchall() == []
+
+
+@pytest.mark.timeout(60)
+@pytest.mark.parametrize(("name", "has_long_reader"), [("pair", False), ("session", True)])
+async def test_process_needs_only_two_connections_of_the_pool(
+    pgbouncer: dict[str, Any], name: str, has_long_reader: bool
+) -> None:
+    def session(tx: Transaction) -> int:
+        return int(tx.execute("SELECT pg_backend_pid()").fetchone()[0])
+
+    database = await PostgresqlDatabase(pool(pgbouncer, name)).open()
+    try:
+        session_of_polling = await database.read(session)
+        with reading_on(Reader.OPERATIONS):
+            assert await database.read(session) == session_of_polling
+        assert (await database.read_long(session) != session_of_polling) == has_long_reader
+    finally:
+        await database.close()
 
 
 async def test_two_workers_synchronize_in_session_mode(tmp_path: Path, pgbouncer: dict[str, Any]) -> None:

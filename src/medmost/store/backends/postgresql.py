@@ -47,6 +47,7 @@ from medmost.store.backends.postgresql_connection import (
     as_unusable,
     contended,
     end_silent,
+    has_spare_connections,
     name_lost,
     rolled_back,
     standby_missing,
@@ -74,6 +75,8 @@ STANDBY_TIMEOUT_SECONDS = 10.0
 """How long a withdrawal or erasure waits for asynchronous standbys."""
 COMPACT_SECONDS = 5.0
 """The interval at which a process that writes compacts the counts, so that reading them stays cheap."""
+SPARE_CHECK_SECONDS = 10.0
+"""The interval at which a process decides again whether it may have a third permanent connection."""
 _SNAPSHOT = "SELECT pg_current_snapshot()::text"
 """The result changes whenever a transaction that has written something ends."""
 log = structlog.get_logger()
@@ -112,7 +115,14 @@ class PostgresqlDatabase(Database):
         silence: float = SILENT_SECONDS,
     ) -> None:
         self._writing = ServerConnection(url, password, self._greet_writer, silence)
-        self._readers = {reader: ServerConnection(url, password, self._verify_history) for reader in Reader}
+        self._readers = {
+            reader: ServerConnection(
+                url, password, self._verify_history, is_optional=reader is not Reader.SYNC
+            )
+            for reader in Reader
+        }
+        self._has_spare_connections = False
+        self._next_spare_check = 0.0
         self._silence = silence
         self._number: int | None = None
         self._writer_thread = ThreadPoolExecutor(1, thread_name_prefix="state-writer")
@@ -238,6 +248,8 @@ class PostgresqlDatabase(Database):
         loop = asyncio.get_running_loop()
 
         def run() -> T:
+            if reader is Reader.OPERATIONS and not self._may_stay_open(server):
+                raise _NoConnection
             if reader is not Reader.SYNC:
                 try:
                     server.connection()
@@ -251,9 +263,24 @@ class PostgresqlDatabase(Database):
 
         try:
             return await loop.run_in_executor(self._reader_threads[reader], run)
-        except _NoConnection:  # the server is down, or allows no further connection
+        except _NoConnection:  # the server is down, or has no connection to spare
             with reading_on(Reader.SYNC):
                 return await self.read(work)
+
+    def _may_stay_open(self, server: ServerConnection) -> bool:
+        """Return whether an optional connection leaves room for other processes, and close it otherwise.
+
+        A deployment may allow only two connections for each process. A pooler does not reveal its limit.
+        """
+        if not self._writing.is_pooled and time.monotonic() >= self._next_spare_check:
+            try:
+                self._has_spare_connections = has_spare_connections(server.connection())
+            except psycopg.Error:
+                self._has_spare_connections = False
+            self._next_spare_check = time.monotonic() + SPARE_CHECK_SECONDS
+            if not self._has_spare_connections:
+                server.close()
+        return self._has_spare_connections
 
     def now(self) -> float:
         """Return the server's time, because the clocks of the hosts that share a database may differ."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import selectors
 import time
 from collections.abc import Callable, Iterator
 
@@ -35,9 +36,17 @@ _END_SILENT = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity
 WHERE datname = current_database() AND usename = current_user AND application_name ~ '^medmost [0-9]+$'
 AND xact_start IS NOT NULL AND wait_event = 'ClientRead'
 AND state_change < clock_timestamp() - %s * interval '1s'"""
+_HAS_SPARE_CONNECTIONS = """SELECT 2 * count(*) <= current_setting('max_connections')::integer
+AND (rolconnlimit < 0 OR 2 * count(*) FILTER (WHERE usename = rolname) <= rolconnlimit)
+AND (datconnlimit < 0 OR 2 * count(*) FILTER (WHERE datid = pg_database.oid) <= datconnlimit)
+FROM pg_stat_activity, pg_roles, pg_database
+WHERE datid IS NOT NULL AND rolname = session_user AND pg_database.datname = current_database()
+GROUP BY rolconnlimit, datconnlimit"""
 MIN_SERVER_VERSION = 13
 """The first version with `pg_current_snapshot`."""
 POOLING_PROBES = 5
+POOL_WAIT_SECONDS = 2.0
+"""How long an optional connection waits for a session of a pooler."""
 _FULL = (errors.DiskFull, errors.OutOfMemory)
 
 
@@ -50,16 +59,19 @@ class ServerConnection:
         password: str | None,
         on_connect: Callable[[psycopg.Connection], None] | None = None,
         silence: float | None = None,
+        *,
+        is_optional: bool = False,
     ) -> None:
         """Store the connection parameters without connecting.
 
         `on_connect` is called with each new connection. `silence` is the idle transaction timeout in seconds,
         or None for a read-only connection, which blocks no other process. A change to `password` applies from
-        the next connection.
+        the next connection. A connection that `is_optional` fails instead of waiting for a full pool.
         """
         self._url = url
         self.password = password
         self._greet = on_connect
+        self._is_optional = is_optional
         self._settings = {
             "application_name": f"medmost {os.getpid()}{'' if silence else ' reads'}",
             **SETTINGS,
@@ -69,6 +81,8 @@ class ServerConnection:
             self._settings |= {name: f"{round(seconds * 1000)}ms" for name, seconds in waits.items()}
         self._connection: psycopg.Connection | None = None
         self._pooling_checked = silence is None  # the writer connects first, so its check covers the reader
+        self.is_pooled = False
+        """Whether the writer has connected through a pooler."""
         self.down_since: float | None = None
         """The monotonic time at which the current outage was first noticed."""
 
@@ -113,6 +127,8 @@ class ServerConnection:
                 raise old_server(version)
             if (encoding := connection.info.parameter_status("server_encoding")) != "UTF8":
                 raise wrong_encoding(encoding)
+            if self._is_optional:
+                _await_session(connection)
             if not self._pooling_checked:
                 self._reject_shared_sessions(connection)
                 self._pooling_checked = True
@@ -132,6 +148,7 @@ class ServerConnection:
         first = _session_pid(connection)
         if first == connection.info.backend_pid:
             return  # a direct connection: a pooler reports a process ID of its own
+        self.is_pooled = True
         with self._dial() as other:
             for __ in range(POOLING_PROBES):
                 if _session_pid(connection) != first or _session_pid(other) == first:
@@ -186,6 +203,11 @@ class ServerClock:
             self._ahead = offset
 
 
+def has_spare_connections(connection: psycopg.Connection) -> bool:
+    """Return whether the server, the role and the database each use at most half of their connections."""
+    return connection.execute(_HAS_SPARE_CONNECTIONS).fetchone() == (True,)
+
+
 def end_silent(connection: psycopg.Connection, seconds: float) -> None:
     """Terminate the sessions of processes that were suspended between two statements of a pipeline.
 
@@ -216,6 +238,17 @@ def without_limits(connection: psycopg.Connection) -> Iterator[None]:
 
 def _set(connection: psycopg.Connection, name: str, value: str) -> None:
     connection.execute("SELECT set_config(%s, %s, false)", (name, value))
+
+
+def _await_session(connection: psycopg.Connection) -> None:
+    """Raise OperationalError if a pooler has accepted the connection, but has no free session for it."""
+    connection.pgconn.send_query(b"SELECT 1")
+    with selectors.DefaultSelector() as selector:
+        selector.register(connection.fileno(), selectors.EVENT_READ)
+        if not selector.select(POOL_WAIT_SECONDS):
+            raise errors.ConnectionTimeout
+    while connection.pgconn.get_result() is not None:
+        pass
 
 
 def _session_pid(connection: psycopg.Connection) -> int:

@@ -54,10 +54,11 @@ def test_checks_change_no_file(folder: Path) -> None:
         ("medmost.toml", "[poll]\nmin = -1\n", "MM-CFG"),
         ("medmost.toml", "[horizon]\nunknown = 400\n", "MM-CFG"),
         ("kinds/visit.yaml", "extends: visit\nkey: [unknown]\n", "MM-MAP"),
+        ("documents/999/document.xml", "<document/>", "MM-DOC-TEMPLATE"),
     ],
 )
 def test_checks_find_a_file_that_prevents_startup(folder: Path, name: str, text: str, code: str) -> None:
-    (folder / name).parent.mkdir(exist_ok=True)
+    (folder / name).parent.mkdir(parents=True, exist_ok=True)
     with (folder / name).open("a", encoding="utf-8") as file:
         file.write(text)
     (output,) = [output for exit_code, output in preflight() if exit_code == 2]

@@ -90,6 +90,12 @@ def test_own_field_takes_precedence_over_a_later_one(tmp_path, name, portal_path
     assert (own.source, own.on_invalid) == (None, None)
 
 
+def test_alternative_path_takes_precedence_over_a_later_field(tmp_path):
+    mapping = with_overlay(tmp_path, own_field("preparation", "Подготовка", "note, or: [patientInstruction]"))
+    copy = at_portal(mapping, patientInstruction="Натощак")
+    assert (copy["Подготовка"], copy.get("Указания пациенту")) == ("Натощак", None)
+
+
 def test_later_field_that_clashes_with_nothing_is_still_sent(tmp_path):
     mapping = with_overlay(tmp_path, own_field("visit_type", "Вид приёма"))
     assert at_portal(mapping, patientInstruction="С паспортом")["Указания пациенту"] == "С паспортом"

@@ -160,6 +160,18 @@ async def test_a_list_of_changes_that_ends_before_a_correct_total_fails():
     assert not reader.warnings
 
 
+async def test_a_list_whose_rows_also_ignore_the_filter_must_reach_its_total():
+    class UnfilteredApi(PagedApi):
+        async def __call__(self, request):
+            return await super().__call__(SimpleNamespace(url=request.url.replace("since=", "ignored=")))
+
+    system = UnfilteredApi(range(25), cap=10, total_at="n").connect("link", at="wrong", total="n")
+    reader = Reader(system)
+    reader.cursor = system.position_at(START)
+    with pytest.raises(Transient, match="10 of 25"):
+        await reader.cycle()
+
+
 @pytest.mark.parametrize(
     ("declared", "count", "expected"),
     [

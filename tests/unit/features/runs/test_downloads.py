@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from medmost.features.audit.report_text import LABELS
 from support.console.populated import populate_all_pages
 from support.console.routes import address_of, user_routes
 from support.console.server import Client, console_env, policy
@@ -86,5 +87,7 @@ async def test_migration_report_has_the_signed_counts_and_findings(tmp_path: Pat
     assert f" {len(refs)} {len(refs) - 1} 1 1 " in text
     for content in (text, book):
         assert "manager" in content
+        assert LABELS["unhealthy"].ru in content
+        assert LABELS["healthy"].ru not in content
         assert copy in content
         assert "Ульяна" not in content

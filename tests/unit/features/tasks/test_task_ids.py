@@ -13,7 +13,17 @@ from medmost.features.tasks.schemas import ListTaskRefs, ListTasks, ShowTask, Up
 from support.console.users import add_accounts
 from support.memory.clinic import FIRST, Clinic
 from support.memory.patients import visit
-from support.memory.tasks import BAD_CODE, BAD_TIME, NEXT_WEEK, NORTH, SOUTH, clinic, edit_result, hold
+from support.memory.tasks import (
+    BAD_CODE,
+    BAD_TIME,
+    NEXT_WEEK,
+    NORTH,
+    SOUTH,
+    clinic,
+    deliver,
+    edit_result,
+    hold,
+)
 
 __all__ = ["clinic"]
 
@@ -86,6 +96,17 @@ async def test_id_from_a_filtered_list_never_selects_other_records(clinic: Clini
     await edit_result(clinic, "north", issuedAt="2026-11-01T09:00:00+03:00")
     with pytest.raises(Fatal, match="MM-TASK-NONE"):
         await refs(clinic, part.id)
+
+
+async def test_id_from_a_list_of_one_cause_does_not_postpone_a_held_correction(clinic: Clinic) -> None:
+    await hold(clinic, "invalid", NORTH, BAD_TIME)
+    await deliver(clinic, "corrected", NORTH)
+    await edit_result(clinic, "corrected", **BAD_TIME)
+    (part,) = await run(clinic.app, ListTasks(cause="invalid"))
+    assert await refs(clinic, part.id) == ["invalid"]
+    assert await refs(clinic, part.part_of) == ["corrected", "invalid"]
+    await run(clinic.app, UpdateTask(part.id, waiting_until=NEXT_WEEK))
+    assert await waiting(clinic) == ["invalid"]
 
 
 async def test_filter_changes_the_id_only_if_it_can_exclude_a_record(clinic: Clinic) -> None:

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from email.utils import format_datetime
 from functools import partial
 from types import SimpleNamespace
-from urllib.parse import parse_qsl, urlsplit
+from urllib.parse import parse_qsl, urlencode, urlsplit
 
 import orjson
 
@@ -70,6 +70,7 @@ class Clinic:
             self.add("results", str(n), sample("result") | {"documentId": f"doc-{n}"}, days=2 + 40 * (n % 2))
         self.calls = []
         self.listed_since = []  # the start of each requested list
+        self.page_rows = 1000
         self.reads_work = True
         self.failures = {}  # the status of each path that fails
         self.on_call = lambda: None
@@ -96,10 +97,16 @@ class Clinic:
         if id_:
             found = id_ in rows and self.reads_work
             return HttpResponse(200 if found else 404, headers, orjson.dumps(rows[id_]) if found else b"{}")
-        since = datetime.fromisoformat(dict(parse_qsl(url.query)).get("since", "1970-01-01T00:00:00Z"))
+        query = dict(parse_qsl(url.query))
+        since = datetime.fromisoformat(query.get("since", "1970-01-01T00:00:00Z"))
         self.listed_since.append(since)
         listed = [row for row in rows.values() if datetime.fromisoformat(row["saved"]) >= since]
-        return HttpResponse(200, headers, orjson.dumps({"rows": listed}))
+        start = int(query.get("start", 0))
+        end = start + self.page_rows
+        page = {"rows": listed[start:end]}
+        if end < len(listed):
+            page["next"] = url._replace(query=urlencode(query | {"start": end})).geturl()
+        return HttpResponse(200, headers, orjson.dumps(page))
 
 
 @asynccontextmanager

@@ -78,6 +78,7 @@ WITHDRAWN = SideState(incarnation=1)
         pytest.param(pair_of("result", record(1.01)), PORTAL, 1.01, id="over a day old"),
         pytest.param(pair_of("result", record()), PORTAL, 400, id="first copy"),
         pytest.param(pair_of("visit", record(starts_in=-30)), PORTAL, 30, id="day of a past visit"),
+        pytest.param(pair_of("visit", MISSING, record(starts_in=-30)), CLINIC, 30, id="past booking"),
         pytest.param(pair_of("visit", record(starts_in=30)), PORTAL, 0, id="upcoming visit"),
         pytest.param(pair_of("result", record(), record()), PORTAL, 0, id="displayed copy"),
         pytest.param(pair_of("result", record(), WITHDRAWN), PORTAL, 0, id="withdrawn copy"),
@@ -106,7 +107,7 @@ def labeled(pair, plan, side=PORTAL, **stored):
         context=CONTEXT,
         now=NOW,
         delivery=lambda *key: delivery if key == (pair.id, side) else None,
-        promote_delivery=lambda *_: None,
+        promote_delivery=lambda promoted, rank: saved.append(replace(promoted, rank=rank)),
         save_delivery=lambda changed: saved.append(replace(changed)),
     )
     label_deliveries(work, SimpleNamespace(pair=pair), plan)
@@ -170,6 +171,11 @@ SHOWN = pair_of("result", EDITED, record())
 def test_write_is_held_only_for_the_change_that_causes_it(pair, plan, triggers):
     delivery = labeled(pair, plan, next(iter(plan.merged.writes), PORTAL))
     assert (delivery.triggers, delivery.clinic) == (triggers, "1.2" if triggers else "")
+
+
+def test_delivery_becomes_urgent_if_its_copy_must_be_retracted():
+    plan = plan_of(retracted_for=[Reason.RESTRICTED])
+    assert labeled(SHOWN, plan, rank=history_rank(0), replaces_copy=1).rank == URGENT_RANK
 
 
 def test_delivery_keeps_its_clinic_if_the_values_are_no_longer_stored():

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from unittest.mock import AsyncMock
 
 import pytest
 
 from medmost.config.settings import AuditSettings
+from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.record import Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.domain.safety_stops import Limit
@@ -20,7 +22,7 @@ from medmost.features.audit.service import audit_now
 from medmost.operations.progress import no_progress
 from medmost.store import settings
 from medmost.store.controls import stages
-from medmost.sync.rereads import list_ranges
+from medmost.sync.rereads import list_ranges, promises, reloads
 from medmost.sync.rereads import verification as verification_module
 from medmost.sync.rereads.promises import promises_for
 from medmost.sync.rereads.verification import Verification
@@ -329,25 +331,34 @@ async def test_a_command_runs_the_widest_due_pass_unless_the_service_does(tmp_pa
 async def test_a_command_reports_the_kind_that_it_could_not_verify(tmp_path, monkeypatch, path):
     monkeypatch.setattr(verification_module, "COMMAND_WAIT_SECONDS", 0.0)
     async with synchronized(tmp_path, 3) as world:
-        clinic = world.clinic
-        del clinic.tables["results"]["0"]
-
-        def fail_after_the_first_read():
-            if path == "/results" or clinic.calls.count(path) > 1:
-                clinic.failures[path] = 400
-
-        clinic.calls.clear()
-        clinic.on_call = fail_after_the_first_read
+        del world.clinic.tables["results"]["0"]
+        await suspect(world)
+        if path != "/results":
+            monkeypatch.setattr(verification_module, "MAX_SMALL_KIND_PAIRS", 0)  # so no pass is due
+        world.clinic.failures[path] = 400
+        world.clinic.calls.clear()
         errors = await world.verification.run_for_command(["result", "policy"], in_service=False)
-        assert {kind: bool(error.code) for kind, error in errors.items()} == {"result": True}
-        assert clinic.calls.count(path) == (1 if path == "/results" else 2)
+        assert {kind: isinstance(error, MedmostError) for kind, error in errors.items()} == {"result": True}
+        assert world.clinic.calls.count(path) == 1
 
 
-async def test_a_stopped_kind_raises_no_alert(tmp_path):
+async def test_a_failed_check_for_new_ids_is_repeated_after_a_wait(tmp_path, monkeypatch):
+    check = AsyncMock(side_effect=Transient("MM-SYS-WAIT", "недоступна", "unavailable"))
+    monkeypatch.setattr(reloads, "check_for_reload", check)
+    async with synchronized(tmp_path, 1) as world:
+        for seconds, attempts in ((0, 1), (240, 1), (60, 2)):
+            await calls_of(world, world.verification.confirm_due, seconds)
+            assert check.await_count == attempts
+
+
+async def test_an_alert_is_sent_at_once_for_each_overdue_kind_that_is_not_stopped(tmp_path):
     async with synchronized(tmp_path, 1) as world:
         await world.verification.check_ages()
         await world.env.database.write(lambda tx: stages.set_stage(tx, "result", "stopped"))
+        wakeup = world.env.engine.pollers[Side.EMIAS].wakeup
+        wakeup.reset("notify")
         await calls_of(world, world.verification.check_ages, DAY + 1)
+        assert await wakeup.wait("notify", 1.0)
         query = "SELECT system, kind FROM trouble WHERE code = 'MM-UNVERIFIED' ORDER BY kind"
         alerts = await world.env.database.read(lambda tx: tx.execute(query).fetchall())
         assert alerts == [("emias", "organization"), ("emias", "policy")]
@@ -380,6 +391,18 @@ async def test_an_interrupted_pass_resumes_and_vouches_for_its_first_start(tmp_p
         assert 400 <= age.pass_seconds <= age.seconds < HOUR
 
 
+async def test_a_pass_reads_every_page(tmp_path):
+    async with synchronized(tmp_path, 0, file=SORTED) as world:
+        for n in range(2):
+            world.clinic.add("results", str(n), sample("result") | {"documentId": f"doc-{n}"}, days=9 - n)
+        await world.after(DAY)
+        world.clinic.page_rows = 1
+        world.clinic.set_value("1", 24.8)
+        world.clinic.calls.clear()
+        assert await world.after(DAY) == {"doc-0": "134,5", "doc-1": "24,8"}
+        assert "/results/1" not in world.clinic.calls
+
+
 async def test_errors_do_not_divide_the_count_of_a_pass(tmp_path):
     async with synchronized(tmp_path, 6) as world:
         world.env.context.limits.changes = Limit(percent=0, least=3)
@@ -401,11 +424,11 @@ async def test_recent_records_are_selected_by_the_clinics_clock(tmp_path):
 
 
 async def add_visits(world, *days):
-    """Synchronize visits that start in these numbers of days, which are also their IDs."""
-    for day in days:
+    """Synchronize visits that start in these numbers of days, which are also their IDs, a second apart."""
+    for age_seconds, day in zip(range(len(days), 0, -1), days, strict=True):
         date = (datetime.now(UTC) + timedelta(days=day)).date()
         times = {"starts_at": f"{date}T09:00:00+03:00", "ends_at": f"{date}T09:15:00+03:00"}
-        world.clinic.add("visits", str(day), visit(Side.EMIAS, NUMBER, 9, **times), days=0)
+        world.clinic.add("visits", str(day), visit(Side.EMIAS, NUMBER, 9, **times), days=age_seconds / DAY)
     await world.after(0)
     assert len(world.env.gosuslugi.refs("visit")) == len(days)
 
@@ -442,6 +465,14 @@ async def test_a_visit_that_an_earlier_release_stored_is_verified_as_upcoming(tm
         await calls_of(world, partial(world.verification.run_due, "upcoming"), 900)
         await world.env.engine.run_until_idle(0.0)
         assert statuses(world) == ["cancelled", "cancelled"]
+        assert (await world.env.database.read(lambda tx: promises.load(tx, "visit", "upcoming"))).is_indexed
+
+
+async def test_an_upcoming_visit_is_read_by_its_id_if_the_list_always_has_every_visit(tmp_path):
+    async with synchronized(tmp_path, 0, file=WITH_VISITS.replace('{since: "{since}"}', "{}")) as world:
+        await add_visits(world, -3, -2, 9)
+        await world.after(DAY)
+        assert await calls_of(world, partial(world.verification.run_due, "upcoming"), 900) == ["/visits/9"]
 
 
 async def test_an_upcoming_visit_that_was_taken_for_deleted_returns_within_its_time(tmp_path):

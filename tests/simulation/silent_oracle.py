@@ -78,7 +78,8 @@ class SilentLog(EffectLog):
             number = docs[-1].get("policyNumber") or docs[-1]["Номер полиса"]
             self.owners[keys[-1]].add(number)
             self.stamps[effect.ref] = stored.stamp
-            if self._undoes_unread_write(effect, stored):
+            is_moved_copy = effect.side == "gosuslugi" and keys[0] in self.undone
+            if is_moved_copy or self._undoes_unread_write(effect, stored):
                 self.undone.update(keys)
             return
         self.writes += 1

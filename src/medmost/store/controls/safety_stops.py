@@ -109,27 +109,42 @@ def clinic_counts(tx: Transaction, counter: tuple[str, str, str]) -> dict[str, i
     return dict(tx.execute(query, counter).fetchall())
 
 
-def pass_counter(started_at: float) -> str:
-    """Return the name that replaces the system in the counter of a verification pass."""
-    return f"{_VERIFICATION}{int(started_at):012d}"
+def pass_counter(started_at: float, now: float) -> str:
+    """Return the name that replaces the system in what a verification pass counts in this second."""
+    return f"{_pass_prefix(started_at)}{_sortable(now)}"
 
 
-def deletes_around(tx: Transaction, kind: str, started_at: float, seconds: float) -> dict[str, int]:
-    """Return the deletions by clinic of a pass, and of those that started less than `seconds` from it."""
+def _pass_prefix(started_at: float) -> str:
+    return f"{_VERIFICATION}{_sortable(started_at)}"
+
+
+def _sortable(at: float) -> str:
+    return f"{int(at):012d}"
+
+
+def pass_counts(
+    tx: Transaction, kind: str, suspect: str, *, started_at: float, now: float, nearby_seconds: float
+) -> dict[str, int]:
+    """Return the counts by clinic of a pass, with everything that other passes have counted since its start.
+
+    Passes that started less than `nearby_seconds` from it are included completely.
+    """
+    margin = max(int(nearby_seconds), 1)
+    counted_at = f"substr(system, {len(_pass_prefix(started_at)) + 1})"
     query = (
-        "SELECT clinic, SUM(number) FROM clinic_count WHERE system LIKE ? AND system BETWEEN ? AND ? "
-        "AND kind = ? AND suspect = ? GROUP BY clinic"
+        "SELECT clinic, SUM(number) FROM clinic_count WHERE system LIKE ? AND kind = ? AND suspect = ? "
+        f"AND (system BETWEEN ? AND ? OR {counted_at} BETWEEN ? AND ?) GROUP BY clinic"
     )
-    margin = max(int(seconds) - 1, 0)
-    names = (pass_counter(started_at - margin), pass_counter(started_at + margin))
-    rows = tx.execute(query, (f"{_VERIFICATION}%", *names, kind, Suspect.DELETES.value))
+    nearby = (_pass_prefix(started_at - margin + 1), _pass_prefix(started_at + margin))
+    since_start = (_sortable(started_at + 1), _sortable(now))
+    rows = tx.execute(query, (f"{_VERIFICATION}%", kind, suspect, *nearby, *since_start))
     return {clinic: int(number) for clinic, number in rows}
 
 
 def delete_pass_counts(tx: Transaction, kind: str, before: float) -> None:
     """Delete the counts of the passes that started before a time. An empty `kind` matches all kinds."""
     query = "DELETE FROM clinic_count WHERE system LIKE ? AND system < ? AND ? IN ('', kind)"
-    tx.execute(query, (f"{_VERIFICATION}%", pass_counter(before), kind))
+    tx.execute(query, (f"{_VERIFICATION}%", _pass_prefix(before), kind))
 
 
 def delete_unwitnessed_count(tx: Transaction, kind: str) -> None:

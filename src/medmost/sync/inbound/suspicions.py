@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from medmost.domain import rereads
 from medmost.domain.record import BOTH, Side, Suspicion
 from medmost.domain.rereads import MISSING, Reread, Verdict
-from medmost.domain.safety_stops import Suspect
 from medmost.domain.states import DeliveryState, Presence
 from medmost.domain.summaries import is_cancelled
 from medmost.domain.wait_reasons import WaitReason
@@ -101,13 +100,10 @@ def suspect(work: UnitOfWork, row: PairRow, read: Reread, *, plans: bool = True)
 def _count_to_join(work: UnitOfWork, kind: str, stated_seconds: float) -> float:
     """Return the start of the pass for whose safety stops a new suspicion counts.
 
-    Passes that overlap would divide one mass deletion, so a pass that has counted no deletion yet joins the
-    count of a recent open suspicion.
+    An earlier pass with an open suspicion has not finished counting, so later findings belong to it.
     """
     own = work.pass_started_at or work.cycle_started_at(Side.EMIAS, kind) or work.now
-    if safety_stops.clinic_counts(work.tx, (safety_stops.pass_counter(own), kind, Suspect.DELETES.value)):
-        return own
-    return suspicions.earliest_pass(work.tx, kind, since=work.now - 2 * stated_seconds) or own
+    return min(own, suspicions.earliest_pass(work.tx, kind, since=work.now - 2 * stated_seconds) or own)
 
 
 def _may_apply(work: UnitOfWork, row: PairRow, read: Reread) -> bool:

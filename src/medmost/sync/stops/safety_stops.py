@@ -76,7 +76,7 @@ def check_safety_stops(work: UnitOfWork) -> None:
 def _counter_name(work: UnitOfWork, side: Side) -> str:
     if work.max_deletes is not None:  # one loss of access can last for many passes
         return safety_stops.UNWITNESSED
-    return safety_stops.pass_counter(work.pass_started_at) if work.pass_started_at else side.value
+    return safety_stops.pass_counter(work.pass_started_at, work.now) if work.pass_started_at else side.value
 
 
 def _add_counts(
@@ -104,12 +104,20 @@ def _add_counts(
 def _stored_counts(work: UnitOfWork, side: Side, kind: str, suspect: str) -> dict[str, int]:
     """Return the counts by clinic of the polling cycle or the pass.
 
-    Reads between two passes can find a part of a mass deletion, so their deletions count for both passes.
+    A pass includes what others count while it runs, because it would have found that itself. Reads between
+    two passes can find a part of a mass deletion, so their deletions count for both passes.
     """
-    if work.pass_started_at and work.max_deletes is None and suspect == Suspect.DELETES.value:
-        interval = work.context.stated_times.pass_interval(work.context.declared_kind(kind))
-        return safety_stops.deletes_around(work.tx, kind, work.pass_started_at, interval)
-    return safety_stops.clinic_counts(work.tx, (_counter_name(work, side), kind, suspect))
+    if not work.pass_started_at or work.max_deletes is not None:
+        return safety_stops.clinic_counts(work.tx, (_counter_name(work, side), kind, suspect))
+    interval = work.context.stated_times.pass_interval(work.context.declared_kind(kind))
+    return safety_stops.pass_counts(
+        work.tx,
+        kind,
+        suspect,
+        started_at=work.pass_started_at,
+        now=work.now,
+        nearby_seconds=interval if suspect == Suspect.DELETES.value else 0.0,
+    )
 
 
 def _suspect_writes(work: UnitOfWork) -> defaultdict[tuple[Side, str, Suspect], Counter[str]]:

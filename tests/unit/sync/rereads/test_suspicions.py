@@ -12,6 +12,7 @@ import pytest
 from medmost.config.settings import AuditSettings
 from medmost.domain.record import Observation, Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS
+from medmost.domain.safety_stops import Limit
 from medmost.features.pairs.release_service import release_pair
 from medmost.features.pairs.schemas import ReleasePair
 from medmost.store import settings
@@ -418,6 +419,32 @@ async def test_deletions_of_a_later_pass_count_for_a_long_one(tmp_path):
             clock.skipped_seconds += MAX_WAIT_SECONDS
             await world.verification.confirm_due()
         assert await stops(world) == ["MM-BRAKE-DELETES"]
+
+
+@pytest.mark.parametrize("is_first_to_find", [True, False])
+@pytest.mark.parametrize("code", ["MM-BRAKE-DELETES", "MM-BRAKE-CHANGES"])
+async def test_passes_that_start_far_apart_but_overlap_are_added_up(tmp_path, code, is_first_to_find):
+    async with synchronized(tmp_path, 30) as world:
+        world.env.context.limits.changes = Limit(percent=0, least=20)
+        clock = world.env.context.clock
+        long_pass = world.verification.collector("result")
+        clock.skipped_seconds += HOUR
+        later_pass = world.verification.collector("result")
+        clock.skipped_seconds += 10
+        passes = (long_pass, later_pass) if is_first_to_find else (later_pass, long_pass)
+        for first, records in zip((0, 12), passes, strict=True):
+            assert await stops(world) == []
+            refs = [str(n) for n in range(first, first + 12)]
+            for ref in refs:
+                if code == "MM-BRAKE-DELETES":
+                    del world.clinic.tables["results"][ref]
+                else:
+                    world.clinic.set_value(ref, 24.8)
+            await records.read(refs)
+            await records.finish()
+            clock.skipped_seconds += MAX_WAIT_SECONDS
+            await world.verification.confirm_due()
+        assert await stops(world) == [code]
 
 
 async def test_a_pass_does_not_move_to_the_count_of_another(tmp_path):

@@ -207,17 +207,18 @@ class SilentLog(EffectLog):
         }
 
     def missing_cancellations(self) -> Iterator[str]:
-        """Yield the clinic's canceled visits that have no copy, unless the citizen has deleted it."""
+        """Yield the clinic's canceled visits that have no current copy, unless the citizen has deleted it."""
         assert self.clinic is not None
         assert self.portal is not None
         copies = (self.portal.doc("visits", ref) for ref in self.portal.live_refs("visits"))
-        shown = {key_of("gosuslugi", "visits", doc) for doc in copies}
+        shown = {(key_of("gosuslugi", "visits", doc), self._as_shown("visits", doc)[-1]) for doc in copies}
         for ref in self.clinic.live_refs("visits"):
             doc = self.clinic.doc("visits", ref)
             key = key_of("emias", "visits", doc)
             is_deleted = any("delete" in self.requests[hour] for hour in self.hours[ref])
-            if doc["status"] == "CANCELLED" and key not in shown and not is_deleted:
-                yield f"out-of-sync: the canceled visit {key[1]} is not shown"
+            doctor = self._as_entered("visits", doc)[-1]
+            if doc["status"] == "CANCELLED" and (key, doctor) not in shown and not is_deleted:
+                yield f"out-of-sync: the canceled visit {key[1]} with {doctor} is not shown"
 
     def lost_requests(self) -> Iterator[str]:
         """Yield the citizens' requests that the clinic does not have, although its staff did not object."""

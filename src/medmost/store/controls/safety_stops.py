@@ -123,11 +123,19 @@ def _sortable(at: float) -> str:
 
 
 def pass_counts(
-    tx: Transaction, kind: str, suspect: str, *, started_at: float, now: float, nearby_seconds: float
+    tx: Transaction,
+    kind: str,
+    suspect: str,
+    *,
+    started_at: float,
+    now: float,
+    nearby_seconds: float,
+    max_age_seconds: float,
 ) -> dict[str, int]:
     """Return the counts by clinic of a pass, with everything that other passes have counted since its start.
 
-    Passes that started less than `nearby_seconds` from it are included completely.
+    Passes that started less than `nearby_seconds` from it are included completely. The counts of the others
+    are included for `max_age_seconds`.
     """
     margin = max(int(nearby_seconds), 1)
     counted_at = f"substr(system, {len(_pass_prefix(started_at)) + 1})"
@@ -136,7 +144,7 @@ def pass_counts(
         f"AND (system BETWEEN ? AND ? OR {counted_at} BETWEEN ? AND ?) GROUP BY clinic"
     )
     nearby = (_pass_prefix(started_at - margin + 1), _pass_prefix(started_at + margin))
-    since_start = (_sortable(started_at + 1), _sortable(now))
+    since_start = (_sortable(max(started_at + 1, now - max_age_seconds)), _sortable(now))
     rows = tx.execute(query, (f"{_VERIFICATION}%", kind, suspect, *nearby, *since_start))
     return {clinic: int(number) for clinic, number in rows}
 

@@ -103,7 +103,9 @@ def _count_to_join(work: UnitOfWork, kind: str, stated_seconds: float) -> float:
     An earlier pass with an open suspicion has not finished counting, so later findings belong to it.
     """
     own = work.pass_started_at or work.cycle_started_at(Side.EMIAS, kind) or work.now
-    return min(own, suspicions.earliest_pass(work.tx, kind, since=work.now - 2 * stated_seconds) or own)
+    earliest = suspicions.earliest_pass(work.tx, kind, since=work.now - 2 * stated_seconds) or own
+    was_clock_set_back = earliest > work.now
+    return earliest if was_clock_set_back else min(own, earliest)
 
 
 def _may_apply(work: UnitOfWork, row: PairRow, read: Reread) -> bool:

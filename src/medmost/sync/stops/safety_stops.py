@@ -117,6 +117,7 @@ def _stored_counts(work: UnitOfWork, side: Side, kind: str, suspect: str) -> dic
         started_at=work.pass_started_at,
         now=work.now,
         nearby_seconds=interval if suspect == Suspect.DELETES.value else 0.0,
+        max_age_seconds=2 * work.context.stated_times.any_record,  # errors can prolong a pass without limit
     )
 
 

@@ -447,23 +447,49 @@ async def test_passes_that_start_far_apart_but_overlap_are_added_up(tmp_path, co
         assert await stops(world) == [code]
 
 
+async def find_deleted(world, records, numbers):
+    for number in numbers:
+        del world.clinic.tables["results"][str(number)]
+    await records.read([str(number) for number in numbers])
+    await records.finish()
+
+
+async def test_a_late_confirmation_does_not_add_up_the_deletions_of_a_week(tmp_path):
+    async with synchronized(tmp_path, 30) as world:
+        await find_deleted(world, world.verification.collector("result"), [29])
+        world.clinic.failures["/results/29"] = 403
+        for first in range(0, 21, 3):
+            world.env.context.clock.skipped_seconds += DAY
+            await find_deleted(world, world.verification.collector("result"), range(first, first + 3))
+            world.env.context.clock.skipped_seconds += MAX_WAIT_SECONDS
+            await world.verification.confirm_due()
+        world.clinic.failures.clear()
+        assert len(await world.after(HOUR)) == 8
+        assert await stops(world) == []
+
+
+async def test_overlapping_passes_share_one_count_if_the_clock_is_set_back(tmp_path):
+    async with synchronized(tmp_path, 30) as world:
+        clock = world.env.context.clock
+        clock.skipped_seconds += DAY
+        await find_deleted(world, world.verification.collector("result"), range(12))
+        clock.skipped_seconds -= HOUR
+        await find_deleted(world, world.verification.collector("result"), range(12, 24))
+        clock.skipped_seconds += MAX_WAIT_SECONDS
+        await world.verification.confirm_due()
+        assert await stops(world) == ["MM-BRAKE-DELETES"]
+
+
 async def test_a_pass_does_not_move_to_the_count_of_another(tmp_path):
     async with synchronized(tmp_path, 30) as world:
         clock = world.env.context.clock
         long_pass = world.verification.collector("result")
         clock.skipped_seconds += 10
-
-        async def find_deleted(records, numbers):
-            for number in numbers:
-                del world.clinic.tables["results"][str(number)]
-            await records.read([str(number) for number in numbers])
-            await records.finish()
-
-        await find_deleted(long_pass, range(12))
+        await find_deleted(world, long_pass, range(12))
         clock.skipped_seconds += MAX_WAIT_SECONDS
         await world.verification.confirm_due()
-        await find_deleted(world.verification.collector("result"), [12])
-        await find_deleted(long_pass, range(13, 25))
+        await find_deleted(world, world.verification.collector("result"), [12])
+        await find_deleted(world, long_pass, range(13, 25))
         clock.skipped_seconds += MAX_WAIT_SECONDS
         await world.verification.confirm_due()
         assert await stops(world) == ["MM-BRAKE-DELETES"]

@@ -65,7 +65,7 @@ def accept_missing(work: UnitOfWork, side_kind: SideKind, field: str) -> None:
 
 
 def restore(work: UnitOfWork) -> None:
-    """Restore the unconfirmed missing fields at startup, so that counting resumes."""
+    """Restore the unconfirmed missing fields at startup, so that counting and sampling resume."""
     watch = work.context.schema_watch
     for kind in work.context.mappings:
         for side in BOTH:
@@ -73,3 +73,4 @@ def restore(work: UnitOfWork) -> None:
                 key: tuple[Side, str, str] = (side, kind, field)
                 watch.suspect_refs[key] = set(refs)
                 watch.missing_refs[key] = set(refs)
+                watch.sampled_refs[key] = set()

@@ -37,6 +37,8 @@ class SchemaWatch:
         # Refs to read in order to check a field (`sync.rereads.field_probes`).
         self.sample_requests: dict[tuple[Side, str, str], frozenset[str]] = {}
         self.sampled_at: dict[tuple[Side, str, str], float] = {}
+        # The refs that have been sampled for a field whose absence may still be unexplained.
+        self.sampled_refs: dict[tuple[Side, str, str], set[str]] = {}
         self.to_read: set[Side] = set()  # systems with pending reads of individual records
         self._sections: dict[SideKind, tuple[str, ...]] = {}
         self._kinds: dict[tuple[str, frozenset[str], frozenset[str]], Kind] = {}

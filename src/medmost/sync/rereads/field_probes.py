@@ -34,6 +34,7 @@ async def read_probe_records(context: Context, database: Database, poller: Polle
     """
     side = poller.side
     watch = context.schema_watch
+    _request_next_samples(context, side)
     questions = {probe: refs for probe, refs in watch.sample_requests.items() if probe[0] is side}
     if not questions:
         return 0
@@ -47,14 +48,29 @@ async def read_probe_records(context: Context, database: Database, poller: Polle
         watch.sample_requests.pop(probe, None)
         if not refs:
             await database.write(lambda tx, probe=probe: _decide_without_sample(tx, context, probe))  # type: ignore[misc]  # as above
+        elif not questions[probe]:
+            watch.sampled_refs.setdefault(probe, set()).update(refs)
     return len(to_read)
 
 
+def _request_next_samples(context: Context, side: Side) -> None:
+    """Sample other records if the previous ones decided nothing, for example because they were deleted."""
+    watch = context.schema_watch
+    for probe in [probe for probe in watch.sampled_refs if probe[0] is side]:
+        _, kind, field = probe
+        is_undecided = watch.suspect_refs.get(probe) and field not in watch.held.get((side, kind), ())
+        if is_undecided:
+            watch.request_sample((side, kind), field, frozenset(), context.clock.now())
+        else:
+            del watch.sampled_refs[probe]
+
+
 def find_refs_with_field(tx: Transaction, context: Context, probe: FieldProbe) -> frozenset[str]:
-    """Return the IDs of a few records that had the field when last read and are not suspect themselves."""
+    """Return the IDs of a few records that had the field and are neither suspect nor already sampled."""
     side, kind, field = probe
-    suspect_refs = context.schema_watch.suspect_refs.get(probe, set())
-    member = context.schema_watch.lost_row_member(probe)
+    watch = context.schema_watch
+    excluded = watch.suspect_refs.get(probe, set()) | watch.sampled_refs.get(probe, set())
+    member = watch.lost_row_member(probe)
     refs = set[str]()
     after = 0
     for _ in range(MAX_PROBE_SCAN_PAIRS // PROBE_SCAN_BATCH_SIZE):
@@ -62,7 +78,7 @@ def find_refs_with_field(tx: Transaction, context: Context, probe: FieldProbe) -
         for row in pairs.by_ids(tx, context.cipher, ids).values():
             state = row.pair.side(side)
             value = value_at(state.doc, member) if member else (state.current or {}).get(field)
-            if state.ref and state.ref not in suspect_refs and value is not None:
+            if state.ref and state.ref not in excluded and value is not None:
                 refs.add(state.ref)
         if len(refs) >= PROBE_COUNT or len(ids) < PROBE_SCAN_BATCH_SIZE:
             break

@@ -12,7 +12,12 @@ QUICK_PATHS = ("unit", "contract")
 LONG_PATHS = (
     "unit/project",
     "unit/domain/test_merge_oracle.py",
+    "unit/features/documents/test_document_rules.py",
+    "unit/features/runs/test_slices.py",
     "unit/files/test_malformed_input.py",
+    "unit/mapping/test_mapping_lenses.py",
+    "unit/store/test_large_states.py",
+    "unit/systems/fhir/test_fhir_value_routes.py",
 )
 LONG_MARKERS = frozenset({"slow", "full", "browser", "gost"})
 LONGEST_FILES = (

@@ -64,7 +64,6 @@ def copy_pairs(connection: sqlite3.Connection, number: int) -> None:
         connection.execute(f"INSERT OR IGNORE INTO alias (kind, side, ref, pair) {select}")
 
 
-@pytest.mark.slow
 async def test_record_cost_is_independent_of_database_size(tmp_path: Path) -> None:
     costs = []
     for copies in (0, 20_000):
@@ -88,7 +87,6 @@ async def test_record_cost_is_independent_of_database_size(tmp_path: Path) -> No
         lambda tx: paired_refs(tx, "policy", 0, 10)[0],
     ],
 )
-@pytest.mark.slow
 async def test_page_cost_is_independent_of_list_length(tmp_path: Path, page: Any) -> None:
     async with memory_env(tmp_path) as env:
         await known_policies(env)

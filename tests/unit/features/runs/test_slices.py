@@ -200,7 +200,6 @@ async def test_audit_in_slices_counts_each_pair_once(tmp_path: Path) -> None:
         assert getattr(in_slices, name) == getattr(in_full, name), name
 
 
-@pytest.mark.slow
 async def test_final_audit_counts_the_same_on_both_databases(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -281,8 +280,7 @@ async def test_slice_of_a_dead_worker_is_taken_over_and_its_late_result_is_rejec
         await env.database.write(scenario)
 
 
-@pytest.mark.parametrize("database", ["sqlite", "postgresql"])
-@pytest.mark.slow
+@pytest.mark.parametrize("database", ["sqlite", pytest.param("postgresql", marks=pytest.mark.slow)])
 async def test_migration_completes_the_last_90_days_before_it_needs_the_rest(
     tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, database: str
 ) -> None:

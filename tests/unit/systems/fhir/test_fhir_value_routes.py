@@ -26,7 +26,6 @@ from support.memory.app import MemoryEnv, memory_env
 from support.memory.fhir import BASE, FhirServer, Resource
 from support.memory.fhir_clinic import POLICY, Clinic, coded, observation, patient, ref, report
 from support.memory.samples import document
-from support.seeds import seeds
 
 HIV = "A26.06.049"
 SCREENING = "1047125"
@@ -324,9 +323,7 @@ class Laboratory:
         }
 
 
-@pytest.mark.parametrize(
-    "seed", seeds([58, 210, *range(60 if os.environ.get("MEDMOST_FULL") else 6)], quick=2)
-)
+@pytest.mark.parametrize("seed", [58, 210, *range(60 if os.environ.get("MEDMOST_FULL") else 6)])
 async def test_restricted_value_is_never_sent_in_any_order_of_changes(tmp_path: Path, seed: int) -> None:
     clinic = strict_clinic()
     clinic.server.opaque = seed % 2 == 0

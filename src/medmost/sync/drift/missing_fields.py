@@ -14,6 +14,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.mapping.drift.lost_values import lost_member
 from medmost.mapping.drift.profile import NULL, LearnedSchema
 from medmost.store.controls import drift
+from medmost.sync.drift.learned_schemas import load_profile
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.schema_profiles import SchemaWatch, SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -73,4 +74,5 @@ def restore(work: UnitOfWork) -> None:
                 key: tuple[Side, str, str] = (side, kind, field)
                 watch.suspect_refs[key] = set(refs)
                 watch.missing_refs[key] = set(refs)
-                watch.sampled_refs[key] = set()
+                if field in load_profile(work, (side, kind)).schema.asked:  # or the next record decides
+                    watch.sampled_refs[key] = set()

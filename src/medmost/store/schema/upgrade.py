@@ -201,6 +201,8 @@ def _migrate(
     from sqlalchemy.exc import DBAPIError
     from sqlalchemy.pool import NullPool, StaticPool
 
+    from medmost.store.schema.migration_locks import lock_altered_tables
+
     config = Config()
     config.set_main_option("script_location", str(MIGRATIONS))
     known_revisions = {script.revision for script in ScriptDirectory.from_config(config).walk_revisions()}
@@ -223,6 +225,7 @@ def _migrate(
                 # Wait for running writers. They lock tables in any order, which could deadlock the migration.
                 connection.exec_driver_sql(f"SELECT pg_advisory_xact_lock({WRITE_LOCK})")
                 previous_minimum = connection.exec_driver_sql(_MIN_REVISION_QUERY).scalar() or ""
+                lock_altered_tables(connection, current, newest() if target == "head" else target)
             command.upgrade(config, target)
             if current in RELEASES:
                 record = "INSERT INTO setting (name, value) VALUES (:name, :value) ON CONFLICT DO NOTHING"

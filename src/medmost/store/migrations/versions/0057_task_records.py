@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from hashlib import sha256
-from itertools import cycle, permutations
 from typing import Any
 
 from alembic import op
-from sqlalchemy import Connection, text
-from sqlalchemy.exc import OperationalError
+from sqlalchemy import text
 
 from medmost.store.migrations import execute_all
 
@@ -50,7 +48,6 @@ UNION ALL SELECT 0, 'entry', kind, '', opened_at FROM comparison WHERE verdict I
 UNION ALL SELECT 0, 'brake', kind, code, opened_at FROM brake WHERE released_at IS NULL
 UNION ALL SELECT 0, 'drift', kind, field, found_at FROM drift WHERE ended_at IS NULL
 """
-LOCK_NOT_AVAILABLE = "55P03"
 MANY_CLINICS = 10
 OVERDUE_AFTER_SECONDS = 86_400
 CLINIC_CAUSES = ("correction_held", "disowned", "confirmed_error", "insurance", "unsigned")
@@ -67,27 +64,8 @@ KEY_COLUMNS = ("pair", "cause", "kind", "detail")
 Problem = tuple[str, str, str]
 
 
-def _lock_altered_tables(connection: Connection) -> None:
-    """Lock both tables without waiting for one while holding the other.
-
-    A running process reads them in either order, and stops if its read is chosen to end a deadlock.
-    """
-    for first, second in cycle(permutations(("delivery", "pair_cause"))):
-        try:
-            with connection.begin_nested():
-                connection.exec_driver_sql(f"LOCK TABLE {first}")
-                connection.exec_driver_sql(f"LOCK TABLE {second} NOWAIT")
-        except OperationalError as error:
-            if getattr(error.orig, "sqlstate", None) != LOCK_NOT_AVAILABLE:
-                raise
-        else:
-            return
-
-
 def upgrade() -> None:
     connection = op.get_bind()
-    if connection.dialect.name == "postgresql":
-        _lock_altered_tables(connection)
     execute_all(STATEMENTS)
     owners = {row[0]: row[1] for row in connection.execute(text("SELECT id, owner FROM task"))}
     notes: dict[str, list[tuple[int, float]]] = {}

@@ -323,7 +323,7 @@ safety_stop = Table(
 )
 
 clinic_count = Table(
-    "clinic_count",  # the counters `deletes` and `changes` of `cursor`, by clinic
+    "clinic_count",  # what each polling cycle and verification pass counts for the safety stops, by clinic
     metadata,
     Column("system", String, nullable=False),
     Column("kind", String, nullable=False),

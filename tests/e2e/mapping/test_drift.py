@@ -365,6 +365,52 @@ async def test_hold_ends_when_field_returns(tmp_path: Path) -> None:
         assert partner(env, refs[0])["Электронная почта"] == "new@example.ru"
 
 
+@pytest.mark.parametrize(
+    ("last", "ends"), [({}, True), ({"contact": "a@example.ru"}, False)], ids=["no value", "still renamed"]
+)
+async def test_record_that_never_had_the_field_does_not_prolong_hold(
+    tmp_path: Path, last: dict[str, str], ends: bool
+) -> None:
+    async with policy_env(tmp_path) as env:
+        refs = await create_policies(env)
+        reshape(env, lambda doc: doc.update(email=None), refs[3:4])
+        await env.synchronize()
+        reshape(env, rename_field("email", "contact"), refs[:3])
+        await env.synchronize()
+        reshape(env, rename_field("contact", "email"), refs[:3])
+        reshape(env, lambda doc: doc.update(last, phone="+79990000001"), refs[3:4])
+        await env.synchronize()
+        assert (await held_fields(env) == []) is ends
+
+
+async def test_record_that_still_lacks_the_field_prolongs_hold(tmp_path: Path) -> None:
+    async with policy_env(tmp_path) as env:
+        refs = await create_policies(env)
+        reshape(env, rename_field("email", "contact"), refs[:3])
+        await env.synchronize()
+        reshape(env, rename_field("contact", "email"), refs[:3])
+        reshape(env, lambda doc: doc.pop("email"), refs[3:4])
+        await env.synchronize()
+        assert await held_fields(env) == [("renamed", "email", "contact")]
+
+
+async def test_read_that_ends_hold_is_postponed_after_a_recent_one(tmp_path: Path) -> None:
+    async with policy_env(tmp_path) as env:
+        refs = await create_policies(env)
+        reshape(env, rename_field("email", "contact"), refs[:1])
+        await env.synchronize()
+        for phone in ("+79990000001", "+79990000002"):
+            reshape(env, lambda doc, phone=phone: doc.update(phone=phone), refs[1:4])
+            await env.synchronize()
+        stored = env.emias._of("policy")[refs[0]]
+        stored.doc = env.emias.doc("policy", refs[0])
+        stored.doc["email"] = stored.doc.pop("contact")  # roll back without a new version
+        assert await held_fields(env) == [("renamed", "email", "contact")]
+        env.context.clock.skipped_seconds += 60
+        await env.engine.read_single_records()
+        assert await held_fields(env) == []
+
+
 async def test_operator_can_end_hold(tmp_path: Path) -> None:
     """Records ingested during the hold are read again before anything is sent."""
     async with policy_env(tmp_path) as env:

@@ -72,7 +72,7 @@ def losses(
     mapped = names_read(rule, side)
     for field in rule.fields:
         member = lost_member(known.get(field.name), current.get(field.name))
-        if member is None or not (field_paths := _paths(field, side, member)):
+        if member is None or not (field_paths := mapped_paths(field, side, member)):
             continue
         at = next(
             (
@@ -115,7 +115,8 @@ def value_at(doc: Doc | None, at: str) -> Any:
     return next((value for value in values if value is not None), None)
 
 
-def _paths(field: FieldRule, side: Side, member: str) -> tuple[str, ...]:
+def mapped_paths(field: FieldRule, side: Side, member: str = "") -> tuple[str, ...]:
+    """Return every path from which a field, or one member of its rows, is read."""
     location = field.location(side)
     if location is None:
         return ()

@@ -6,7 +6,6 @@ import msgspec
 
 from medmost.mapping.drift.profile import LearnedSchema, SchemaLearner
 from medmost.store.controls import drift
-from medmost.sync.drift import missing_fields
 from medmost.sync.pairs.schema_profiles import SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -29,7 +28,9 @@ def save_profile(work: UnitOfWork, side_kind: SideKind, profile: SchemaLearner) 
     unsaved_count = profile.fresh.total()
     watch = work.context.schema_watch
     is_new = profile.schema.records < SAVE_AFTER_RECORDS
-    unconfirmed = missing_fields.missing_refs(watch, side_kind)
+    unconfirmed = {
+        key[2]: sorted(refs) for key, refs in watch.suspect_refs.items() if key[:2] == side_kind and refs
+    }
     due = (
         is_new
         or unsaved_count >= SAVE_AFTER_RECORDS

@@ -13,18 +13,16 @@ from medmost.mapping.drift.classify import (
     LEARNED,
     SchemaChange,
     What,
-    source_paths,
     unknown_paths,
 )
 from medmost.mapping.drift.cleared_fields import ClearedCounts
-from medmost.mapping.drift.lost_values import Loss, losses, lost_member, value_at
+from medmost.mapping.drift.lost_values import Loss, losses, lost_member, mapped_paths, value_at
 from medmost.mapping.drift.profile import SchemaLearner, typed_paths
 from medmost.mapping.language import FieldRule
-from medmost.mapping.preview import wire_at
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
 from medmost.sync.drift.held_fields import record_finding
-from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.rewording import is_rewording
 from medmost.sync.pairs.schema_profiles import SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -246,17 +244,21 @@ def _belongs_to(finding: DriftRow, side_kind: SideKind) -> bool:
 
 def any_has_value(work: UnitOfWork, page: list[MappedObservation], field: str) -> bool:
     """Return whether any record has a value for the field. Invalid values count, but whitespace does not."""
-    side = page[0].observation.side
-    kind = page[0].observation.kind
-    if member := work.context.schema_watch.lost_row_member((side, kind, field)):
-        return any(value_at(mapped.observation.doc, member) is not None for mapped in page)
-    paths = source_paths(field_rule(work, kind, field), side)
+    key = (page[0].observation.side, page[0].observation.kind, field)
     return any(
-        wire_at(mapped.observation.doc, path) is not None
+        shows_field(work.context, key, mapped.observation.doc)
         for mapped in page
         if mapped.reading is None or mapped.reading.problems or mapped.reading.fields.get(field) is not None
-        for path in paths
     )
+
+
+def shows_field(context: Context, key: tuple[Side, str, str], doc: Doc | None) -> bool:
+    """Return whether a document contains a field, or the member of its rows that is in question."""
+    side, kind, field = key
+    member = context.schema_watch.lost_row_member(key)
+    rule = next(rule for rule in context.mappings[kind].rule.fields if rule.name == field)
+    paths = (member,) if member else mapped_paths(rule, side)
+    return any(value_at(doc, path) is not None for path in paths)
 
 
 def field_rule(work: UnitOfWork, kind: str, field: str) -> FieldRule:

@@ -16,7 +16,7 @@ from medmost.mapping.drift.profile import NULL, LearnedSchema
 from medmost.store.controls import drift
 from medmost.sync.drift.learned_schemas import load_profile
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.schema_profiles import SchemaWatch, SideKind
+from medmost.sync.pairs.schema_profiles import SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -24,11 +24,6 @@ def always_had_value(schema: LearnedSchema, paths: tuple[str, ...]) -> bool:
     """Return whether every record in the learned schema had a value at one of these paths."""
     leaves = [schema.leaves[path] for path in paths if path in schema.leaves]
     return any(leaf.seen >= schema.records and NULL not in leaf.types for leaf in leaves)
-
-
-def missing_refs(watch: SchemaWatch, side_kind: SideKind) -> dict[str, list[str]]:
-    """Return the refs that retain each field's value, in the format that is stored with the schema."""
-    return {key[2]: sorted(refs) for key, refs in watch.suspect_refs.items() if key[:2] == side_kind and refs}
 
 
 def accept_missing(work: UnitOfWork, side_kind: SideKind, field: str) -> None:
@@ -75,4 +70,4 @@ def restore(work: UnitOfWork) -> None:
                 watch.suspect_refs[key] = set(refs)
                 watch.missing_refs[key] = set(refs)
                 if field in load_profile(work, (side, kind)).schema.asked:  # or the next record decides
-                    watch.sampled_refs[key] = set()
+                    watch.request_sample((side, kind), field, frozenset(), work.now)

@@ -76,10 +76,12 @@ def _end_streaks(
 ) -> None:
     """Stop counting the omissions of the fields that a page shows to exist."""
     watch = work.context.schema_watch
-    for key in [key for key in watch.missing_refs if key[:2] == side_kind and key[2] not in except_fields]:
+    # A field can be suspect without a streak if another process has ended its hold.
+    tracked = watch.missing_refs | watch.suspect_refs
+    for key in [key for key in tracked if key[:2] == side_kind and key[2] not in except_fields]:
         # If the sample is too small to expect the field, only a record that contains it decides.
         if key not in watch.suspect_refs or any_has_value(work, page, key[2]):
-            del watch.missing_refs[key]
+            watch.missing_refs.pop(key, None)
             if key[2] not in held:
                 missing_fields.accept_missing(work, side_kind, key[2])
 

@@ -15,7 +15,7 @@ from medmost.store.records.pairs import PairRow
 SideKind = tuple[Side, str]
 """A system and the name of a kind."""
 SAMPLE_INTERVAL_SECONDS = 30.0
-"""Minimum interval in seconds between requests to sample the same field."""
+"""Minimum interval in seconds between two samples of the same field."""
 
 
 class SchemaWatch:
@@ -34,10 +34,10 @@ class SchemaWatch:
         self.invalid_refs: dict[tuple[Side, str, str], set[str]] = {}
         # consecutive refs in which a held field is back
         self.returned_refs: dict[tuple[Side, str, str], set[str]] = {}
-        # Refs to read in order to check a field (`sync.rereads.field_probes`).
+        # Refs to read in order to check a field, until it is decided (`sync.rereads.field_probes`).
         self.sample_requests: dict[tuple[Side, str, str], frozenset[str]] = {}
         self.sampled_at: dict[tuple[Side, str, str], float] = {}
-        # The refs that have been sampled for a field whose absence may still be unexplained.
+        # The refs that have been sampled for an open request. The next sample consists of others.
         self.sampled_refs: dict[tuple[Side, str, str], set[str]] = {}
         self.to_read: set[Side] = set()  # systems with pending reads of individual records
         self._sections: dict[SideKind, tuple[str, ...]] = {}
@@ -77,10 +77,30 @@ class SchemaWatch:
         The records in `refs` are read. If `refs` is empty, any records that had the field are sampled.
         """
         key: tuple[Side, str, str] = (*side_kind, field)
-        if now - self.sampled_at.get(key, 0.0) >= SAMPLE_INTERVAL_SECONDS:
-            self.sampled_at[key] = now
-            self.sample_requests[key] = refs
+        self.sample_requests[key] = refs
+        if self.is_sample_due(key, now):
             self.to_read.add(side_kind[0])
+
+    def is_sample_due(self, key: tuple[Side, str, str], now: float) -> bool:
+        """Return whether the field may be sampled again. A clock that was set back does not delay it."""
+        return not 0 <= now - self.sampled_at.get(key, 0.0) < SAMPLE_INTERVAL_SECONDS
+
+    def has_due_sample(self, side: Side, now: float) -> bool:
+        return any(key[0] is side and self.is_sample_due(key, now) for key in self.sample_requests)
+
+    def needs_sample(self, key: tuple[Side, str, str]) -> bool:
+        """Return whether a request is still open.
+
+        Named records are read to end a hold. Other records are sampled to decide whether to start one.
+        """
+        is_held = key[2] in self.held.get(key[:2], ())
+        if self.sample_requests.get(key):
+            return is_held
+        return key in self.sample_requests and bool(self.suspect_refs.get(key)) and not is_held
+
+    def end_sampling(self, key: tuple[Side, str, str]) -> None:
+        self.sample_requests.pop(key, None)
+        self.sampled_refs.pop(key, None)
 
     def release(self, side_kind: SideKind, field: str) -> None:
         """Release the hold on a field."""

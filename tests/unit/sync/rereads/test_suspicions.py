@@ -20,7 +20,6 @@ from medmost.store.controls.safety_stops import active as active_stops
 from medmost.store.records import suspicions
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.commit import finish
-from medmost.sync.drift import missing_fields
 from medmost.sync.engine.recovery import recover
 from medmost.sync.inbound.references import keep_references
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -190,48 +189,6 @@ async def test_the_only_deleted_row_disappears_after_one_pass(tmp_path):
         await suspect(world)
         portal = world.env.systems[Side.GOSUSLUGI]
         assert sum(bool(portal.doc("result", ref).get("Показатели")) for ref in portal.refs("result")) == 7
-
-
-@pytest.mark.parametrize("others", [3, 7])
-async def test_a_deleted_row_disappears_although_the_first_sample_decides_nothing(tmp_path, others):
-    async with synchronized(tmp_path, 1 + others) as world:
-        rows = world.clinic.tables["results"]
-        del rows["0"]["observations"]
-        for id_ in "123":
-            world.clinic.add("results", id_, rows[id_] | {"observations": None}, days=90)
-        await read_by_id(world, "0")
-        await world.env.engine.read_single_records()
-        world.env.context.clock.skipped_seconds += 60
-        await world.env.engine.read_single_records()
-        await world.env.engine.run_until_idle(0.0)
-        assert not rows_shown(world, "doc-0")
-
-
-async def test_sampling_resumes_after_a_restart(tmp_path):
-    async with synchronized(tmp_path, 4) as world:
-        del world.clinic.tables["results"]["0"]["observations"]
-        await read_by_id(world, "0")
-        context = world.env.context
-        context.schema_watch.__init__()
-        await world.env.database.write(lambda tx: missing_fields.restore(UnitOfWork(tx, context, "start")))
-        await world.env.engine.read_single_records()
-        await read_by_id(world, "0")
-        await world.env.engine.read_single_records()
-        await world.env.engine.run_until_idle(0.0)
-        assert not rows_shown(world, "doc-0")
-
-
-async def read_by_id(world, ref):
-    records = world.verification.collector("result")
-    await records.read([ref])
-    await records.finish()
-
-
-def rows_shown(world, number):
-    portal = world.env.gosuslugi
-    docs = (portal.doc("result", ref) for ref in portal.refs("result"))
-    (doc,) = (doc for doc in docs if doc["Номер документа"] == number)
-    return doc.get("Показатели")
 
 
 async def test_a_record_that_changes_while_its_values_are_held_is_listed(tmp_path):

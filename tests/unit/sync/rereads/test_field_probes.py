@@ -1,0 +1,110 @@
+"""Other records are sampled until they show whether a missing value was cleared."""
+
+from __future__ import annotations
+
+import pytest
+
+from medmost.domain.record import Side
+from medmost.domain.rereads import MAX_WAIT_SECONDS
+from medmost.sync.drift import missing_fields
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.memory import fhir_clinic as fhir
+from support.memory.drift import held_fields
+from support.memory.unannounced_clinic import states, synchronized
+
+
+@pytest.mark.parametrize("others", [3, 7])
+async def test_a_deleted_row_disappears_although_the_first_sample_decides_nothing(tmp_path, others):
+    async with synchronized(tmp_path, 1 + others) as world:
+        rows = world.clinic.tables["results"]
+        del rows["0"]["observations"]
+        for id_ in "123":
+            world.clinic.add("results", id_, rows[id_] | {"observations": None}, days=90)
+        await read_by_id(world, "0")
+        await world.env.engine.read_single_records()
+        assert (await states(world))["behind"] == 3  # the sampled records have older content
+        if others == 3:  # no other record can decide until that content is confirmed
+            world.env.context.clock.skipped_seconds += MAX_WAIT_SECONDS
+            await world.verification.confirm_due()
+        await sample_again(world)
+        assert not rows_shown(world, "doc-0")
+
+
+@pytest.mark.parametrize("status", [404, 500])
+async def test_unreadable_samples_clear_nothing(tmp_path, status):
+    async with synchronized(tmp_path, 5) as world:
+        for row in world.clinic.tables["results"].values():
+            del row["observations"]
+        world.clinic.failures = {f"/results/{id_}": status for id_ in "1234"}
+        await read_by_id(world, "0")
+        for _ in range(4):
+            await sample_again(world)
+        assert rows_shown(world, "doc-0")
+        world.clinic.failures = {}
+        await sample_again(world)
+        assert rows_shown(world, "doc-0")
+        assert await held_fields(world.env) == [("lost", "observations", "")]
+
+
+async def test_a_failing_sample_is_not_read_again_once_another_has_decided(tmp_path):
+    async with synchronized(tmp_path, 4) as world:
+        del world.clinic.tables["results"]["0"]["observations"]
+        world.clinic.failures = {"/results/1": 500}
+        await read_by_id(world, "0")
+        await sample_again(world)
+        world.clinic.calls.clear()
+        await sample_again(world)
+        assert not rows_shown(world, "doc-0")
+        assert "/results/1" not in world.clinic.calls
+
+
+async def sample_again(world):
+    world.env.context.clock.skipped_seconds += 60
+    await world.env.engine.read_single_records()
+    await world.env.engine.run_until_idle(0.0)
+
+
+async def test_sampling_resumes_after_a_restart(tmp_path):
+    async with synchronized(tmp_path, 4) as world:
+        del world.clinic.tables["results"]["0"]["observations"]
+        await read_by_id(world, "0")
+        context = world.env.context
+        context.schema_watch.__init__()
+        await world.env.database.write(lambda tx: missing_fields.restore(UnitOfWork(tx, context, "start")))
+        await world.env.engine.read_single_records()
+        await read_by_id(world, "0")
+        await world.env.engine.read_single_records()
+        await world.env.engine.run_until_idle(0.0)
+        assert not rows_shown(world, "doc-0")
+
+
+async def read_by_id(world, ref):
+    records = world.verification.collector("result")
+    await records.read([ref])
+    await records.finish()
+
+
+def rows_shown(world, number):
+    portal = world.env.gosuslugi
+    docs = (portal.doc("result", ref) for ref in portal.refs("result"))
+    (doc,) = (doc for doc in docs if doc["Номер документа"] == number)
+    return doc.get("Показатели")
+
+
+@pytest.mark.parametrize("others", [0, 1, 12])
+async def test_a_value_at_a_path_with_a_selector_is_cleared_after_one_sample(tmp_path, others):
+    def organization(number, **members):
+        identifier = {"system": fhir.CLINICS, "value": f"{fhir.CLINIC}.{number}"}
+        usual = {"resourceType": "Organization", "id": f"o{number}", "identifier": [identifier], "name": "ГП"}
+        return usual | members
+
+    phone = {"system": "phone", "value": "+74956120000"}
+    organizations = [organization(number, telecom=[phone]) for number in range(1 + others)]
+    clinic = fhir.Clinic(*organizations, per_minute=6_000_000)
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(organization(0))
+        await env.synchronize()
+        await env.synchronize()
+        portal = env.systems[Side.GOSUSLUGI]
+        docs = [portal.doc("organization", ref) for ref in portal.refs("organization")]
+        assert (len(docs), sum(bool(doc.get("Телефон")) for doc in docs)) == (1 + others, others)

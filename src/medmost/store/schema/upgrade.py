@@ -201,7 +201,7 @@ def _migrate(
     from sqlalchemy.exc import DBAPIError
     from sqlalchemy.pool import NullPool, StaticPool
 
-    from medmost.store.schema.migration_locks import lock_altered_tables
+    from medmost.store.schema.migration_locks import lock_for_upgrade
 
     config = Config()
     config.set_main_option("script_location", str(MIGRATIONS))
@@ -222,10 +222,8 @@ def _migrate(
             config.attributes["connection"] = connection
             previous_minimum = COMPACT_MIN_REVISION
             if server is not None and current is not None:
-                # Wait for running writers. They lock tables in any order, which could deadlock the migration.
-                connection.exec_driver_sql(f"SELECT pg_advisory_xact_lock({WRITE_LOCK})")
+                lock_for_upgrade(connection, WRITE_LOCK, current, newest() if target == "head" else target)
                 previous_minimum = connection.exec_driver_sql(_MIN_REVISION_QUERY).scalar() or ""
-                lock_altered_tables(connection, current, newest() if target == "head" else target)
             command.upgrade(config, target)
             if current in RELEASES:
                 record = "INSERT INTO setting (name, value) VALUES (:name, :value) ON CONFLICT DO NOTHING"

@@ -20,6 +20,7 @@ from support.memory.drift import (
     COUNT,
     POLICY,
     create_policies,
+    end_holds,
     events,
     held_fields,
     partner,
@@ -409,6 +410,30 @@ async def test_read_that_ends_hold_is_postponed_after_a_recent_one(tmp_path: Pat
         env.context.clock.skipped_seconds += 60
         await env.engine.read_single_records()
         assert await held_fields(env) == []
+
+
+async def test_read_that_does_not_end_hold_is_not_repeated(tmp_path: Path) -> None:
+    async with policy_env(tmp_path) as env:
+        refs = await create_policies(env)
+        reshape(env, rename_field("email", "contact"), refs[:1])
+        await env.synchronize()
+        reshape(env, lambda doc: doc.update(phone="+79990000001"), refs[1:4])
+        await env.synchronize()
+        assert await held_fields(env) == [("renamed", "email", "contact")]
+        assert not env.context.schema_watch.has_due_sample(Side.EMIAS, env.context.clock.now() + 60)
+
+
+async def test_next_record_with_the_field_ends_the_suspicion_of_an_ended_hold(tmp_path: Path) -> None:
+    async with policy_env(tmp_path) as env:
+        refs = await create_policies(env)
+        reshape(env, rename_field("email", "contact"), refs[:1])
+        await env.synchronize()
+        watch = env.context.schema_watch
+        await end_holds(env)
+        assert watch.retained_fields((Side.EMIAS, "policy"), refs[0]) == {"email"}
+        reshape(env, lambda doc: doc.update(phone="+79990000001"), refs[1:2])
+        await env.engine.pollers[Side.EMIAS].poll_once("policy")
+        assert not watch.retained_fields((Side.EMIAS, "policy"), refs[0])
 
 
 async def test_operator_can_end_hold(tmp_path: Path) -> None:

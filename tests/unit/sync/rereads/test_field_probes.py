@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from medmost.domain.record import Side
@@ -56,6 +58,47 @@ async def test_a_failing_sample_is_not_read_again_once_another_has_decided(tmp_p
         await sample_again(world)
         assert not rows_shown(world, "doc-0")
         assert "/results/1" not in world.clinic.calls
+
+
+@pytest.mark.parametrize("seconds", [60, -3600], ids=["later", "clock set back"])
+async def test_the_running_engine_repeats_a_sample_that_decided_nothing(tmp_path, monkeypatch, seconds):
+    async with synchronized(tmp_path, 4) as world:
+        engine = world.env.engine
+        del world.clinic.tables["results"]["0"]["observations"]
+        world.clinic.failures = {f"/results/{id_}": 404 for id_ in "123"}
+        await read_by_id(world, "0")
+        await engine.read_single_records()
+        world.clinic.failures = {}
+        world.clinic.calls.clear()
+        world.env.context.clock.skipped_seconds += seconds
+        stop = asyncio.Event()
+
+        async def stop_waiting(_topic, _timeout):
+            stop.set()
+
+        monkeypatch.setattr(engine.wakeup, "wait", stop_waiting)
+        assert not engine.pending_reads
+        await engine._watch_loop(Side.EMIAS, stop)
+        assert "/results/1" in world.clinic.calls
+
+
+async def test_a_result_that_still_lacks_a_row_member_prolongs_the_hold(tmp_path):
+    async with synchronized(tmp_path, 5) as world:
+        rows = world.clinic.tables["results"]
+        original = rows["0"]["observations"]
+        changed = [{name: value for name, value in row.items() if name != "unit"} for row in original]
+        for id_ in "0123":
+            rows[id_]["observations"] = changed
+        await read_by_id(world, "0")
+        await sample_again(world)
+        for id_ in "0123":
+            rows[id_]["observations"] = original
+        rows["4"]["observations"] = changed
+        poller = world.env.engine.pollers[Side.EMIAS]
+        await poller.read_records([("result", id_) for id_ in "0142"])
+        assert await held_fields(world.env) == [("lost", "observations", "")]
+        await poller.read_records([("result", id_) for id_ in "013"])
+        assert await held_fields(world.env) == []
 
 
 async def sample_again(world):

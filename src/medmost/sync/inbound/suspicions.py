@@ -104,7 +104,7 @@ def _count_to_join(work: UnitOfWork, kind: str, stated_seconds: float) -> float:
     """
     own = work.pass_started_at or work.cycle_started_at(Side.EMIAS, kind) or work.now
     earliest = suspicions.earliest_pass(work.tx, kind, since=work.now - 2 * stated_seconds) or own
-    was_clock_set_back = earliest > work.now
+    was_clock_set_back = work.now < earliest <= work.now + 2 * stated_seconds
     return earliest if was_clock_set_back else min(own, earliest)
 
 

@@ -480,6 +480,21 @@ async def test_overlapping_passes_share_one_count_if_the_clock_is_set_back(tmp_p
         assert await stops(world) == ["MM-BRAKE-DELETES"]
 
 
+async def test_a_suspicion_from_a_clock_that_ran_ahead_does_not_add_up_a_week(tmp_path):
+    async with synchronized(tmp_path, 30) as world:
+        clock = world.env.context.clock
+        clock.skipped_seconds += 30 * DAY
+        await find_deleted(world, world.verification.collector("result"), [29])
+        world.clinic.failures["/results/29"] = 403
+        clock.skipped_seconds -= 30 * DAY
+        for first in range(0, 24, 3):
+            clock.skipped_seconds += DAY
+            await find_deleted(world, world.verification.collector("result"), range(first, first + 3))
+            clock.skipped_seconds += MAX_WAIT_SECONDS
+            await world.verification.confirm_due()
+        assert await stops(world) == []
+
+
 async def test_a_pass_does_not_move_to_the_count_of_another(tmp_path):
     async with synchronized(tmp_path, 30) as world:
         clock = world.env.context.clock

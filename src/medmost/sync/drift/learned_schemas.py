@@ -28,17 +28,34 @@ def save_profile(work: UnitOfWork, side_kind: SideKind, profile: SchemaLearner) 
     unsaved_count = profile.fresh.total()
     watch = work.context.schema_watch
     is_new = profile.schema.records < SAVE_AFTER_RECORDS
-    unconfirmed = {
-        key[2]: sorted(refs) for key, refs in watch.suspect_refs.items() if key[:2] == side_kind and refs
+    suspects = {
+        key[2]: set(refs) for key, refs in watch.suspect_refs.items() if key[:2] == side_kind and refs
     }
+    saved = watch.saved_suspects.get(side_kind, {})
     due = (
         is_new
         or unsaved_count >= SAVE_AFTER_RECORDS
         or work.now - watch.saved_at[side_kind] >= SAVE_AFTER_SECONDS
     )
-    if not due and unconfirmed == profile.schema.doubts:
+    if not due and suspects == saved:
         return
     profile.flush()
-    profile.schema.doubts = unconfirmed
     watch.saved_at[side_kind] = work.now
-    drift.save_profile(work.tx, side_kind[0].value, side_kind[1], msgspec.json.encode(profile.schema))
+    watch.saved_suspects[side_kind] = suspects
+    body = drift.load_profile(work.tx, side_kind[0].value, side_kind[1])
+    stored = LearnedSchema() if body is None else _decode(body)
+    schema = _merged(profile.schema, stored, saved=saved, suspects=suspects)
+    drift.save_profile(work.tx, side_kind[0].value, side_kind[1], msgspec.json.encode(schema))
+
+
+def _merged(
+    own: LearnedSchema, stored: LearnedSchema, *, saved: dict[str, set[str]], suspects: dict[str, set[str]]
+) -> LearnedSchema:
+    """Return the schema to store. It keeps the suspects of other processes, which only they may know."""
+    doubts = {}
+    for field in sorted(stored.doubts.keys() | suspects.keys()):
+        others = set(stored.doubts.get(field, ())) - saved.get(field, set())
+        if refs := others | suspects.get(field, set()):
+            doubts[field] = sorted(refs)
+    asked = sorted({*own.asked, *stored.asked} & doubts.keys())
+    return msgspec.structs.replace(own, doubts=doubts, asked=asked)

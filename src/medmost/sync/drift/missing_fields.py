@@ -63,11 +63,12 @@ def accept_missing(work: UnitOfWork, side_kind: SideKind, field: str) -> None:
 def restore(work: UnitOfWork) -> None:
     """Restore the unconfirmed missing fields at startup, so that counting and sampling resume."""
     watch = work.context.schema_watch
-    for kind in work.context.mappings:
+    for kind, mapping in work.context.mappings.items():
         for side in BOTH:
-            for field, refs in drift.unconfirmed_missing(work.tx, side.value, kind).items():
-                key: tuple[Side, str, str] = (side, kind, field)
-                watch.suspect_refs[key] = set(refs)
-                watch.missing_refs[key] = set(refs)
+            stored = drift.unconfirmed_missing(work.tx, side.value, kind)
+            watch.saved_suspects[side, kind] = {field: set(refs) for field, refs in stored.items()}
+            for field in sorted(stored.keys() & {rule.name for rule in mapping.rule.fields}):
+                watch.suspect_refs[side, kind, field] = set(stored[field])
+                watch.missing_refs[side, kind, field] = set(stored[field])
                 if field in load_profile(work, (side, kind)).schema.asked:  # or the next record decides
                     watch.request_sample((side, kind), field, frozenset(), work.now)

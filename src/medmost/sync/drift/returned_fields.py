@@ -27,6 +27,7 @@ def release_returned_fields(work: UnitOfWork, side_kind: SideKind, page: list[Ma
     """
     (side, kind) = side_kind
     watch = work.context.schema_watch
+    stored_suspects = drift.unconfirmed_missing(work.tx, side.value, kind)
     for name in sorted(watch.held.get(side_kind, ())):
         rule = field_rule(work, kind, name)
         streak = watch.returned_refs.setdefault((side, kind, name), set())
@@ -34,6 +35,8 @@ def release_returned_fields(work: UnitOfWork, side_kind: SideKind, page: list[Ma
         path = next((finding.at for finding in findings if ROWS in finding.at), None) or _main_path(
             rule, side
         )
+        if stored := stored_suspects.get(name):  # another process may have started the hold
+            watch.suspect_refs.setdefault((side, kind, name), set()).update(stored)
         lost = watch.suspect_refs.get((side, kind, name), set())
         still_missing = False
         for mapped in page:
@@ -48,6 +51,7 @@ def release_returned_fields(work: UnitOfWork, side_kind: SideKind, page: list[Ma
                 still_missing = still_missing or ref in lost
         if still_missing:
             streak.clear()
+            watch.sample_requests.pop((side, kind, name), None)
         if len(streak) < RELEASE_STREAK_THRESHOLD:
             continue
         if lost and not lost & streak and any(finding.what in ("renamed", "lost") for finding in findings):

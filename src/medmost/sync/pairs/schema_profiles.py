@@ -28,6 +28,8 @@ class SchemaWatch:
         self.missing_refs: dict[tuple[Side, str, str], set[str]] = {}  # consecutive refs without the field
         # Refs that retain the last value of a field that was never missing before.
         self.suspect_refs: dict[tuple[Side, str, str], set[str]] = {}
+        # The suspect refs by field, as this process last saved or restored them.
+        self.saved_suspects: dict[SideKind, dict[str, set[str]]] = {}
         # The path that those records lost without a new version. It can name a member of a row.
         self.unedited_paths: dict[tuple[Side, str, str], str] = {}
         # Consecutive refs with an invalid value.
@@ -37,8 +39,6 @@ class SchemaWatch:
         # Refs to read in order to check a field, until it is decided (`sync.rereads.field_probes`).
         self.sample_requests: dict[tuple[Side, str, str], frozenset[str]] = {}
         self.sampled_at: dict[tuple[Side, str, str], float] = {}
-        # The refs that have been sampled for an open request. The next sample consists of others.
-        self.sampled_refs: dict[tuple[Side, str, str], set[str]] = {}
         self.to_read: set[Side] = set()  # systems with pending reads of individual records
         self._sections: dict[SideKind, tuple[str, ...]] = {}
         self._kinds: dict[tuple[str, frozenset[str], frozenset[str]], Kind] = {}
@@ -97,10 +97,6 @@ class SchemaWatch:
         if self.sample_requests.get(key):
             return is_held
         return key in self.sample_requests and bool(self.suspect_refs.get(key)) and not is_held
-
-    def end_sampling(self, key: tuple[Side, str, str]) -> None:
-        self.sample_requests.pop(key, None)
-        self.sampled_refs.pop(key, None)
 
     def release(self, side_kind: SideKind, field: str) -> None:
         """Release the hold on a field."""

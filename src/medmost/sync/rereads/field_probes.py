@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 from functools import partial
+from random import Random
 
+import structlog
+
+from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
 from medmost.mapping.drift.classify import MIN_RUN, SchemaChange
@@ -20,6 +24,8 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 PROBE_COUNT = 3
 """The number of records read per probe. Some of them may have been updated or deleted since the last read."""
+MIN_CANDIDATES = 12
+"""The number of records from which a sample is chosen, if that many have the field."""
 PROBE_SCAN_BATCH_SIZE = 200
 MAX_PROBE_SCAN_PAIRS = 10_000
 """The batch size and the maximum number of pairs to scan for records that have a field."""
@@ -27,6 +33,7 @@ CANDIDATE_STATES = (PairState.IN_SYNC, PairState.BEHIND)
 """A record is behind while it is suspected to be missing, for example after a loss of permissions."""
 
 FieldProbe = tuple[Side, str, str]
+log = structlog.get_logger()
 
 
 async def read_probe_records(context: Context, database: Database, poller: Poller) -> int:
@@ -37,47 +44,48 @@ async def read_probe_records(context: Context, database: Database, poller: Polle
     page (`sync.drift.schema_drift`).
     """
     watch = context.schema_watch
-    to_read: set[tuple[str, str]] = set()
-    probes = [probe for probe in watch.sample_requests if probe[0] is poller.side]
-    named = set()
-    for probe in probes:
-        now = context.clock.now()
-        if watch.needs_sample(probe) and watch.is_sample_due(probe, now):
-            watch.sampled_at[probe] = now
-            if watch.sample_requests[probe]:
-                named.add(probe)
-            to_read.update((probe[1], ref) for ref in await _next_sample(context, database, probe))
-    await poller.read_records(sorted(to_read))
-    for probe in probes:
-        if probe in named or not watch.needs_sample(probe):
-            watch.end_sampling(probe)
-    return len(to_read)
+    count = 0
+    for probe in [probe for probe in watch.sample_requests if probe[0] is poller.side]:
+        if watch.needs_sample(probe) and watch.is_sample_due(probe, context.clock.now()):
+            count += await _read_sample(context, database, poller, probe)
+        if not watch.needs_sample(probe):
+            watch.sample_requests.pop(probe, None)
+    return count
 
 
-async def _next_sample(context: Context, database: Database, probe: FieldProbe) -> frozenset[str]:
-    """Return the records to read for a request, or decide it if no other record has the field.
+async def _read_sample(context: Context, database: Database, poller: Poller, probe: FieldProbe) -> int:
+    """Read the records for a request, or decide it if no other record has the field.
 
-    A record that cannot be read decides nothing. The candidates therefore take turns while any exist.
+    A record that cannot be read decides nothing, so the request stays open.
     """
     watch = context.schema_watch
-    if named := watch.sample_requests[probe]:
-        return named
-    find = partial(find_refs_with_field, context=context, probe=probe)
-    refs = await database.read(find)
-    if not refs and watch.sampled_refs.get(probe):
-        del watch.sampled_refs[probe]
-        refs = await database.read(find)
-    watch.sampled_refs.setdefault(probe, set()).update(refs)
+    watch.sampled_at[probe] = context.clock.now()
+    named = watch.sample_requests[probe]
+    refs = named or await database.read(partial(find_refs_with_field, context=context, probe=probe))
     if not refs:
         await database.write(partial(_decide_without_sample, context=context, probe=probe))
-    return refs
+        return 0
+    try:
+        await poller.read_records([(probe[1], ref) for ref in sorted(refs)])
+    except Unusable:
+        raise
+    except MedmostError as error:  # the other pending reads must continue
+        log.warning("reading a sample failed, will retry", system=poller.side.value, code=error.code)
+    else:
+        if named:
+            watch.sample_requests.pop(probe, None)
+    if probe in watch.sampled_at:  # otherwise, the sample has lost the field too, and the next one is due
+        watch.sampled_at[probe] = context.clock.now()
+    return len(refs)
 
 
 def find_refs_with_field(tx: Transaction, context: Context, probe: FieldProbe) -> frozenset[str]:
-    """Return the IDs of a few records that had the field and are neither suspect nor already sampled."""
+    """Return the IDs of a few records that had the field and are not suspect themselves.
+
+    The choice varies with the time, so that unreadable records cannot make up every sample.
+    """
     side, kind, field = probe
-    watch = context.schema_watch
-    excluded = watch.suspect_refs.get(probe, set()) | watch.sampled_refs.get(probe, set())
+    suspect_refs = context.schema_watch.suspect_refs.get(probe, set())
     refs = set[str]()
     after = 0
     for _ in range(MAX_PROBE_SCAN_PAIRS // PROBE_SCAN_BATCH_SIZE):
@@ -87,12 +95,13 @@ def find_refs_with_field(tx: Transaction, context: Context, probe: FieldProbe) -
             # Only a record that would decide the question if it is unchanged is a candidate.
             is_shown = state.doc is None or shows_field(context, probe, state.doc)
             had_field = is_shown and (state.current or {}).get(field) is not None
-            if state.ref and state.ref not in excluded and had_field:
+            if state.ref and state.ref not in suspect_refs and had_field:
                 refs.add(state.ref)
-        if len(refs) >= PROBE_COUNT or len(ids) < PROBE_SCAN_BATCH_SIZE:
+        if len(refs) >= MIN_CANDIDATES or len(ids) < PROBE_SCAN_BATCH_SIZE:
             break
         after = ids[-1]
-    return frozenset(sorted(refs)[:PROBE_COUNT])
+    chance = Random(context.clock.now())  # noqa: S311  # not for security
+    return frozenset(chance.sample(sorted(refs), min(PROBE_COUNT, len(refs))))
 
 
 def _decide_without_sample(tx: Transaction, context: Context, probe: FieldProbe) -> None:

@@ -7,12 +7,11 @@ import asyncio
 import pytest
 
 from medmost.domain.record import Side
-from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.sync.drift import missing_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory import fhir_clinic as fhir
 from support.memory.drift import held_fields
-from support.memory.unannounced_clinic import states, synchronized
+from support.memory.unannounced_clinic import synchronized
 
 
 @pytest.mark.parametrize("others", [3, 7])
@@ -20,14 +19,16 @@ async def test_a_deleted_row_disappears_although_the_first_sample_decides_nothin
     async with synchronized(tmp_path, 1 + others) as world:
         rows = world.clinic.tables["results"]
         del rows["0"]["observations"]
-        for id_ in "123":
-            world.clinic.add("results", id_, rows[id_] | {"observations": None}, days=90)
         await read_by_id(world, "0")
-        await world.env.engine.read_single_records()
-        assert (await states(world))["behind"] == 3  # the sampled records have older content
-        if others == 3:  # no other record can decide until that content is confirmed
-            world.env.context.clock.skipped_seconds += MAX_WAIT_SECONDS
-            await world.verification.confirm_due()
+
+        def empty_the_sampled_record():
+            id_ = world.clinic.calls[-1].rpartition("/")[2]
+            world.clinic.add("results", id_, rows[id_] | {"observations": None}, days=0)
+
+        world.clinic.on_call = empty_the_sampled_record
+        await sample_again(world)
+        assert rows_shown(world, "doc-0")
+        world.clinic.on_call = lambda: None
         await sample_again(world)
         assert not rows_shown(world, "doc-0")
 
@@ -89,8 +90,10 @@ async def test_a_result_that_still_lacks_a_row_member_prolongs_the_hold(tmp_path
         changed = [{name: value for name, value in row.items() if name != "unit"} for row in original]
         for id_ in "0123":
             rows[id_]["observations"] = changed
+        world.clinic.failures = {"/results/4": 500}  # it would show that the member still exists
         await read_by_id(world, "0")
         await sample_again(world)
+        world.clinic.failures = {}
         for id_ in "0123":
             rows[id_]["observations"] = original
         rows["4"]["observations"] = changed
@@ -134,20 +137,48 @@ def rows_shown(world, number):
     return doc.get("Показатели")
 
 
-@pytest.mark.parametrize("others", [0, 1, 12])
-async def test_a_value_at_a_path_with_a_selector_is_cleared_after_one_sample(tmp_path, others):
-    def organization(number, **members):
-        identifier = {"system": fhir.CLINICS, "value": f"{fhir.CLINIC}.{number}"}
-        usual = {"resourceType": "Organization", "id": f"o{number}", "identifier": [identifier], "name": "ГП"}
-        return usual | members
+def organization(number, *identifiers, **members):
+    oid = {"system": fhir.CLINICS, "value": f"{fhir.CLINIC}.{number}"}
+    usual = {"resourceType": "Organization", "id": f"o{number}", "name": "ГП"}
+    return usual | {"identifier": [oid, *identifiers]} | members
 
+
+def count_at_portal(env, name):
+    portal = env.systems[Side.GOSUSLUGI]
+    return sum(bool(portal.doc("organization", ref).get(name)) for ref in portal.refs("organization"))
+
+
+@pytest.mark.parametrize(("others", "telecom"), [(0, None), (1, None), (12, None), (12, "fax")])
+async def test_a_value_at_a_path_with_a_selector_is_cleared_after_one_sample(tmp_path, others, telecom):
     phone = {"system": "phone", "value": "+74956120000"}
     organizations = [organization(number, telecom=[phone]) for number in range(1 + others)]
     clinic = fhir.Clinic(*organizations, per_minute=6_000_000)
     async with clinic.synchronized(tmp_path) as env:
-        clinic.put(organization(0))
+        assert count_at_portal(env, "Телефон") == 1 + others
+        clinic.put(organization(0, telecom=[phone | {"system": telecom}]) if telecom else organization(0))
         await env.synchronize()
         await env.synchronize()
-        portal = env.systems[Side.GOSUSLUGI]
-        docs = [portal.doc("organization", ref) for ref in portal.refs("organization")]
-        assert (len(docs), sum(bool(doc.get("Телефон")) for doc in docs)) == (1 + others, others)
+        assert (count_at_portal(env, "Телефон"), await held_fields(env)) == (others, [])
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "is_renamed"),
+    [
+        ([], {"system": "urn:clinic:kpp"}, True),
+        ([], {"system": "urn:clinic:kpp", "value": "1"}, False),
+        ([], {"system": "https://fhir.ru/ig/core/systems/inn"}, False),
+        ([{"system": "urn:clinic:kpp"}], {"system": "urn:clinic:kpp"}, False),
+    ],
+    ids=["new URI", "other value", "URI of another field", "known row"],
+)
+async def test_the_same_value_under_a_new_uri_is_a_rename(tmp_path, before, after, is_renamed):
+    kpp = {"system": "urn:medmost:kpp", "value": "773601001"}
+    organizations = [organization(number, kpp, *(kpp | row for row in before)) for number in range(5)]
+    clinic = fhir.Clinic(*organizations, per_minute=6_000_000)
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(organization(0, kpp | after))
+        await env.synchronize()
+        await env.synchronize()
+        renamed = [("renamed", "kpp", "identifier[system=urn:clinic:kpp].value")]
+        assert await held_fields(env) == (renamed if is_renamed else [])
+        assert count_at_portal(env, "КПП") == (5 if is_renamed else 4)

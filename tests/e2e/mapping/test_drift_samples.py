@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 
-from medmost.domain.errors import Transient
+from medmost.domain.errors import Transient, Unusable
 from medmost.domain.record import Side
 from medmost.store.controls import drift
 from medmost.sync.drift.held_fields import reload_holds
@@ -165,3 +166,64 @@ async def test_other_worker_does_not_end_the_hold_of_a_gradual_change(tmp_path, 
             reshape(first, change_phone, with_email[20:23])
             await second.synchronize()
             assert [field for _, field, _ in await held_fields(first)] == ["email"]
+
+
+async def test_decided_field_is_removed_from_the_stored_profile(tmp_path):
+    async with policy_env(tmp_path) as env:
+        with_email, _ = await some_with_email(env)
+
+        async def stored_state():
+            body = await env.database.read(lambda tx: drift.load_profile(tx, "emias", "policy"))
+            return await stored_suspects(env), msgspec.json.decode(body).get("asked", [])
+
+        record_reads(env, failing=with_email[1:])
+        reshape(env, remove_email, with_email[:1])
+        await env.synchronize()
+        assert await stored_state() == ({"email": with_email[:1]}, ["email"])
+        record_reads(env)
+        await read_for(env, minutes=1)
+        assert await stored_state() == ({}, [])
+
+
+async def test_database_failure_during_a_sample_is_raised(tmp_path, monkeypatch):
+    async with policy_env(tmp_path) as env:
+        with_email, _ = await some_with_email(env)
+        record_reads(env, failing=with_email[1:])
+        reshape(env, remove_email, with_email[:1])
+        await env.synchronize()
+
+        async def fail_to_store(refs):
+            if refs:
+                raise Unusable("MM-STATE-WRITE", "диск заполнен", "the disk is full")
+            return 0
+
+        monkeypatch.setattr(env.engine.pollers[Side.EMIAS], "read_records", fail_to_store)
+        with pytest.raises(Unusable):
+            await read_for(env, minutes=1)
+
+
+async def test_read_that_checks_a_hold_is_not_repeated_if_it_returns_nothing(tmp_path):
+    async with policy_env(tmp_path) as env:
+        with_email, _ = await some_with_email(env)
+        reshape(env, rename_field("email", "contact"), with_email[:1])
+        await env.synchronize()
+        reads = []
+
+        async def read_nothing(_kind, ref):
+            reads.append(ref)
+
+        env.emias.read = read_nothing
+        reshape(env, change_phone, with_email[1:4])
+        await env.synchronize()
+        await read_for(env, minutes=3)
+        assert reads == with_email[:1]
+
+
+async def test_sample_that_lost_the_field_too_is_followed_up_at_once(tmp_path):
+    async with policy_env(tmp_path) as env:
+        with_email, _ = await some_with_email(env, every=30)
+        reshape(env, remove_email, with_email)
+        await env.engine.pollers[Side.EMIAS].read_records([("policy", with_email[0])])
+        await env.engine.read_single_records()
+        await env.engine.run_until_idle(0.0)
+        assert not any(partner(env, ref).get(EMAIL) for ref in with_email)

@@ -227,3 +227,21 @@ async def test_sample_that_lost_the_field_too_is_followed_up_at_once(tmp_path):
         await env.engine.read_single_records()
         await env.engine.run_until_idle(0.0)
         assert not any(partner(env, ref).get(EMAIL) for ref in with_email)
+
+
+async def test_second_hold_does_not_depend_on_the_records_of_the_first(tmp_path):
+    async with policy_env(tmp_path) as first:
+        with_email, _ = await some_with_email(first, every=2)
+        async with policy_env(tmp_path, systems=first.systems) as second:
+            await check_mapping_versions(second.context, second.database)
+            reshape(first, rename_field("email", "contact"), with_email[:3])
+            await first.synchronize()
+            await second.database.write(lambda tx: reload_holds(tx, second.context))
+            reshape(first, rename_field("contact", "email"), with_email[:3])
+            await second.synchronize()
+            assert await held_fields(second) == []
+            reshape(first, rename_field("email", "mailbox"), with_email[10:13])
+            await second.synchronize()
+            reshape(first, change_phone, with_email[:3])
+            await second.synchronize()
+            assert await held_fields(second) == [("renamed", "email", "mailbox")]

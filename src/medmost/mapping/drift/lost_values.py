@@ -6,7 +6,6 @@ the field. The functions do no I/O.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterator
 from difflib import SequenceMatcher
 from typing import Any, NamedTuple
@@ -21,7 +20,6 @@ from medmost.mapping.language import FieldRule, KindRule, RowField
 from medmost.mapping.preview import wire_at
 
 ROWS = "[]."
-_URI_SELECTOR = re.compile(r"\[(?P<name>[^\[\]=]+)=[a-z]+:[^\[\]\s]+\]")
 
 
 class Loss(NamedTuple):
@@ -84,7 +82,7 @@ def losses(
             ),
             field_paths[0],
         )
-        to = _under_other_uri(rule, side, at, previous_doc, doc) or _new_path(
+        to = _new_path(
             field,
             side,
             member,
@@ -151,29 +149,6 @@ def _is_present_but_empty(doc: Any, at: str) -> bool:
         if step.name:
             doc = paths.pick(doc, step.name, step.value)
     return True
-
-
-def _under_other_uri(rule: KindRule, side: Side, at: str, previous_doc: Doc | None, doc: Doc) -> str:
-    """Return the path at which a row with a new URI has the value that was at `at`, or an empty string.
-
-    A URI in a selector, as in ``identifier[system=urn:oms].value``, is a name that the system chooses. A
-    plain code, as in ``telecom[system=phone].value``, is content that a user can correct.
-    """
-    selectors = list(_URI_SELECTOR.finditer(at))
-    previous = value_at(previous_doc, at) if selectors else None
-    if previous is None:
-        return ""
-    mapped = {path for field in rule.fields for path in mapped_paths(field, side)}
-    for selector in selectors:
-        rows = wire_at(doc, at[: selector.start()])
-        for row in rows if isinstance(rows, list) else ():
-            uri = wire_at(row, selector["name"])
-            candidate = f"[{selector['name']}={uri}]"
-            path = at[: selector.start()] + candidate + at[selector.end() :]
-            is_new = _URI_SELECTOR.fullmatch(candidate) and path not in mapped
-            if is_new and value_at(doc, path) == previous and value_at(previous_doc, path) is None:
-                return path
-    return ""
 
 
 def _new_path(

@@ -24,6 +24,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.drift import held_releases, missing_fields
+from medmost.sync.drift.learned_schemas import forget_suspects
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.schema_profiles import SideKind
@@ -162,6 +163,7 @@ def release_fields(work: UnitOfWork, findings: Sequence[DriftRow], by: str) -> N
         if finding.risk == "breaking":
             work.context.schema_watch.release(side_kind, finding.field)
             work.context.schema_watch.returned_refs.pop((*side_kind, finding.field), None)
+            forget_suspects(work, side_kind, finding.field)
             code = f"MM-DRIFT-{finding.what.upper()}"
             if finding.found_at == work.now:  # one outlier in an otherwise valid page does not need an alert
                 work.drop_event("drift", finding.system, finding.kind, code)

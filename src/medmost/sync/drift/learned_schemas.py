@@ -48,6 +48,15 @@ def save_profile(work: UnitOfWork, side_kind: SideKind, profile: SchemaLearner) 
     drift.save_profile(work.tx, side_kind[0].value, side_kind[1], msgspec.json.encode(schema))
 
 
+def forget_suspects(work: UnitOfWork, side_kind: SideKind, field: str) -> None:
+    """Delete the stored suspects of a field whose hold has ended, so that no later hold depends on them."""
+    body = drift.load_profile(work.tx, side_kind[0].value, side_kind[1])
+    stored = LearnedSchema() if body is None else _decode(body)
+    if stored.doubts.pop(field, None):
+        stored.asked = [name for name in stored.asked if name != field]
+        drift.save_profile(work.tx, side_kind[0].value, side_kind[1], msgspec.json.encode(stored))
+
+
 def _merged(
     own: LearnedSchema, stored: LearnedSchema, *, saved: dict[str, set[str]], suspects: dict[str, set[str]]
 ) -> LearnedSchema:

@@ -161,24 +161,11 @@ async def test_a_value_at_a_path_with_a_selector_is_cleared_after_one_sample(tmp
         assert (count_at_portal(env, "Телефон"), await held_fields(env)) == (others, [])
 
 
-@pytest.mark.parametrize(
-    ("before", "after", "is_renamed"),
-    [
-        ([], {"system": "urn:clinic:kpp"}, True),
-        ([], {"system": "urn:clinic:kpp", "value": "1"}, False),
-        ([], {"system": "https://fhir.ru/ig/core/systems/inn"}, False),
-        ([{"system": "urn:clinic:kpp"}], {"system": "urn:clinic:kpp"}, False),
-    ],
-    ids=["new URI", "other value", "URI of another field", "known row"],
-)
-async def test_the_same_value_under_a_new_uri_is_a_rename(tmp_path, before, after, is_renamed):
+async def test_one_identifier_with_a_corrected_system_holds_no_field(tmp_path):
     kpp = {"system": "urn:medmost:kpp", "value": "773601001"}
-    organizations = [organization(number, kpp, *(kpp | row for row in before)) for number in range(5)]
-    clinic = fhir.Clinic(*organizations, per_minute=6_000_000)
+    clinic = fhir.Clinic(*(organization(number, kpp) for number in range(5)), per_minute=6_000_000)
     async with clinic.synchronized(tmp_path) as env:
-        clinic.put(organization(0, kpp | after))
+        clinic.put(organization(0, kpp | {"system": "urn:clinic:number"}))
         await env.synchronize()
         await env.synchronize()
-        renamed = [("renamed", "kpp", "identifier[system=urn:clinic:kpp].value")]
-        assert await held_fields(env) == (renamed if is_renamed else [])
-        assert count_at_portal(env, "КПП") == (5 if is_renamed else 4)
+        assert (count_at_portal(env, "КПП"), await held_fields(env)) == (4, [])

@@ -25,6 +25,7 @@ class SilentClinic(Emias):
         self.denied: set[str] = set()
         self.departed: set[str] = set()  # the doctors whom the API no longer returns
         self.read_versions: dict[str, int] = {}  # the highest version of each record that a read has returned
+        self.read_at: dict[str, float] = {}  # when a read last returned each record
         self._is_reading = False
         self._forced_stamp: float | None = None
 
@@ -78,6 +79,7 @@ class SilentClinic(Emias):
     def serialize(self, collection: str, stored: StoredRecord) -> Doc:
         if self._is_reading:
             self.read_versions[stored.ref] = max(stored.version, self.read_versions.get(stored.ref, 0))
+            self.read_at[stored.ref] = self.now()
         return {
             name: value for name, value in super().serialize(collection, stored).items() if name != "version"
         }

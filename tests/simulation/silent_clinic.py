@@ -26,6 +26,7 @@ class SilentClinic(Emias):
         self.departed: set[str] = set()  # the doctors whom the API no longer returns
         self.read_versions: dict[str, int] = {}  # the highest version of each record that a read has returned
         self.read_at: dict[str, float] = {}  # when a read last returned each record
+        self.missing_at: dict[str, list[float]] = {}  # when a request for each record found nothing
         self._is_reading = False
         self._forced_stamp: float | None = None
 
@@ -97,6 +98,7 @@ class SilentClinic(Emias):
     ) -> None:
         stored = self.records_in(collection).get(ref)
         if stored is None or not self._is_visible(stored):
+            self.missing_at.setdefault(ref, []).append(self.now())
             raise self.not_found()
         if method != "GET" and (expected := headers.get("If-Match")):
             is_current = expected == f'"{iso(stored.stamp)}"'

@@ -405,6 +405,26 @@ async def test_deletions_found_since_the_previous_pass_count_for_the_next(tmp_pa
         assert await stops(world) == expected
 
 
+@pytest.mark.parametrize(
+    ("fails", "seconds", "expected"),
+    [(True, HOUR, ["MM-BRAKE-DELETES"]), (True, 3 * HOUR, []), (False, HOUR, [])],
+    ids=["unfinished", "unfinished for long", "finished"],
+)
+async def test_a_pass_joins_the_count_of_an_unfinished_one(tmp_path, fails, seconds, expected):
+    async with synchronized(tmp_path, 30) as world:
+        clock = world.env.context.clock
+        for number in range(25):  # those with even numbers are recent
+            del world.clinic.tables["results"][str(number)]
+        world.clinic.failures = {"/results/24": 403} if fails else {}
+        for group, wait_seconds in (("recent", DAY), ("all", seconds)):
+            assert await stops(world) == []
+            clock.skipped_seconds += wait_seconds
+            await world.verification.run_due(group)
+            clock.skipped_seconds += MAX_WAIT_SECONDS
+            await world.verification.confirm_due()
+        assert await stops(world) == expected
+
+
 async def test_deletions_of_a_later_pass_count_for_a_long_one(tmp_path):
     async with synchronized(tmp_path, 30) as world:
         clock = world.env.context.clock

@@ -12,6 +12,7 @@ from simulation.restores import RecoveringProcess
 from simulation.runner import silent_plan
 from simulation.silent_oracle import key_of
 from simulation.silent_runs import SilentProcess
+from simulation.system_model import Response
 from simulation.test_silent_scenarios import UPCOMING, Scenario
 
 pytestmark = pytest.mark.smoke
@@ -67,6 +68,20 @@ def tidy_away_before_the_response(run):
     while run.portal.doc("visits", run.copy) == run.booking:
         run.loop._run_once()
     run._kill("before a response")
+    run.delete_copy()
+
+
+def delete_while_the_cancellation_fails(run):
+    handle_record = run.portal._handle_record
+
+    def fail_updates(method, collection, ref, *arguments):
+        if (method, ref) == ("PUT", run.copy):
+            raise Response(500)
+        handle_record(method, collection, ref, *arguments)
+
+    run.portal._handle_record = fail_updates
+    run.release_stops()
+    run._request(run.booking, "delete")
     run.delete_copy()
 
 
@@ -131,6 +146,7 @@ def move_and_tidy_away(run):
         (tidy_away_before_a_restore, 4),
         (delete_after_a_restore, 3),
         (cancel_and_delete, 3),
+        (delete_while_the_cancellation_fails, 3),
     ],
 )
 def test_a_visit_that_returns_is_ended_only_at_the_citizens_request(tmp_path, script, booked):

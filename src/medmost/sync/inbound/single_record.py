@@ -266,11 +266,27 @@ def _is_unsendable_deletion(work: UnitOfWork, row: PairRow, observation: Observa
     if not is_copy_deleted or pair.emias.presence != Presence.GONE or copy.current is None:
         return False
     kind = work.context.declared_kind(pair.kind)
-    if not kind.is_appointment or copy.sent is not None or pair.holds or shows_reason(kind, copy):
+    if (
+        not kind.is_appointment
+        or _may_follow_own_write(copy, observation)
+        or pair.holds
+        or shows_reason(kind, copy)
+    ):
         return False
     if kind.key_released(copy.current):
         return last_agreed(kind, copy).phase is Phase.BOOKED
     return is_upcoming_booking(kind, copy, work.now)
+
+
+def _may_follow_own_write(copy: SideState, tombstone: Observation) -> bool:
+    """Return whether an unconfirmed write may have canceled or deleted a copy.
+
+    An update has had no effect if the deletion has the very next version.
+    """
+    if copy.sent is None:
+        return False
+    is_next_version = not tombstone.inferred and tombstone.version == copy.version + 1
+    return copy.sent.op != "put" or not is_next_version
 
 
 def _update_flags(row: PairRow, record: MappedObservation, previous: _Previous) -> None:

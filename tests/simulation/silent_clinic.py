@@ -15,6 +15,8 @@ from simulation.system_model import Doc, Response, StoredRecord, iso, parts
 
 ALL = ""
 """The collection that stands for all collections."""
+CONFIRMATION_SECONDS = 30.0
+"""The shortest time after which medmost confirms that a record is missing."""
 
 
 class SilentClinic(Emias):
@@ -25,8 +27,8 @@ class SilentClinic(Emias):
         self.denied: set[str] = set()
         self.departed: set[str] = set()  # the doctors whom the API no longer returns
         self.read_versions: dict[str, int] = {}  # the highest version of each record that a read has returned
-        self.read_at: dict[str, float] = {}  # when a read last returned each record
-        self.missing_at: dict[str, list[float]] = {}  # when a request for each record found nothing
+        self.missing_at: dict[str, list[float]] = {}  # the consecutive reads that did not find each record
+        self.returned_without_doctor: set[str] = set()  # the visits that medmost could take for deleted
         self._is_reading = False
         self._forced_stamp: float | None = None
 
@@ -80,7 +82,10 @@ class SilentClinic(Emias):
     def serialize(self, collection: str, stored: StoredRecord) -> Doc:
         if self._is_reading:
             self.read_versions[stored.ref] = max(stored.version, self.read_versions.get(stored.ref, 0))
-            self.read_at[stored.ref] = self.now()
+            misses = self.missing_at.pop(stored.ref, [0.0])
+            has_no_doctor = (stored.doc or {}).get("doctorId") in self.departed
+            if has_no_doctor and misses[-1] - misses[0] >= CONFIRMATION_SECONDS:
+                self.returned_without_doctor.add(stored.ref)
         return {
             name: value for name, value in super().serialize(collection, stored).items() if name != "version"
         }
@@ -98,7 +103,8 @@ class SilentClinic(Emias):
     ) -> None:
         stored = self.records_in(collection).get(ref)
         if stored is None or not self._is_visible(stored):
-            self.missing_at.setdefault(ref, []).append(self.now())
+            if self._is_reading:
+                self.missing_at.setdefault(ref, []).append(self.now())
             raise self.not_found()
         if method != "GET" and (expected := headers.get("If-Match")):
             is_current = expected == f'"{iso(stored.stamp)}"'

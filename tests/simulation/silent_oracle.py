@@ -24,8 +24,6 @@ ENDED = ("Отменена", "Отклонена")
 IN_FLIGHT_SECONDS = 5.0
 """A copy that has been correct for less time may be removed by a request that was already planned."""
 MAX_DELETES = 20
-CONFIRMATION_SECONDS = 30.0
-"""The shortest time after which medmost confirms that a record is missing."""
 
 
 def key_of(side: str, collection: str, doc: Doc) -> Key:
@@ -74,8 +72,8 @@ class SilentLog(EffectLog):
         self.hours[effect.ref].update(keys)
         assert self.clinic is not None
         is_new_copy = effect.side == "gosuslugi" and effect.by == "medmost" and effect.before is None
-        is_returned_copy = effect.side == "gosuslugi" and self._was_taken_for_deleted(keys[-1])
-        if ((is_new_copy or is_returned_copy) and self.clinic.departed) or keys[0] in self.nameless:
+        has_returned = any(keys[-1] in self.hours[ref] for ref in self.clinic.returned_without_doctor)
+        if (is_new_copy and self.clinic.departed) or has_returned or keys[0] in self.nameless:
             self.nameless.add(keys[-1])
         if effect.by != "medmost":
             self.changed_at |= dict.fromkeys(keys, effect.at)
@@ -182,13 +180,6 @@ class SilentLog(EffectLog):
             name = min(self.clinic.departed) if is_unknown else self._name(doc.get("Врач", ""))
             return doc["Номер полиса"], doc[STATUS["gosuslugi"]], name
         return (doc["Фамилия"],)
-
-    def _was_taken_for_deleted(self, key: Key) -> bool:
-        """Return whether the clinic has hidden an existing visit until medmost could discard its record."""
-        assert self.clinic is not None
-        refs = (ref for ref in self.clinic.live_refs("visits") if key in self.hours[ref])
-        times = (self.clinic.missing_at.get(ref, [0.0]) for ref in refs)
-        return any(each[-1] - each[0] >= CONFIRMATION_SECONDS for each in times)
 
     def _name(self, name: str) -> str:
         """Return a doctor's name. That of a departed doctor may be any that medmost last read."""

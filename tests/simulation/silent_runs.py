@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import math
 import random
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -21,7 +21,7 @@ from medmost.mapping.load import load_mappings
 from medmost.sync.commit import finish
 from medmost.sync.identity import releases
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.rereads.promises import Group, Promise, stated_times
+from medmost.sync.rereads.promises import Group, stated_times
 from medmost.sync.rereads.verification import Verification
 from medmost.systems.adapter.definition.load import load_system
 from simulation.documents import DOCTORS, STATUS, new_document, slot_fields
@@ -54,20 +54,34 @@ class SilentProcess(Process):
         assert self.engine is not None
         poller = self.engine.pollers[Side.EMIAS]
         verification = Verification(poller, SYSTEM, self.emias_settings, AUDIT, AdapterClock(self.simulation))
-        verification._verify = partial(self._record_pass, verification._verify)
+        self._record_passes(verification)
         steps = [verification.confirm_due, *(partial(verification.run_due, name) for name in get_args(Group))]
         jobs = [asyncio.create_task(self._repeat(step)) for step in steps]
         for job in jobs:
             job.add_done_callback(self._on_task_done, context=self.simulation.loop.environment)
         await super()._run_engine()
 
-    async def _record_pass(self, verify: Callable[[Promise], Awaitable[None]], promise: Promise) -> None:
+    def _record_passes(self, verification: Any) -> None:
+        """Keep track of the records that each running pass has received from its list."""
         simulation: Any = self.simulation
-        simulation.running_passes[promise] = simulation.clinic.now()
-        try:
-            await verify(promise)
-        finally:
-            simulation.running_passes.pop(promise, None)
+        read = verification._read
+
+        async def read_and_record(part: Any, passes: Any, records: Any, **options: Any) -> Any:
+            add = records.add
+            refs = simulation.running_passes[records] = set()
+
+            async def add_and_record(observations: Any, requested_at: float) -> None:
+                refs.update(observation.ref for observation in observations)
+                await add(observations, requested_at)
+
+            records.add = add_and_record
+            try:
+                return await read(part, passes, records, **options)
+            finally:
+                records.add = add
+                del simulation.running_passes[records]
+
+        verification._read = read_and_record
 
     async def _repeat(self, step: Callable[[], Any]) -> None:
         while True:
@@ -145,7 +159,7 @@ class SilentSimulation(Simulation):
         self.old: set[Key] = set()
         self.calm_since = 0.0  # the end of the last fault or safety stop
         self.has_deleted_in_bulk = False
-        self.running_passes: dict[Promise, float] = {}  # with their starts
+        self.running_passes: dict[Any, set[str]] = {}  # with the records that they have read
         self.overridden: set[str] = set()  # the visits that the staff have changed
         self.moves: dict[str, set[Key]] = {}  # the hours that each booking at the portal has had
 
@@ -257,9 +271,8 @@ class SilentSimulation(Simulation):
             self.has_deleted_in_bulk = True
             self.record_fault("mass deletion", "emias", "results", "", None)
             wrong = self.log.differences()  # an earlier pass may remove these copies for their own reasons
-            starts = [at for promise, at in self.running_passes.items() if promise.kind == "result"]
             for ref in [ref for ref in refs if keys[ref] not in self.old][:36]:
-                if self.clinic.read_at.get(ref, 0.0) >= min(starts, default=math.inf):
+                if any(ref in reads for reads in self.running_passes.values()):
                     self.log.passed_over.add(keys[ref])
                 self.clinic.user_delete("results", ref)
                 self.log.bulk |= {keys[ref]} - wrong.keys()

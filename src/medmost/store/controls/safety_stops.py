@@ -6,6 +6,7 @@ and kind. A threshold stop holds only the suspect deliveries of its kind. Every 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
@@ -135,18 +136,26 @@ def pass_counts(
     """Return the counts by clinic of a pass, with everything that other passes have counted since its start.
 
     Passes that started less than `nearby_seconds` from it are included completely. The counts of the others
-    are included for `max_age_seconds`.
+    are included for `max_age_seconds`. So is what a prolonged pass counted in the `nearby_seconds` before.
     """
     margin = max(int(nearby_seconds), 1)
-    counted_at = f"substr(system, {len(_pass_prefix(started_at)) + 1})"
+    prefix_length = len(_pass_prefix(started_at))
     query = (
-        "SELECT clinic, SUM(number) FROM clinic_count WHERE system LIKE ? AND kind = ? AND suspect = ? "
-        f"AND (system BETWEEN ? AND ? OR {counted_at} BETWEEN ? AND ?) GROUP BY clinic"
+        "SELECT system, clinic, number FROM clinic_count WHERE system LIKE ? AND kind = ? AND suspect = ? "
+        f"AND (system BETWEEN ? AND ? OR substr(system, {prefix_length + 1}) BETWEEN ? AND ?)"
     )
     nearby = (_pass_prefix(started_at - margin + 1), _pass_prefix(started_at + margin))
-    since_start = (_sortable(max(started_at + 1, now - max_age_seconds)), _sortable(now))
-    rows = tx.execute(query, (f"{_VERIFICATION}%", kind, suspect, *nearby, *since_start))
-    return {clinic: int(number) for clinic, number in rows}
+    earliest = max(started_at + 1 - int(nearby_seconds), now - max_age_seconds)
+    arguments = (f"{_VERIFICATION}%", kind, suspect, *nearby, _sortable(earliest), _sortable(now))
+    counts: Counter[str] = Counter()
+    for name, clinic, number in tx.execute(query, arguments):
+        other_start = int(name[len(_VERIFICATION) : prefix_length])
+        counted_at = int(name[prefix_length:])
+        is_nearby = abs(other_start - int(started_at)) < margin
+        is_prolonged = counted_at - other_start >= 2 * margin  # it has exceeded its stated time
+        if is_nearby or is_prolonged or counted_at > started_at:
+            counts[clinic] += number
+    return dict(counts)
 
 
 def delete_pass_counts(tx: Transaction, kind: str, before: float) -> None:

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, get_args
+from typing import Final
 
 import structlog
 
@@ -49,8 +49,6 @@ INDEX_BATCH_SIZE: Final = 500
 COMMAND_WAIT_SECONDS = 3.0
 """The wait after which a command confirms its suspicions, so that it finishes its work in one call."""
 COUNT_RETENTION_SECONDS: Final = 31 * DAY
-MAX_JOINED_INTERVALS: Final = 4
-"""The age, in intervals between passes, up to which a new pass joins the count of an unfinished one."""
 MAX_RETRY_SECONDS: Final = 300.0
 MAX_SMALL_KIND_PAIRS: Final = 1_000
 END_MS: Final = 2**62
@@ -249,23 +247,12 @@ class Verification:
         """Start or resume a pass. An attempt after an error continues the count for the safety stops."""
         now = self._context.clock.now()
         passes = promises.load(tx, promise.kind, promise.group)
-        passes.counted_since = passes.counted_since or self._count_start(tx, promise.kind, now)
+        passes.counted_since = passes.counted_since or now
         passes.started_at = passes.started_at if passes.resume_ms else now
         promises.save(tx, promise.kind, promise.group, passes)
         safety_stops.delete_pass_counts(tx, promise.kind, before=now - COUNT_RETENTION_SECONDS)
         upcoming.purge(tx, now)
         return passes
-
-    def _count_start(self, tx: Transaction, kind: str, now: float) -> float:
-        """Return the start of a new pass's count. It joins that of an unfinished pass over another group.
-
-        That pass may have found only a part of a mass deletion so far. An old count is not joined, because
-        errors can prolong a pass without limit.
-        """
-        interval = self._context.stated_times.pass_interval(self._context.declared_kind(kind))
-        oldest = now - MAX_JOINED_INTERVALS * interval
-        starts = (promises.load(tx, kind, group).counted_since for group in get_args(Group))
-        return min([now, *(start for start in starts if start is not None and start >= oldest)])
 
     async def _verify_all(self, kind: str, passes: Passes, records: CurrentVersions) -> None:
         while is_sorted(self.definitions[kind]):

@@ -406,22 +406,21 @@ async def test_deletions_found_since_the_previous_pass_count_for_the_next(tmp_pa
 
 
 @pytest.mark.parametrize(
-    ("fails", "seconds", "expected"),
-    [(True, HOUR, ["MM-BRAKE-DELETES"]), (True, 3 * HOUR, []), (False, HOUR, [])],
-    ids=["unfinished", "unfinished for long", "finished"],
+    ("duration", "pause", "expected"),
+    [(HOUR, HOUR / 4, ["MM-BRAKE-DELETES"]), (HOUR, HOUR / 2 + 10, []), (HOUR / 2, HOUR / 4, [])],
+    ids=["prolonged", "long ago", "on time"],
 )
-async def test_a_pass_joins_the_count_of_an_unfinished_one(tmp_path, fails, seconds, expected):
+async def test_recent_deletions_of_a_prolonged_pass_count_for_the_next(tmp_path, duration, pause, expected):
     async with synchronized(tmp_path, 30) as world:
         clock = world.env.context.clock
-        for number in range(25):  # those with even numbers are recent
-            del world.clinic.tables["results"][str(number)]
-        world.clinic.failures = {"/results/24": 403} if fails else {}
-        for group, wait_seconds in (("recent", DAY), ("all", seconds)):
+        for first, seconds in ((0, duration), (12, 0)):
             assert await stops(world) == []
-            clock.skipped_seconds += wait_seconds
-            await world.verification.run_due(group)
+            records = world.verification.collector("result")
+            clock.skipped_seconds += seconds
+            await find_deleted(world, records, range(first, first + 12))
             clock.skipped_seconds += MAX_WAIT_SECONDS
             await world.verification.confirm_due()
+            clock.skipped_seconds += pause
         assert await stops(world) == expected
 
 

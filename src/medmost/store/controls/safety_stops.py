@@ -152,7 +152,7 @@ def pass_counts(
         other_start = int(name[len(_VERIFICATION) : prefix_length])
         counted_at = int(name[prefix_length:])
         is_nearby = abs(other_start - int(started_at)) < margin
-        is_prolonged = counted_at - other_start >= 2 * margin  # it has exceeded its stated time
+        is_prolonged = counted_at - other_start >= 2 * margin
         if is_nearby or is_prolonged or counted_at > started_at:
             counts[clinic] += number
     return dict(counts)

@@ -31,7 +31,14 @@ INITIAL_MIN_REVISION = "0016"
 
 The current minimum revision is stored in the comment on the ``alembic_version`` table.
 """
-RELEASES = {"0016": "0.1.0", "0034": "0.2.0", "0046": "0.3.0", "0052": "0.4.0", "0056": "0.5.0"}
+RELEASES = {
+    "0016": "0.1.0",
+    "0034": "0.2.0",
+    "0046": "0.3.0",
+    "0052": "0.4.0",
+    "0056": "0.5.0",
+    "0058": "0.6.0",
+}
 """The version of each release by its schema revision."""
 UPGRADED_FROM = "upgraded_from"
 """The setting with the release that the database was first upgraded from. Some defaults depend on it."""

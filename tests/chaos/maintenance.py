@@ -193,8 +193,6 @@ async def under_traffic(folder: Path, python: str, size: int, pause_seconds: flo
         kinds = ("organization", "schedule", "slot", "policy", "visit", "result")
         systems = await stack.enter_async_context(simulator_process(folder, people=10, kinds=kinds))
         replace_emias(systems, "hapi", state[GATEWAY]["url"] + urlsplit(state[HAPI]["url"]).path)
-        for file in systems.folder.glob("*.toml"):  # the previous release rejects this setting
-            file.write_text(re.sub(r"(?m)^unlinked_bookings = .*\n", "", file.read_text()))
         environ = {
             **os.environ,
             **dict.fromkeys(("MEDMOST_POLL__MIN", "MEDMOST_POLL__MAX"), str(3 * pause_seconds)),

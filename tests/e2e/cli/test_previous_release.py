@@ -150,9 +150,10 @@ async def test_upgrade_keeps_marked_results_and_corrects_a_missed_change(tmp_pat
         await previous.run("migrate")
         for name in ("withdrawn", "linked"):
             await systems.change("emias", "results", refs[name], observations=potassium(8))
-        await systems.change("emias", "results", refs["missed"], conclusion="Биоматериал: справа")
         await previous.run("sync")
         await previous.run("link", "revoke", "1")
+        # The clinic makes this change while neither release is running.
+        await systems.change("emias", "results", refs["missed"], conclusion="Биоматериал: справа")
         before = await conclusions()
         assert ["исправлен" in before[name] for name in refs] == [True, True, False]
         assert "слева" in before["missed"]
@@ -190,6 +191,8 @@ async def test_previous_release_works_after_rollback(tmp_path: Path) -> None:
         await previous.run("sync")
         before = await previous.run("status", "--json")
         previous_revision = schema_revision(systems)
+        backup = tmp_path / "backup.db"
+        await previous.run("backup", str(backup))
 
         result = await command(systems, "sync")
         assert result.code == 0, str(result)
@@ -202,10 +205,12 @@ async def test_previous_release_works_after_rollback(tmp_path: Path) -> None:
         assert "+7(999)0000001" in str(await systems.export("gosuslugi", "policies"))
 
         last_effects = {system: await systems.last_effect(system) for system in SYSTEMS}
-        if schema_revision(systems) != previous_revision:  # otherwise, there is nothing to restore
-            (copy,) = systems.folder.glob("state.db.before-update-*")
+        if schema_revision(systems) != previous_revision:
+            (backup,) = systems.folder.glob("state.db.before-update-*")
             assert "MM-STATE-NEWER" in await previous.run("status", code=1)
-            await previous.run("restore", str(copy))
+        else:
+            await previous.run("journal", "verify")
+        await previous.run("restore", str(backup))
         await previous.run("sync")
         for system in SYSTEMS:
             assert await systems.effects(system, last_effects[system], "medmost") == []
@@ -258,6 +263,8 @@ async def test_booking_that_medmost_has_ended_is_no_cancellation_after_a_restore
         await previous.run("link", "import", str(tmp_path / "links.csv"))
         await previous.run("migrate")
         assert await copies() == [("Записан", False)]
+        backup = tmp_path / "backup.db"
+        await previous.run("backup", str(backup))
 
         await current("link", "revoke", "1")
         await systems.change("emias", "visits", ref, **at(12))
@@ -266,7 +273,6 @@ async def test_booking_that_medmost_has_ended_is_no_cancellation_after_a_restore
 
         last_effect = await systems.last_effect("emias")
         run = previous.run if release == "previous" else current
-        (backup,) = systems.folder.glob("state.db.before-update-*")
         await run("restore", str(backup))
         await run("sync")
         await systems.change("emias", "visits", ref, roomNumber="77")

@@ -6,6 +6,7 @@ from medmost.store import settings
 from medmost.store.transaction import Transaction
 
 PREFIX = "referenced."
+_RELEASES_WITH_UNKNOWN_REFERENCES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0")
 
 
 def is_stored(tx: Transaction, oid: str) -> bool:
@@ -17,5 +18,5 @@ def add(tx: Transaction, oid: str) -> None:
 
 
 def may_be_referenced(tx: Transaction, oid: str) -> bool:
-    """Return True for every organization after an upgrade, because earlier releases stored no references."""
-    return is_stored(tx, oid) or settings.setting(tx, "upgraded_from") is not None
+    """Return True for every organization if the database is so old that references may be missing."""
+    return is_stored(tx, oid) or settings.setting(tx, "upgraded_from") in _RELEASES_WITH_UNKNOWN_REFERENCES

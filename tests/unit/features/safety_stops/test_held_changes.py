@@ -136,6 +136,7 @@ async def test_one_kind_can_be_released_from_a_global_stop(env: ConsoleEnv) -> N
         ("0.1.0", None, False, 202, False),
         ("0.1.0", True, True, 202, False),
         ("0.2.0", None, True, 200, False),
+        ("0.6.0", None, True, 202, False),
         (None, None, True, 202, False),
         (None, False, True, 200, True),
     ],

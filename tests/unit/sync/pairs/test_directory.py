@@ -9,7 +9,9 @@ import pytest
 from medmost.domain.record import UNKNOWN_PARENT, Problem, Side
 from medmost.features.audit.compare import audit
 from medmost.mapping import formats
+from medmost.store import settings
 from medmost.store.records import pairs
+from medmost.store.schema.upgrade import UPGRADED_FROM
 from medmost.sync.commit import finish
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -47,6 +49,18 @@ async def test_referenced_organization_stays_inactive_until_it_returns(tmp_path:
         env.emias.put("organization", organization(BRANCH))
         assert await clinics(env) == {BRANCH: True}
         assert len(env.gosuslugi.refs("organization")) == 1
+
+
+@pytest.mark.parametrize(("release", "remaining"), [("0.4.0", {UNUSED: False}), ("0.6.0", {})])
+async def test_upgrade_keeps_unused_organizations_only_if_references_are_unknown(
+    tmp_path: Path, release: str, remaining: dict[str, bool]
+) -> None:
+    async with memory_env(tmp_path) as env:
+        await env.database.write(lambda tx: settings.set_setting(tx, UPGRADED_FROM, release))
+        ref = env.emias.put("organization", organization(UNUSED))
+        assert await clinics(env) == {UNUSED: True}
+        env.emias.remove("organization", ref)
+        assert await clinics(env) == remaining
 
 
 async def test_correction_drops_a_reference_that_gosuslugi_no_longer_knows(tmp_path: Path) -> None:

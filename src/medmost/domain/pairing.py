@@ -89,6 +89,22 @@ def _edits(state: SideState, previous_fields: Fields | None) -> dict[str, Edit]:
     return edits
 
 
+def undelivered_edits(state: SideState) -> dict[str, Edit]:
+    """Return the edits whose values have not become the baseline.
+
+    Store the result before a baseline is discarded, because a delivered edit would then look like a new one.
+    """
+    if state.current is None or state.baseline is None:
+        return state.edits if state.baseline else {}
+    current = state.current
+    baseline = state.baseline
+    return {
+        name: edit
+        for name, edit in state.edits.items()
+        if name not in baseline or current.get(name) != baseline[name]
+    }
+
+
 def has_become_valid(state: SideState, reading: Reading | None) -> bool:
     """Return whether a version that previously failed validation is now valid."""
     return (

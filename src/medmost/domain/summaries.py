@@ -89,7 +89,9 @@ def _is_cancelled(kind: Kind, fields: Fields) -> bool:
 def digest_of(kind: Kind, fields: Fields) -> bytes:
     """Return the digest of the clinical content. For an appointment, it identifies the slot."""
     values = {
-        field.name: field.comparable(fields.get(field.name)) for field in kind.fields if _matters(kind, field)
+        field.name: field.comparable(fields.get(field.name))
+        for field in kind.fields
+        if is_content(kind, field)
     }
     present = {name: value for name, value in values.items() if value not in (None, [])}
     return sha256(msgspec.json.encode(present, order="sorted")).digest()[:DIGEST_BYTES]
@@ -98,10 +100,10 @@ def digest_of(kind: Kind, fields: Fields) -> bytes:
 def can_mislead(kind: Kind, name: str) -> bool:
     """Return whether an old value of a field would mislead: the status, the patient or clinical content."""
     status = kind.status_field if kind.is_appointment else STATUS
-    return name in (status, kind.patient) or _matters(kind, kind.field(name))
+    return name in (status, kind.patient) or is_content(kind, kind.field(name))
 
 
-def _matters(kind: Kind, field: Field) -> bool:
+def is_content(kind: Kind, field: Field) -> bool:
     """Return whether an old value would mislead: a finding, or an appointment's time, place or doctor."""
     if kind.source is None or kind.is_appointment:
         return field.name in kind.key and field.name != kind.patient

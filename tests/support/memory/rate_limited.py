@@ -141,6 +141,11 @@ class LimitedSystem(MemorySystem):
             await self.api.write(write.kind, in_bulk=self.has_bulk_api)
         return await super().write(write)
 
+    async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
+        if self.api is not None:
+            await self.api.write(kind, in_bulk=False)
+        return await super().delete(kind, ref, expected, key)
+
     async def find(
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
     ) -> list[Observation]:

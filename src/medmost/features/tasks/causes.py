@@ -70,7 +70,8 @@ _COMPARE: Final = Label(
 )
 _REMOVE: Final = Label("Have the duplicate deleted in its system, then check again.")
 _AUTOMATIC: Final = Label(
-    "The copy is withdrawn automatically. Check for a pause, a safety stop or an outage."
+    "The copy is withdrawn automatically. Check for a pause, a safety stop or an outage. "
+    "At the stage observe, nothing is withdrawn. In a trial, staff must remove the records that they entered."
 )
 _REPLY: Final = Label("Check the record with the clinic and reply to the citizen.")
 _CLINIC: Final = Label("Ask the clinic to correct the record. The task then closes automatically.")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from medmost.domain.rollout.stages import Stage
+from medmost.domain.rollout.stages import Stage, trial_of
 from medmost.store.controls import mapping_versions, safety_stops
 from medmost.store.transaction import Deferred, Transaction
 
@@ -43,8 +43,19 @@ class Stages(dict[str, KindStage]):
         """Return the IDs of the complete stops for each kind that is blocked only by safety stops."""
         return {kind: ids for kind in kinds if (ids := self._stop_ids(kind)) and self._is_enabled(kind)}
 
+    def trial_kinds(self, kinds: Iterable[str]) -> dict[str, Stage]:
+        """Return the stage of each kind that only a trial keeps closed, so wrong copies are withdrawn."""
+        return {
+            kind: self[kind].stage
+            for kind in kinds
+            if self[kind].stage is trial_of(kind) and self._is_running(kind) and not self._stop_ids(kind)
+        }
+
     def _is_enabled(self, kind: str) -> bool:
-        return bool(self[kind].stage.share) and not self[kind].paused and kind not in self.read_again
+        return bool(self[kind].stage.share) and self._is_running(kind)
+
+    def _is_running(self, kind: str) -> bool:
+        return not self[kind].paused and kind not in self.read_again
 
     def _stop_ids(self, kind: str) -> list[int]:
         return [stop.id for stop in self.stops if stop.holds(kind) and not stop.suspect]

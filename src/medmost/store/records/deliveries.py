@@ -269,6 +269,20 @@ def claim(
     )
 
 
+# The concatenation prevents the use of the claim index, which contains the whole backlog of a trial.
+_REPLACEMENTS = "owed.replaces_copy = 1 AND owed.kind = ? AND owed.state || '' = ?"
+
+
+def claim_replacements(tx: Transaction, kind: str, *, limit: int, until: float) -> list[Delivery]:
+    """Claim up to `limit` due deliveries that concern a copy on display. See `claim_where`."""
+    return claim_where(tx, f"{_REPLACEMENTS} ORDER BY owed.pair LIMIT ?", (kind, "due", limit), until)
+
+
+def count_replacements(tx: Transaction, kind: str, state: str) -> int:
+    query = f"SELECT COUNT(*) FROM delivery AS owed WHERE {_REPLACEMENTS}"
+    return int(tx.execute(query, (kind, state)).fetchone()[0])
+
+
 _QUALIFIED_COLUMNS = ", ".join(f"owed.{name}" for name in COLUMNS.split(", "))
 
 
@@ -315,12 +329,12 @@ def pending(tx: Transaction) -> dict[str, int]:
 def next_wake(tx: Transaction) -> float | None:
     """Return the earliest time at which a wait or a lease expires, or None.
 
-    Deliveries that a safety stop holds are ignored, because only an operator can release them.
+    Deliveries that a safety stop or a stage holds are ignored, because only an operator can release them.
     """
     times = tx.execute(
         "SELECT MIN(lease_until) FROM delivery WHERE state = 'in_flight' "
-        f"UNION ALL SELECT MIN(not_before) FROM delivery WHERE {_IS_WAITING} AND reason != ?",
-        (WaitReason.STOP.value,),
+        f"UNION ALL SELECT MIN(not_before) FROM delivery WHERE {_IS_WAITING} AND reason NOT IN (?, ?)",
+        (WaitReason.STOP.value, WaitReason.STAGE.value),
     )
     return min((float(at) for (at,) in times if at is not None), default=None)
 

@@ -17,6 +17,7 @@ from medmost.store.controls.comparisons import VOID, WAITING, EntryComparison
 from medmost.store.controls.trials import Trial
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry.expected_write import close, compare_entry, invalid_field_names
+from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 TIMESTAMP_TOLERANCE_SECONDS = 2.0
@@ -134,6 +135,8 @@ def _open_comparison(
         source = observation.side.other
     elif operation != "create" and other_side.presence != Presence.HERE:
         return  # the record has not been created on the other side, or belongs on this side only
+    elif operation == "delete" and plan_pair(work, row).withdrawal is not None:
+        return  # medmost retracts its own copy, which is no evidence for the trial
     elif operation == "update" and current is not None and other_side.current is not None:
         names = double_entry.differing(
             work.context.kind(observation.kind), names, current, other_side.current

@@ -200,11 +200,16 @@ class Engine:
             await self.wakeup.wait("quiet", pause_seconds)
 
     def _count_sendable(self, tx: Transaction, states: Sequence[str] = ("due", "in_flight")) -> int:
-        kinds = kind_stages.stages(tx).open_kinds(self.context.mappings)
+        stages = kind_stages.stages(tx)
+        kinds = stages.open_kinds(self.context.mappings)
         paused_sides = {
             side.value for side in BOTH if self.context.in_maintenance(side)
         } | settings.paused_systems(tx)
-        return sum(
+        trial_kinds = () if Side.GOSUSLUGI in paused_sides else stages.trial_kinds(self.context.mappings)
+        in_trial = sum(
+            deliveries.count_replacements(tx, kind, state) for kind in trial_kinds for state in states
+        )
+        return in_trial + sum(
             count
             for kind, side, count in deliveries.count_by_target(tx, states)
             if kind in kinds and side not in paused_sides

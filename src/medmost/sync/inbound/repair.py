@@ -13,7 +13,7 @@ from collections.abc import Sequence
 import msgspec
 
 from medmost.domain.merge import merge
-from medmost.domain.pairing import reset_side
+from medmost.domain.pairing import reset_side, undelivered_edits
 from medmost.domain.record import BOTH, Pair, Side, SideState
 from medmost.domain.states import DeliveryState, Presence
 from medmost.store.records.pairs import PairRow
@@ -74,6 +74,7 @@ def reset_if_content_changed(context: Context, pair: Pair, mapped: MappedObserva
 
 def discard_baseline(pair: Pair, fields: Sequence[str]) -> None:
     """Discard the baselines of these fields, so that they are merged as in an initial match."""
+    pair.emias.edits = undelivered_edits(pair.emias)
     for side in BOTH:
         baseline = pair.side(side).baseline
         if baseline is not None:

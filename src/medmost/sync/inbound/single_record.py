@@ -41,7 +41,7 @@ from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.result_marks import accept_wording
-from medmost.sync.pairs.rewording import is_rewording
+from medmost.sync.pairs.rewording import edits_by_clinic, is_rewording
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -226,6 +226,7 @@ def _store_version(
     is_unsendable_deletion = _is_unsendable_deletion(work, row, observation)
     update_summary(work, row, record, readable=readable, is_reworded=is_reworded)
     previous = _Previous(state.current, state.presence, state.sent, state.must_recreate, state.version >= 0)
+    edits = edits_by_clinic(work.context, row.pair, observation, reading, is_reworded=is_reworded)
     changed = apply_version(
         row.pair,
         kind,
@@ -233,6 +234,8 @@ def _store_version(
         reading,
         in_flight=work.is_in_flight(row.pair.id, observation.side),
     )
+    if changed and edits is not None:
+        state.edits = edits
     if rewording is _Rewording.KEPT_FROM_COPY and previous.fields and state.current:
         reworded = [name for name, value in state.current.items() if value != previous.fields.get(name)]
         accept_wording(row.pair, reworded)

@@ -72,17 +72,23 @@ def _is_allowed(work: WorkingSet, stages: Stages, request: OutboundRequest) -> b
     if row is None or delivery is None:
         return False
     is_claimed = (delivery.token, delivery.state) == (request.token, DeliveryState.IN_FLIGHT)
-    return is_claimed and _controls_allow(stages, row, delivery) and _record_allows(work, row, request)
+    return (
+        is_claimed and _controls_allow(stages, row, delivery, request) and _record_allows(work, row, request)
+    )
 
 
-def _controls_allow(stages: Stages, row: PairRow, delivery: Delivery) -> bool:
+def _controls_allow(stages: Stages, row: PairRow, delivery: Delivery, request: OutboundRequest) -> bool:
     """Return whether the stage, the pauses and the safety stops allow a delivery."""
     kind = delivery.kind
     stop_ids = stages.stopped_kinds([kind]).get(kind, ())
     is_exempted = bool(stop_ids) and set(map(str, stop_ids)) <= set(delivery.let_through.split())
     is_open = is_exempted or kind in stages.open_kinds([kind])
     is_suspected = any(stop.suspects(delivery) for stop in stages.stops)
-    return is_open and not is_suspected and stages[kind].stage.writes(row.bucket)
+    if request.passes_trial:
+        is_permitted = is_open or kind in stages.trial_kinds([kind])
+    else:
+        is_permitted = is_open and stages[kind].stage.writes(row.bucket)
+    return is_permitted and not is_suspected
 
 
 def _record_allows(work: WorkingSet, row: PairRow, request: OutboundRequest) -> bool:

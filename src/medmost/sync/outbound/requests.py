@@ -107,18 +107,48 @@ def prepare_request(
     side = claim.side
     # Derive the fencing token from the clock so that it stays unique after a restore from backup.
     claim.delivery.token = int(work.now * 1e6) + row.row_version
-    pair = row.pair
-    kind = work.context.kind(row.pair.kind)
     plan = plan_pair(work, row)
-    merged = plan.merged
-    if not plan.permits_requests(pair, side):
+    if not plan.permits_requests(row.pair, side):
         claim.finish()
         return None
-    reason = (
-        wait_for_policy(work, row, side, plan) if stages[kind.name].writes(row.bucket) else WaitReason.STAGE
-    )
-    if reason is not None or polls.has_outdated_source(row):
-        claim.postpone(STAGE_RECHECK_SECONDS, reason or WaitReason.FIRST_READING)
+    if not stages[row.pair.kind].writes(row.bucket):
+        return _prepare_in_trial(claim, plan, polls, search)
+    if (reason := wait_for_policy(work, row, side, plan)) is not None:
+        claim.postpone(STAGE_RECHECK_SECONDS, reason)
+        return None
+    return _prepare_planned(claim, plan, polls, search)
+
+
+def _prepare_in_trial(
+    claim: Claim, plan: Plan, polls: FirstPolls, search: CreateSearch
+) -> OutboundRequest | None:
+    """Withdraw a wrong copy, or read back the write that may have changed one (rule: trials-withdraw)."""
+    pair = claim.row.pair
+    sent = pair.gosuslugi.sent
+    if not claim.delivery.replaces_copy or (sent is not None and sent.op == "create"):
+        permitted = None
+    else:
+        permitted = plan.in_trial(pair) if sent is None else plan
+    if permitted is None:
+        claim.postpone(STAGE_RECHECK_SECONDS, WaitReason.STAGE)
+        return None
+    request = _prepare_planned(claim, permitted, polls, search)
+    if request is not None:
+        request.passes_trial = True
+    return request
+
+
+def _prepare_planned(
+    claim: Claim, plan: Plan, polls: FirstPolls, search: CreateSearch
+) -> OutboundRequest | None:
+    """Build the request for a plan that the stage permits."""
+    work = claim.work
+    row = claim.row
+    side = claim.side
+    pair = row.pair
+    merged = plan.merged
+    if polls.has_outdated_source(row):
+        claim.postpone(STAGE_RECHECK_SECONDS, WaitReason.FIRST_READING)
         return None
     if pair.side(side).sent is not None:
         return _prepare_read_back(claim, plan)

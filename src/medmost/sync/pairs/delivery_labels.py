@@ -33,6 +33,10 @@ def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
         if replaces_copy != delivery.replaces_copy:
             delivery.replaces_copy = replaces_copy
             work.save_delivery(delivery)
+        awaits_stage = delivery.state == DeliveryState.WAITING and delivery.reason == WaitReason.STAGE
+        if awaits_stage and replaces_copy and plan.in_trial(pair) is not None:
+            delivery.state = DeliveryState.DUE
+            work.save_delivery(delivery)
         triggers = " ".join(_triggers(pair, kind, side, plan))
         clinic = (clinic_of(row) or delivery.clinic) if triggers else ""
         if (triggers, clinic) != (delivery.triggers, delivery.clinic):

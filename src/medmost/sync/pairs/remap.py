@@ -128,6 +128,7 @@ def remap_pair(
         changed = changed or after[side] != _stored(pair.side(side))
     if not changed:
         return False
+    pair.emias.edits = pairing.undelivered_edits(pair.emias)
     for held_side, name in was_held:
         # Drop the baseline so that the value is written again, under the correct name.
         if pairing.was_never_stored(pair, Side(held_side), name):

@@ -129,6 +129,15 @@ class ResultMarks:
         change = compare_wordings(copy, reading.fields, statement)
         return change is Change.CORRECTED or (change is not None and not self._is_normalized)
 
+    def has_same_findings(self, pair: Pair, doc: Doc | None) -> bool:
+        """Return whether a document states the findings of the stored one, in any wording."""
+        if (statement := self.statement(doc)) is None:
+            return False
+        if (stored := self.statement(pair.emias.doc)) is not None:
+            return stored.findings == statement.findings
+        shown = pair.shown  # `remember_shown` has compared an earlier release's wording with this document
+        return shown is not None and shown.difference is None and shown.findings == statement.findings
+
     def inherit(self, pair: Pair, deleted: Pair, now: float) -> None:
         """Continue the history of a result that the clinic has deleted and entered again."""
         source = pair.emias

@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from typing import Any, Final
 
 from msgspec.structs import replace
 
 from medmost.domain.findings import digest
 from medmost.domain.kinds import Kind
-from medmost.domain.marks import RESULT, without_correction, written_correction
-from medmost.domain.record import Doc, Pair, Reading, Side, Summary
+from medmost.domain.marks import CONCLUSION, RESULT, ROWS, without_correction, written_correction
+from medmost.domain.pairing import undelivered_edits
+from medmost.domain.record import Doc, Edit, Observation, Pair, Reading, Side, Summary
 from medmost.domain.states import Presence
 from medmost.domain.summaries import STATUS, digest_of, summarize, summary_of
 from medmost.sync.pairs.context import Context, MappedObservation
 
 NO_FINDINGS: Final = b""
 """The `Summary.findings` of a result that cannot be read."""
+_WORDED: Final = frozenset({CONCLUSION, ROWS})
 _NEVER_REWORDED: Final = frozenset({STATUS, "taken_at"})
 
 
@@ -54,6 +57,30 @@ def is_rewording(context: Context, pair: Pair, record: MappedObservation) -> boo
         for name, value in reading.fields.items()
         if value != state.current.get(name)
     )
+
+
+def edits_by_clinic(
+    context: Context, pair: Pair, observation: Observation, reading: Reading | None, *, is_reworded: bool
+) -> dict[str, Edit] | None:
+    """Return the `SideState.edits` that a one-way record has after a read, without medmost's own wording.
+
+    Call this before the read is stored. Return None if the read does not concern the source of such a copy.
+    """
+    source = pair.emias
+    kind = context.kind(pair.kind)
+    has_copy = pair.gosuslugi.presence == Presence.HERE
+    if reading is None or not (has_copy and kind.personal and kind.source is observation.side is Side.EMIAS):
+        return None
+    edits = undelivered_edits(source)
+    if is_reworded or reading.problems:
+        return edits
+    known = source.current or source.baseline or {}
+    names = {name for name, value in known.items() if reading.fields.get(name) != value}
+    marks = context.marks(pair.kind)
+    if names & _WORDED and source.current is not None and marks.has_same_findings(pair, observation.doc):
+        names -= _WORDED
+    edit = Edit(observation.stamp or datetime.fromtimestamp(context.clock.now(), UTC), observation.author)
+    return edits | dict.fromkeys(sorted(names), edit)
 
 
 def _is_fhir(doc: Doc | None) -> bool:

@@ -15,6 +15,7 @@ from medmost.features.citizen.history import describe
 from medmost.features.citizen.presenters import record_of
 from medmost.mapping import remarks
 from medmost.mapping.drift.classify import LEARNED
+from medmost.store.controls import stages
 from medmost.store.records import pairs
 from medmost.sync.commit import finish
 from medmost.sync.inbound.actions import REPAIR
@@ -363,6 +364,28 @@ async def deliver_as_released(clinic: Clinic, env: MemoryEnv, reword=lambda _: N
     record = env.context.map_observation(replace(old, version=old.own_version or old.version))
     await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], action="read"))
     await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
+
+
+@pytest.mark.parametrize("is_signed", [False, True])
+@pytest.mark.parametrize("is_saved_again", [False, True])
+async def test_trial_withdraws_only_a_correction_by_the_clinic(tmp_path, is_saved_again, is_signed) -> None:
+    clinic = Clinic(patient())
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(glucose(), report("Observation/o"))
+        await deliver_as_released(
+            clinic, env, lambda doc: doc["contained"][0]["code"].update(text="Глюкоза (02.11.2026)")
+        )
+        if is_signed:
+            sign_results(env)
+        await env.database.write(lambda tx: stages.set_stage(tx, "result", "shadow"))
+        if is_saved_again:
+            clinic.put(report("Observation/o"))
+        await repair(env, "r")
+        await env.synchronize()
+        assert len(env.gosuslugi.refs("result")) == 1
+        clinic.put(report("Observation/o", conclusion="Гемолиз"))
+        await env.synchronize()
+        assert len(env.gosuslugi.refs("result")) == (1 if is_signed else 0)
 
 
 @pytest.mark.parametrize("has_consent", [True, False])

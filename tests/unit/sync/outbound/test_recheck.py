@@ -11,6 +11,7 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
+from medmost.domain.safety_stops import Suspect
 from medmost.store import settings
 from medmost.store.controls import safety_stops, stages
 from medmost.store.transaction import Transaction
@@ -35,6 +36,7 @@ CONTROLS: dict[str, Change] = {
     "paused kind": lambda tx, _: stages.set_paused(tx, "result", True),
     "paused system": lambda tx, _: settings.pause_system(tx, "gosuslugi", True),
     "stage": lambda tx, _: stages.set_stage(tx, "result", "observe"),
+    "trial": lambda tx, _: stages.set_stage(tx, "result", "shadow"),
     "safety stop": lambda tx, context: safety_stops.hold(tx, "environment", at=context.clock.now()),
 }
 
@@ -132,7 +134,10 @@ def test_write_that_was_queued_behind_waiting_writes_is_checked(tmp_path: Path) 
     simulated(scenario())
 
 
-def test_waiting_retraction_is_sent_after_a_withdrawal(tmp_path: Path, checks: Checks) -> None:
+@pytest.mark.parametrize("change", [LINK_CHANGES["withdrawal"], CONTROLS["trial"]])
+def test_waiting_retraction_is_sent_although_new_data_is_not(
+    tmp_path: Path, checks: Checks, change: Change
+) -> None:
     api = LimitedApi(60)
 
     async def scenario() -> list[str]:
@@ -140,7 +145,7 @@ def test_waiting_retraction_is_sent_after_a_withdrawal(tmp_path: Path, checks: C
             env.emias.put("result", result(ANNA, "wrong"), at=days_ago(3))
             await env.engine.poll_once()
             await asyncio.sleep(70)
-            await apply(env, LINK_CHANGES["withdrawal"])
+            await apply(env, change)
             await asyncio.gather(*(api.call() for _ in range(54)))
             await asyncio.sleep(50)
             (ref,) = env.emias.refs("result")
@@ -153,6 +158,37 @@ def test_waiting_retraction_is_sent_after_a_withdrawal(tmp_path: Path, checks: C
 
     assert simulated(scenario()) == ["cancelled"]
     assert checks == [(1, 1)]
+
+
+def stop_deletions(tx: Transaction, context: Context) -> None:
+    safety_stops.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="result", at=context.clock.now())
+    safety_stops.set_scope(tx, *safety_stops.active(tx), Suspect.DELETES, [], "deletes:21/20")
+
+
+@pytest.mark.parametrize("stage", ["full", "shadow"])
+@pytest.mark.parametrize("control", [stop_deletions, CONTROLS["paused kind"], CONTROLS["stage"]])
+def test_waiting_deletion_obeys_a_new_control(
+    tmp_path: Path, checks: Checks, stage: str, control: Change
+) -> None:
+    api = LimitedApi(60)
+
+    async def scenario() -> int:
+        async with limited_env(tmp_path, api) as (env, _):
+            ref = env.emias.put("result", result(ANNA, "deleted"), at=days_ago(3))
+            await env.engine.poll_once()
+            await asyncio.sleep(70)
+            await apply(env, lambda tx, _: stages.set_stage(tx, "result", stage))
+            await asyncio.gather(*(api.call() for _ in range(54)))
+            await asyncio.sleep(50)
+            env.emias.remove("result", ref)
+            await env.engine.poll_once()
+            await asyncio.sleep(5)
+            await apply(env, control)
+            await asyncio.sleep(30)
+            return count_results(env, ANNA)
+
+    assert simulated(scenario()) == 1
+    assert checks == [(1, 0)]
 
 
 def test_batch_is_checked_in_one_read(tmp_path: Path, checks: Checks) -> None:

@@ -1,0 +1,69 @@
+"""Plans the only writes of a trial (rule: trials-withdraw). The functions are pure.
+
+Patients outside a rollout percentage follow the rule of their kind's trial.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from medmost.domain.kinds import Kind
+from medmost.domain.merge import PlannedWrite, changed
+from medmost.domain.reasons import WRONG_COPY, Reason
+from medmost.domain.record import Pair, Side, SideState
+from medmost.domain.retractions import plan_for_display
+from medmost.domain.rollout.stages import Stage, trial_of
+from medmost.domain.states import Presence
+from medmost.domain.summaries import is_cancelled, is_content, summary_of
+from medmost.domain.visibility import Display, Visibility
+
+
+def plan_withdrawal(
+    pair: Pair,
+    kind: Kind,
+    visible: Visibility,
+    planned: PlannedWrite,
+    is_created_by_medmost: Callable[[SideState], bool],
+) -> PlannedWrite | None:
+    """Return the write that a trial sends to Gosuslugi in place of `planned`, or None if it sends nothing."""
+    copy = pair.gosuslugi
+    source = pair.emias
+    is_paired = copy.presence == Presence.HERE and source.presence != Presence.NEVER
+    if not is_paired or not any(state.sent_at or is_created_by_medmost(state) for state in (copy, source)):
+        return None  # a booking, or an entry that medmost has only matched
+    if visible.reasons & WRONG_COPY and planned.op == "delete":
+        return planned
+    is_deleted = source.presence == Presence.GONE or source.reread == "other"
+    if trial_of(kind.name) is Stage.DOUBLE_ENTRY or kind.is_appointment:
+        return planned if is_deleted and is_created_by_medmost(copy) and not _is_moved(kind, copy) else None
+    if is_deleted:
+        return planned
+    if Reason.CANCELLED in visible.reasons:
+        display = Display.CANCELLED
+    elif Side.GOSUSLUGI not in kind.sole_writer_sides and _is_corrected(pair, kind, visible):
+        display = Display.CORRECTING
+    else:
+        return None  # a registered document gets its next version when writes resume
+    return None if is_cancelled(kind, copy) else plan_for_display(pair, kind, display).get(Side.GOSUSLUGI)
+
+
+def _is_moved(kind: Kind, copy: SideState) -> bool:
+    """Return whether the citizen has chosen another time, which makes the copy their own booking."""
+    summary = summary_of(kind, copy) if kind.is_appointment else None
+    return summary is not None and summary.delivered_digest not in (None, summary.digest)
+
+
+def _is_corrected(pair: Pair, kind: Kind, visible: Visibility) -> bool:
+    """Return whether the copy is missing the clinic's edit of clinical content.
+
+    A value that differs because of a new mapping or release has no entry in `SideState.edits`.
+    """
+    source = pair.emias
+    shown = pair.gosuslugi.current
+    if source.current is None or shown is None:
+        return Reason.OUTDATED in visible.reasons
+    edited = (field for field in kind.fields if field.name in source.edits and changed(source, field.name))
+    return any(
+        is_content(kind, field) and not field.same(source.current.get(field.name), shown.get(field.name))
+        for field in edited
+    )

@@ -13,6 +13,7 @@ from typing import Any
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
 from medmost.files.yaml_source import YamlSource
+from medmost.mapping.changed_formats import inherited_examples, obsolete_sample_values
 from medmost.mapping.later_fields import replaced_fields, without_clashes
 from medmost.translation import gettext as _
 
@@ -37,6 +38,12 @@ class LayeredSource(YamlSource):
             inherited = inherited | {"fields": [f for f in inherited["fields"] if _name(f) not in replaced]}
         self._replaced: set[str] = replaced | (base._replaced if isinstance(base, LayeredSource) else set())
         self.plain = without_clashes(_merge(inherited, own), self._replaced)
+        self.obsolete_sample_values: set[tuple[Side, str]] = obsolete_sample_values(
+            inherited,
+            own,
+            self.plain,
+            base.obsolete_sample_values if isinstance(base, LayeredSource) else set(),
+        )
 
     def line(self, path: str) -> int:
         over = self._in(self._over, path)
@@ -192,6 +199,8 @@ def _merge_field(base: Any, over: Any) -> Any:
     removed = isinstance(over, dict) and any(over.get(side, "") is None for side in BOTH)
     if removed and "owner" not in over:
         field.pop("owner", None)
+    if isinstance(over, dict) and "examples" in field and "examples" not in over:
+        field["examples"] = inherited_examples(base, field)
     if isinstance(over, dict) and (over.get("codes") or over.get("crosswalk")):
         # The overlay's own dictionary takes precedence over the inherited placeholder and remarks.
         if "empty" not in over:

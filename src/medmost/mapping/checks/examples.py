@@ -24,6 +24,7 @@ from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.formats import Lens, code_text
 from medmost.mapping.language import Example, FieldRule, RowField
 from medmost.mapping.later_fields import is_later_field
+from medmost.mapping.overlay import LayeredSource
 from medmost.mapping.preview import describe_problem
 from medmost.mapping.value_errors import BadValue
 from medmost.translation import EMPTY, Message
@@ -108,7 +109,7 @@ def _check_dictionary(
 def _check_example(
     errors: RuleErrors, field: RowField, example: Example, side: Side, where: str
 ) -> Iterator[Fatal]:
-    """Check one example. An overlay that changes the format inherits the examples unless it has its own."""
+    """Check one example. An overlay that changes the type of the value still inherits the examples."""
     hint = _OTHER_FORMAT if where.endswith(".as") else EMPTY
     lens = lens_of(field, side)
     assert lens is not None
@@ -212,15 +213,17 @@ def _check_sample(
 ) -> Iterator[Fatal]:
     where = f"$.sample.{side}"
     reading = mapping.read(side, doc)
+    obsolete = errors.source.obsolete_sample_values if isinstance(errors.source, LayeredSource) else set()
     problems = [
         issue
         for issue in reading.errors
         if issue.reason != UNMAPPED  # an overlay's sample also contains the members of the base's sample
-        and (issue.reason != "missing" or re.split(r"[.\[]", issue.field)[0] not in changed)
+        and (side, _field_name(issue.field)) not in obsolete
+        and (issue.reason != "missing" or _field_name(issue.field) not in changed)
     ]
     numbers = {field.name: index for index, field in enumerate(errors.rule.fields)}
     for problem in problems:
-        name = re.split(r"[.\[]", problem.field)[0]
+        name = _field_name(problem.field)
         yield errors.error(
             f"$.fields[{numbers[name]}].{side}" if name in numbers else where,
             problem.field,
@@ -231,10 +234,12 @@ def _check_sample(
     if problems:
         return
     fields = {
-        name: value for name, value in reading.fields.items() if value is not None or name not in changed
+        name: value
+        for name, value in reading.fields.items()
+        if (side, name) not in obsolete and (value is not None or name not in changed)
     }
     for index, field in enumerate(errors.rule.fields):
-        if field.name in changed:
+        if field.name in changed and (side, field.name) not in obsolete:
             yield from _check_misplaced(
                 errors,
                 errors.rule.fields,
@@ -267,6 +272,10 @@ def _check_sample(
                 errors, field, side, fields[field.name], f"$.fields[{index}]", changed=own
             )
     yield from _round_trip(errors, mapping, side, doc=doc, fields=fields, changed=changed)
+
+
+def _field_name(path: str) -> str:
+    return re.split(r"[.\[]", path)[0]
 
 
 def _check_misplaced(

@@ -4,3 +4,4 @@ extends: policy
 fields:
   - name: birth_date
     gosuslugi: {as: date ISO}
+    examples: [{value: 2000-02-29, gosuslugi: 29.02.2000}]

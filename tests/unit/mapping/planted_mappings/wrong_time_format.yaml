@@ -1,5 +1,6 @@
 # kind: slot
 # error: starts_at: cannot read the sample
+# standalone
 extends: slot
 fields:
   - name: starts_at

@@ -42,7 +42,7 @@ max = 900
 name = "test"                     # stand | test | production
 
 [contacts]
-support = "Поддержка: телефон и почта вашей организации"   # это видят пользователи / shown to users
+# support = "Поддержка: телефон и почта вашей организации"   # это видят пользователи / shown to users
 # [[contacts.people]]             # кому приходят уведомления / who receives notifications
 # name = "Дежурный"
 # urls = ["file:secrets/notices.url"]   # адрес Apprise, например mailtos://имя:пароль@сервер?to=почта

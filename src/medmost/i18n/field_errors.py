@@ -35,7 +35,7 @@ FIELD_ERROR_LABELS: Final = Choices(
         "malformed": Label("the record contains a value that JSON does not allow"),
         "missing": Label("no value"),
         "range": Label("impossible value"),
-        "time": Label("there is no such time"),
+        "time": Label("invalid date or time"),
         "too_deep": Label("the record is nested too deeply"),
         "too_large": Label("the record is too large"),
         "type": Label("wrong type"),

@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import os
 import socket
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO
 
@@ -67,7 +67,13 @@ def message_line(message: dict[str, Any]) -> bytes:
 
 
 def send_to_server(
-    folder: Path, operation: str, args: dict[str, Any], progress: Progress, output: OutputFile | None = None
+    folder: Path,
+    operation: str,
+    args: dict[str, Any],
+    progress: Progress,
+    output: OutputFile | None = None,
+    *,
+    on_connect: Callable[[], None] | None = None,
 ) -> tuple[int, Any] | None:
     """Execute an operation in the running process and return its exit code and result.
 
@@ -86,6 +92,8 @@ def send_to_server(
             return None
         except PermissionError as error:
             raise Fatal("MM-CLI-FILE", reason(folder / SOCKET, error, internal=True)) from error
+        if on_connect is not None:
+            on_connect()
         with contextlib.suppress(ConnectionError), connection.makefile("rb") as lines:
             connection.sendall(request)
             for line in lines:

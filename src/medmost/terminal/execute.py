@@ -31,10 +31,13 @@ PREPARES_CHANNELS = ("stage.show", "stage.set", "channel.forget", "dictionaries.
 """Operations that are allowed while a kind's records are still paired through its previous channel."""
 
 
-def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
+def perform(
+    folder: Path | None, request: Request[Any], *, on_connect: Callable[[], None] | None = None
+) -> tuple[int, Any]:
     """Execute an operation and return its exit code and JSON-compatible result.
 
-    On error, exit with status 2 for invalid usage or configuration and 1 for other failures.
+    On error, exit with status 2 for invalid usage or configuration and 1 for other failures. `on_connect` is
+    called before the operation is sent to a running service.
     """
     import msgspec
 
@@ -50,7 +53,9 @@ def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
         if output is not None:
             output.check(Path(args[output.field]))
         with show_progress(request.operation if request.operation in STEP_TITLES else None) as progress:
-            outcome = send_to_server(config.folder, request.operation, args, progress, output)
+            outcome = send_to_server(
+                config.folder, request.operation, args, progress, output, on_connect=on_connect
+            )
             if outcome is not None:
                 return outcome
             import asyncio  # slow to import and needed only for local execution

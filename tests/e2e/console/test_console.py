@@ -213,7 +213,7 @@ async def test_wall_displays_full_status(client: aiohttp.ClientSession) -> None:
     assert code == 200
     assert headers["content-type"] == "text/html; charset=utf-8"
     for expected in (
-        "Синхронизация работает, есть задачи",
+        "Синхронизация работает, есть предупреждения",
         "истекает срок сертификата",
         "Госуслуги На связи",
         "ЕМИАС На связи",

@@ -15,7 +15,7 @@ from medmost.features.migration.dry_run import Plan, mask_value, plan_migration
 from medmost.features.migration.report import write_plan
 from medmost.systems.error_mapping import lost_response_error, rate_limit_error
 from support.e2e.migration_kills import SHORT_LEASE, migrate
-from support.e2e.processes import Systems, command, simulator_process
+from support.e2e.processes import Systems, command, medmost, simulator_process
 from support.e2e.user_actions import policies_at_both
 from support.memory.app import MemoryEnv, memory_env
 
@@ -155,3 +155,17 @@ async def check_missed_changes_are_repaired(systems: Systems) -> None:
     for options in (("--repair",), ()):
         result = await command(systems, "audit", "--kind", "policy", "--json", *options)
         assert result.code == 0, str(result)
+
+
+@pytest.mark.slow
+async def test_migration_reports_disabled_writes_and_an_ignored_limit(tmp_path: Path) -> None:
+    async with simulator_process(tmp_path, people=10) as systems, medmost(systems):
+        systems.environ |= {"MEDMOST_LANG": "en"}
+        await command(systems, "stage", "set", "organization", "observe")
+        migrated = await command(systems, "migrate", "--kind", "organization", "--per-minute", "1")
+        assert "systems.emias.per_minute" in migrated.err
+        assert "only read and matched" in migrated.out
+        assert "runs sign" not in migrated.out
+        assert "done without writes" in (await command(systems, "runs", "list", "migration")).out
+        signed = await command(systems, "runs", "sign", "migration", "1")
+        assert (signed.code, "transferred no records" in signed.err) == (0, True)

@@ -124,3 +124,11 @@ def test_proposed_stage_names_the_next_command(capsys: pytest.CaptureFixture[str
 def test_response_with_another_schema_is_printed_as_json(capsys: pytest.CaptureFixture[str]) -> None:
     typed(list[SafetyStop], print_safety_stops)([{"id": 1}])
     assert msgspec.json.decode(capsys.readouterr().out) == [{"id": 1}]
+
+
+def test_status_explains_the_records_outside_its_table(capsys: pytest.CaptureFixture[str]) -> None:
+    kind = response(KindStatus, stage="full", pairs=12, level=10, invalid=1, foreign=1)
+    print_status(response(Status, kinds={"result": kind}))
+    printed = capsys.readouterr().out
+    assert "10 из 11" in printed
+    assert "нет в системе-источнике: 1" in printed

@@ -132,9 +132,7 @@ def explain_difference(
         return None, list(fields)
     if known_pair.state in OPEN_STATES:
         return known_pair.state, []
-    if kind.sole_writer_sides and not known_pair.reasons.isdisjoint(
-        (*DOCUMENT_WAIT_REASONS, WaitReason.ACCEPTED)
-    ):
+    if awaits_document(kind, known_pair):
         return DOCUMENT, []
     if what in ("differing", "neither_changed", "orphan") and fields and known_pair.gaps.issuperset(fields):
         return "gap", []
@@ -145,6 +143,12 @@ def explain_difference(
     if what.startswith("missing") and known_pair.conflicts:
         return "conflict", []
     return None, list(fields)
+
+
+def awaits_document(kind: Kind, known_pair: KnownPair) -> bool:
+    """Return whether a pair's delivery waits for its document to be signed or registered."""
+    reasons = (*DOCUMENT_WAIT_REASONS, WaitReason.ACCEPTED)
+    return bool(kind.sole_writer_sides) and not known_pair.reasons.isdisjoint(reasons)
 
 
 def is_replaced(kind: Kind, side: Side, ref: str, known_pair: KnownPair | None) -> bool:

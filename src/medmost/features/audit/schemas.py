@@ -250,7 +250,8 @@ class RepairSummary(Struct, kw_only=True):
     """The result of a repair.
 
     `queued` objects will be delivered by the engine, and `listed` objects are now waiting for an operator.
-    The findings in `left` are unchanged and must be fixed in the system that stores the record.
+    The findings in `left` are unchanged and must be fixed in the system that stores the record. `pending`
+    lists the queued findings that were not delivered, for example because of the stage or a pause.
     """
 
     read: int = 0
@@ -259,6 +260,7 @@ class RepairSummary(Struct, kw_only=True):
     listed: int = 0
     released: int = 0  # pairs released from quarantine
     left: list[AuditFinding] = []
+    pending: list[AuditFinding] = []
 
 
 class UnsentKind(Struct):
@@ -315,7 +317,7 @@ class AuditNow(WriteOperation[AuditResult]):
 
     def exit_code(self, response: AuditResult) -> int:
         repaired = response.repaired if response.findings else None
-        return int(bool(repaired.left) if repaired else not response.healthy)
+        return int(bool(repaired.left or repaired.pending) if repaired else not response.healthy)
 
 
 class Period(Struct, kw_only=True):

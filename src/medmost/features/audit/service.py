@@ -15,7 +15,7 @@ from medmost.domain.rollout.stages import Stage
 from medmost.features.audit.owner_changes import ingest_owner_changes
 from medmost.features.audit.period import compared_periods
 from medmost.features.audit.period_report import write_period
-from medmost.features.audit.repair import plan, release_quarantined, repair
+from medmost.features.audit.repair import find_undelivered, plan, release_quarantined, repair
 from medmost.features.audit.report import check_target, finding_rows, write_report
 from medmost.features.audit.restores import changed_around_restore
 from medmost.features.audit.schedule import SCHEDULE
@@ -62,7 +62,7 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditRes
     titles = {name: mapping.kind for name, mapping in app.context.mappings.items()}
     lang = request.lang
     result["totals"] = [
-        {"title": titles[kind].title.text(lang), "known": sum(report.kinds[kind].known.values()), **counts}
+        {"title": titles[kind].title.text(lang), **_table_counts(report, kind), **counts}
         for kind, counts in report.summary()["kinds"].items()
     ]
     unknown = [finding for finding in report.foreign if finding.what in FOR_INFORMATION]
@@ -86,6 +86,22 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditRes
     return msgspec.convert(result, AuditResult)
 
 
+def _table_counts(report: AuditReport, kind: str) -> dict[str, int]:
+    """Return the counts that the printed table needs in addition to the summary.
+
+    `other_findings` concern documents, reservations, copies and references, so they add no objects.
+    """
+    counts = report.kinds[kind]
+    new_orphans = sum(finding.kind == kind and finding.what == "orphan" for finding in report.findings)
+    wrong_copies = counts.outdated_copy + counts.misplaced_copy
+    return {
+        "known": sum(counts.known.values()),
+        "foreign": counts.foreign,
+        "moving": counts.moving,
+        "other_findings": new_orphans + wrong_copies + counts.document_lost + counts.slot_leaked,
+    }
+
+
 async def _process_report(
     app: App, request: AuditNow, report: AuditReport, run: RunTracker
 ) -> dict[str, Any]:
@@ -101,6 +117,8 @@ async def _process_report(
         repaired.released = released
         app.wakeup.notify("deliver.gosuslugi", "deliver.emias")
         await until_delivered(app)
+        await find_undelivered(app.context, app.database, report.findings, repaired)
+    # Pending deliveries must not block a promotion, because they may be waiting for it.
     unresolved = report.findings if repaired is None else repaired.left
     if repaired is None and request.actor == SCHEDULE:
         unresolved = await ingest_owner_changes(app, report.findings)
@@ -109,7 +127,9 @@ async def _process_report(
     run.summary |= report.summary()
     if repaired is not None:
         result["repaired"] = msgspec.to_builtins(repaired)
-        run.summary["repaired"] = repaired.queued + repaired.listed + repaired.released
+        run.summary["repaired"] = (
+            repaired.queued - len(repaired.pending) + repaired.listed + repaired.released
+        )
     result["run"], run.report = run.id, dict(result)
     await app.database.write(
         lambda tx: _record_result(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections import Counter
 from pathlib import Path
 from typing import Annotated
 
@@ -10,11 +11,11 @@ import typer
 
 from medmost.features.audit.schemas import AuditNow, AuditResult, ComparedPeriods, Scope, ShowPeriod
 from medmost.features.migration.schemas import Migrate, MigrationResult, PlannedMigration
-from medmost.features.status.cli import print_synced
+from medmost.features.status.cli import EXCLUDED_STATES, print_synced
 from medmost.terminal.execute import finish, perform, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import err, lang, localized, out, print_localized
 from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
 
@@ -31,7 +32,12 @@ def migrate(
         Path | None, typer.Option("--report", help="write the plan to an .html, .xlsx or .json file")
     ] = None,
     per_minute: Annotated[
-        int | None, typer.Option("--per-minute", min=1, help="maximum number of requests per minute")
+        int | None,
+        typer.Option(
+            "--per-minute",
+            min=1,
+            help="maximum number of requests per minute; ignored if the service is running",
+        ),
     ] = None,
     json: Json = False,
 ) -> None:
@@ -41,13 +47,22 @@ def migrate(
     """
     if report is not None and not dry_run:
         raise typer.BadParameter(localized(_("--report requires --dry-run")))
-    if per_minute is not None:  # applies to this process only; a running server uses its own settings
+    if per_minute is not None:
         for system in ("GOSUSLUGI", "EMIAS"):
             os.environ[f"MEDMOST_SYSTEMS__{system}__PER_MINUTE"] = str(per_minute)
     target = str(report.resolve()) if report else None
     request = Migrate(kind=kind, dry_run=dry_run, report=target, lang=lang())
     render = typed(PlannedMigration, print_plan) if dry_run else typed(MigrationResult, print_migration)
-    finish(perform(config, request), json, render)
+    on_connect = None if per_minute is None else _warn_about_ignored_limit
+    finish(perform(config, request, on_connect=on_connect), json, render)
+
+
+def _warn_about_ignored_limit() -> None:
+    message = _(
+        "--per-minute is ignored because the service is running. Its limits are the settings "
+        "systems.gosuslugi.per_minute and systems.emias.per_minute"
+    )
+    err.print(localized(message), style="yellow")
 
 
 def audit(
@@ -88,6 +103,15 @@ def print_migration(result: MigrationResult) -> None:
     print_synced(result)
     if result.backup:
         print_localized(_("Backup before the migration: {backup}").format(backup=result.backup))
+    if not result.writes_enabled:
+        print_localized(
+            _(
+                "The records were only read and matched, because their stages do not allow writes. "
+                "See medmost stage show, then run the migration again"
+            ),
+            style="yellow",
+        )
+        return
     if result.recent_at:
         print_localized(_("The last 90 days were complete at {time}").format(time=at(result.recent_at)))
     compared = result.compared
@@ -136,21 +160,37 @@ def print_period(result: ComparedPeriods) -> None:
         out.print(f"  {display_name(name)}: {count}")
 
 
-def print_audit(result: AuditResult) -> None:
-    """Print the counts for each kind and the newly found differences."""
-    known_label = localized(_("known differences"))
+def _print_totals(result: AuditResult) -> None:
+    """Print a table in which each record is in exactly one column, followed by the counts that it omits."""
     totals = table(
         translate("Data type"),
         translate("Records", context="count"),
         translate("In sync"),
-        known_label,
+        localized(_("known differences")),
         localized(_("new")),
     )
+    overall = Counter[str]()
     for row in result.totals:
-        totals.add_row(
-            *(str(row.get(name, 0)) for name in ("title", "objects", "level", "known", "findings"))
-        )
+        counts = Counter({name: value for name, value in row.items() if isinstance(value, int)})
+        overall += counts
+        records = counts["objects"] - counts["foreign"] - counts["moving"]
+        differing = records - counts["level"]
+        new = min(differing, counts["findings"] - counts["other_findings"])
+        totals.add_row(*map(str, (row["title"], records, counts["level"], differing - new, new)))
     out.print(totals)
+    notes = {
+        "foreign": EXCLUDED_STATES["foreign"],
+        "moving": _("Records not counted because they changed during the audit: {count}"),
+        "other_findings": _("Additional findings about copies, references, documents or slots: {count}"),
+    }
+    for name, note in notes.items():
+        if overall[name]:
+            print_localized(note.format(count=overall[name]))
+
+
+def print_audit(result: AuditResult) -> None:
+    """Print the counts for each kind and the newly found differences."""
+    _print_totals(result)
     if result.lines:
         findings = table(
             translate("Data type"),
@@ -188,7 +228,15 @@ def print_coverage(result: AuditResult) -> None:
 def print_repair_advice(result: AuditResult) -> None:
     """Explain how the findings get fixed: by manual entry, by medmost at a later stage, or by a repair."""
     findings = result.findings
-    unsent = {row.kind: row for row in result.unsent}
+    if result.repaired:
+        findings = [*result.repaired.left, *result.repaired.pending]
+        if findings:
+            message = _("Findings not repaired: {count}, of which still queued: {queued}")
+            print_localized(
+                message.format(count=len(findings), queued=len(result.repaired.pending)), style="red"
+            )
+    kinds = {finding.kind for finding in findings}
+    unsent = {row.kind: row for row in result.unsent if row.kind in kinds}
     manual = sum(finding.plan.startswith(("person enter_", "person correct")) for finding in findings)
     if manual:
         print_localized(
@@ -199,8 +247,8 @@ def print_repair_advice(result: AuditResult) -> None:
     for row in unsent.values():
         print_localized(
             _(
-                "{title}: writes are disabled in stage {stage}. The differences will be fixed in stage "
-                "roll-out, see medmost stage show"
+                "{title}: writes are disabled in stage {stage}. The differences will be fixed when writes "
+                "are enabled, see medmost stage show"
             ).format(title=row.title, stage=row.stage)
         )
     repairable = len(findings) - manual - sum(finding.kind in unsent for finding in findings)

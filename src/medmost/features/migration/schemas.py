@@ -103,13 +103,15 @@ class MigrationResult(SyncResult, kw_only=True):
     """The result of a migration.
 
     `backup` is the path of the database backup from before the migration. `compared` is None if no kind is in
-    the `full` stage yet. `recent_at` is the time at which the last 90 days were complete.
+    the `full` stage yet. `recent_at` is the time at which the last 90 days were complete. `writes_enabled`
+    is false if none of the migrated kinds is in a stage that writes.
     """
 
     run: int
     resumed: bool
     backup: str | None
     recent_at: str | None = None
+    writes_enabled: bool = True
     compared: ComparedKinds | UnsetType | None = UNSET
 
 

@@ -80,6 +80,7 @@ async def _run_migration(app: App, kinds: list[str], request: Migrate, progress:
             resumed=interrupted is not None,
             backup=run.summary["backup"],
             recent_at=recent.completed_at,
+            writes_enabled=any(Stage(synced.status.kinds[kind].stage).share for kind in kinds),
         )
         if request.compare:
             result.compared = await _final_audit(app, kinds, run)
@@ -262,4 +263,5 @@ def _summary(result: MigrationResult) -> dict[str, Any]:
         "pairs": sum(kind.pairs for kind in kinds),
         "level": sum(kind.level for kind in kinds),
         "healthy": result.compared.healthy if result.compared else None,
+        "writes_enabled": result.writes_enabled,
     }

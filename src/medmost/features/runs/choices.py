@@ -28,6 +28,7 @@ RUN_STATE_LABELS: Final = Choices(
         "done": Label("done", context="run state"),
         "failed": Label("failed", context="run state"),
         "lost": Label("interrupted"),
+        "read_only": Label("done without writes"),
         "running": Label("running"),
     }
 )

@@ -8,10 +8,10 @@ import typer
 
 from medmost.features.runs.choices import RUN_STATE_LABELS, TOTAL_LABELS
 from medmost.features.runs.schemas import ListRuns, ReportedRun, Run, ShowRun, SignRun
-from medmost.terminal.execute import run_and_confirm, run_and_print
+from medmost.terminal.execute import finish, perform, run_and_print
 from medmost.terminal.formatting import at, format_counts, table, translate
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import err, lang, localized, out, print_localized
 from medmost.translation import gettext as _
 
 app = typer.Typer()
@@ -51,7 +51,13 @@ def sign(
     by: Annotated[str, typer.Option("--by", help="signer's name and job title")] = "",
 ) -> None:
     """Sign off a run's result. The audit log stores the signature and the report's digest."""
-    run_and_confirm(config, SignRun(what=what, id=id_, by=by), json)
+    from medmost.terminal.results import print_confirmation
+
+    code, result = perform(config, SignRun(what=what, id=id_, by=by))
+    if not result.pop("writes_enabled", True):
+        message = _("This migration transferred no records, because their stages did not allow writes")
+        err.print(localized(message), style="yellow")
+    finish((code, result), json, at_terminal=print_confirmation)
 
 
 def print_runs(rows: list[Run]) -> None:
@@ -61,7 +67,7 @@ def print_runs(rows: list[Run]) -> None:
         return
     run_table = table("ID", localized(_("started")), translate("State"), translate("Result"))
     for run in rows:
-        state = RUN_STATE_LABELS[lang()].get(run.state, run.state)
+        state = RUN_STATE_LABELS[lang()].get(run.outcome, run.state)
         if run.stands_still:
             state += f", {translate('stalled')}"
         counts = {name: value for name, value in run.summary.items() if name in TOTAL_LABELS[lang()]}
@@ -74,7 +80,7 @@ def print_runs(rows: list[Run]) -> None:
             format_counts(counts, TOTAL_LABELS) or remaining,
         )
     out.print(run_table)
-    if recent_at := rows[0].summary.get("recent_at"):
+    if rows[0].outcome != "read_only" and (recent_at := rows[0].summary.get("recent_at")):
         print_localized(_("The last 90 days were complete at {time}").format(time=at(recent_at)))
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Literal
 
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
 
 from medmost.features.audit.schemas import (
     Lang,
@@ -44,6 +44,11 @@ class Run(Struct, kw_only=True):
     signed_at: str | None
     signed_by: str | None
     stands_still: bool
+
+    @property
+    def outcome(self) -> str:
+        """The state to display, which is `read_only` for a migration whose stages allowed no writes."""
+        return self.state if self.summary.get("writes_enabled", True) else "read_only"
 
 
 class ReportedRun(Run, kw_only=True):
@@ -124,11 +129,15 @@ class StartRun(WriteOperation[dict[str, int]]):
 
 
 class SignedRun(Struct):
-    """A recorded sign-off. `report` is the digest of the accepted summary and report."""
+    """A recorded sign-off. `report` is the digest of the accepted summary and report.
+
+    `writes_enabled` is present, and false, for a migration whose stages allowed no writes.
+    """
 
     run: int
     signed_by: str
     report: str
+    writes_enabled: bool | UnsetType = UNSET
 
 
 @operation("runs.sign", Right.SIGN)

@@ -81,7 +81,7 @@ async def sign_run(app: App, request: SignRun) -> SignedRun:
     id_ = request.id
     by = request.by.strip() or request.actor
 
-    def write(tx: Transaction) -> str:
+    def write(tx: Transaction) -> SignedRun:
         run = runs.by_id(tx, id_)
         if run is None or run.what != what:
             raise not_found_error(id_)
@@ -98,9 +98,12 @@ async def sign_run(app: App, request: SignRun) -> SignedRun:
         runs.sign(tx, id_, by, now)
         entry = {"act": f"{what}.sign", "run": id_, "actor": request.actor, "by": by, "report": digest}
         journal.append(tx, app.context.writer, now, entry, [])
-        return digest
+        signed = SignedRun(id_, by, digest)
+        if not run.summary.get("writes_enabled", True):
+            signed.writes_enabled = False
+        return signed
 
-    return SignedRun(id_, by, await app.database.write(write))
+    return await app.database.write(write)
 
 
 def not_found_error(id_: int) -> Fatal:

@@ -11,6 +11,7 @@ HEALTH_LABELS: Final = Choices(
     {
         "healthy": Label("All systems operational"),
         "questions": Label("Running, action needed"),
+        "warnings": Label("Running with warnings"),
         "partly_paused": Label("Partly paused"),
         "all_paused": Label("Everything is paused"),
         "unhealthy": Label("Synchronization is disrupted"),

@@ -19,7 +19,11 @@ from medmost.translation import gettext as _
 REVIEW_STATES: Final = ("conflict", "invalid", "ambiguous", "quarantined", "refused")
 
 
-EXCLUDED_STATES: Final = ("no_consent", "foreign", "withheld")
+EXCLUDED_STATES: Final = {
+    "no_consent": _("Records not counted because there is no consent: {count}"),
+    "foreign": _("Records not counted because they are not in the source system: {count}"),
+    "withheld": _("Records not counted because they are withheld from the patient: {count}"),
+}
 
 
 DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")
@@ -38,7 +42,7 @@ def print_status(result: Status) -> None:
     rows = table(
         translate("Data type"),
         translate("Stage"),
-        translate("In sync"),
+        localized(_("Records in sync")),
         translate("Queued"),
         translate("Needs review"),
     )
@@ -52,6 +56,9 @@ def print_status(result: Status) -> None:
             format_counts({name: getattr(counts, name) for name in REVIEW_STATES}, PROBLEM_LABELS),
         )
     out.print(rows)
+    for state, note in EXCLUDED_STATES.items():
+        if count := sum(getattr(counts, state) for counts in result.kinds.values()):
+            print_localized(note.format(count=count))
     waiting = format_counts(
         {name: getattr(result.deliveries, name) for name in DELIVERIES}, DELIVERY_COUNT_LABELS
     )
@@ -73,6 +80,8 @@ def _print_tasks(tasks: TaskCounts) -> None:
     totals = Counter[str]()
     for row in tasks.causes:
         totals[row.cause] += row.count
+    if totals:
+        print_localized(_("Records and other items in these tasks: {count}").format(count=totals.total()))
     for cause, count in totals.items():
         out.print(f"  {PROBLEM_LABELS[lang()][cause]}: {count}")
 
@@ -98,15 +107,6 @@ def _print_blockers(result: Status) -> None:
                 kinds=", ".join(kinds)
             )
         )
-    for name, details in result.kinds.items():
-        for system, refs in details.unreadable_keys.items():
-            message = _(
-                "{kind}, {system}: each create there needs a search until the records with unreadable keys "
-                "are corrected or deleted, such as {refs}"
-            )
-            print_localized(
-                message.format(kind=display_name(name), system=display_name(system), refs=", ".join(refs))
-            )
     for safety_stop in result.brakes:
         scope = " → ".join(display_name(name) for name in (safety_stop.kind, safety_stop.system) if name)
         scope = scope or localized(_("all data types"))

@@ -129,11 +129,13 @@ def build_overview(
     running = status.healthy and not reasons
     tasks = status.tasks
     current_concerns = concerns(status, attention, lang, titles)
-    health = _overall_health(status, running, bool(current_concerns or tasks.open))
+    open_count = tasks.open_by_role.get(role, tasks.open)
+    health = _overall_health(status, running, bool(current_concerns or open_count))
+    has_only_warnings = health == "questions" and not open_count
     waiting = Label("Tasks waiting for a reply: {tasks}. Citizens affected: {citizens}.")
     return View(
         health=health,
-        health_label=HEALTH_LABELS[lang][health],
+        health_label=HEALTH_LABELS[lang]["warnings" if has_only_warnings else health],
         figures=_queue_figures(status, lang),
         mission=_mission_figures(status, coverage, role, lang),
         invisible=coverage.causes,

@@ -80,6 +80,8 @@ def _problem_title(app: App, problem: Problem, lang: Lang) -> str:
     label = CAUSES[problem.cause].label.text(lang)
     if problem.cause == "invalid" and problem.detail:
         field, reason = _invalid_field(app, problem, lang)
+        if problem.detail.endswith((" date", " time")):
+            return Label("“{field}” is invalid").text(lang).format(field=field)
         return Label("{problem} in “{field}”").text(lang).format(problem=reason, field=field)
     if problem.cause in ("conflict", "drift"):
         return (

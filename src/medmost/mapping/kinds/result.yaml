@@ -84,7 +84,7 @@ fields:
       - {value: cancelled, gosuslugi: Отменён, emias: CANCELLED}
 
   - name: taken_at
-    title: {ru: Дата взятия, en: Taken}
+    title: {ru: Дата взятия, en: Collection time}
     fhir: DiagnosticReport.effective[x]
     data: health
     gosuslugi: {at: Дата взятия, as: time or date DD.MM.YYYY}

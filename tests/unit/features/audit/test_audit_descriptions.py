@@ -26,7 +26,7 @@ FINDING = AuditFinding(
 def test_terminal_output_uses_localized_labels(monkeypatch: pytest.MonkeyPatch, lang: str) -> None:
     monkeypatch.setenv("MEDMOST_LANG", lang)
     lines = finding_rows([FINDING], KINDS, "en" if lang == "en" else "ru")
-    totals = [{"title": "Полис", "objects": 9, "level": 9, "known": 2, "findings": 1}]
+    totals = [{"title": "Полис", "objects": 12, "level": 9, "known": 2, "findings": 1}]
     with out.capture() as printed:
         audited(response(AuditResult, totals=totals, lines=lines, findings=[FINDING]))
     text = printed.get()

@@ -1,0 +1,69 @@
+"""The exit code and the printed counts of an audit describe the differences that remain."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from medmost.dispatch import operate
+from medmost.domain.record import Side
+from medmost.features.audit.compare import Classifier
+from medmost.features.audit.recheck import Rechecker
+from medmost.features.audit.schemas import AuditResult
+from medmost.features.migration.cli import print_audit
+from medmost.store.controls import stages
+from medmost.terminal.output import out
+from support.console.server import app_of
+from support.memory.app import ManualClock, MemoryEnv
+from support.memory.horizon import dated, started
+
+
+@pytest.fixture(autouse=True)
+def english_without_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("MEDMOST_LANG", "en")
+    initialize = Rechecker.__init__
+    monkeypatch.setattr(Rechecker, "__init__", lambda *args, **_: initialize(*args[:5], (0.0,)))
+    monkeypatch.setattr(Classifier.confirm_copies, "__defaults__", ((0.0,),))
+
+
+async def audit(env: MemoryEnv, folder: Path, *, repair: bool) -> tuple[int, AuditResult, str]:
+    request = {"kind": "result", "repair": repair, "lang": "en"}
+    code, fields = await operate(app_of(env, folder), "audit", request, lambda *_: None)
+    result = msgspec.convert(fields, AuditResult)
+    with out.capture() as printed:
+        print_audit(result)
+    return code, result, printed.get()
+
+
+@pytest.mark.parametrize("change", [{"confidentialityCode": "R"}, {"conclusion": "Уточнено"}])
+@pytest.mark.parametrize(
+    ("stage", "paused", "remaining"), [("observe", False, 1), ("full", True, 1), ("full", False, 0)]
+)
+async def test_repair_fails_if_it_is_not_delivered(
+    tmp_path: Path, change: dict[str, str], stage: str, paused: bool, remaining: int
+) -> None:
+    async with started(tmp_path, ManualClock(), 30) as env:
+        ref = env.emias.put("result", dated("result", Side.EMIAS, 0))
+        await env.synchronize()
+        await env.database.write(lambda tx: stages.set_stage(tx, "result", stage))
+        await env.database.write(lambda tx: stages.set_paused(tx, "result", paused))
+        env.emias.edit("result", ref, **change)
+        code, result, text = await audit(env, tmp_path, repair=True)
+        assert (code, len(result.repaired.pending)) == (remaining, remaining)
+        assert (result.repaired.queued, result.repaired.left) == (1, [])
+        assert ("not repaired: 1" in text) == bool(remaining)
+        assert (await audit(env, tmp_path, repair=False))[0] == remaining
+
+
+async def test_table_adds_up_without_foreign_records(tmp_path: Path) -> None:
+    async with started(tmp_path, ManualClock(), 30) as env:
+        env.emias.put("result", dated("result", Side.EMIAS, 0))
+        env.gosuslugi.put("result", dated("result", Side.GOSUSLUGI, 0) | {"Номер документа": "other"})
+        await env.synchronize()
+        _, result, text = await audit(env, tmp_path, repair=False)
+        (row,) = (line for line in text.splitlines() if result.totals[0]["title"] in line)
+        assert [word for word in row.split() if word.isdigit()] == ["1", "1", "0", "0"]
+        assert "not in the source system: 1" in text
+        assert result.totals[0]["objects"] == 2

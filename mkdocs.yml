@@ -7,6 +7,7 @@ exclude_docs: |
   *.py
   __pycache__/
   /asvs.yaml
+  /README.md
   /theme/
 hooks:
   - docs/hooks.py # builds the sidebar and separates the languages

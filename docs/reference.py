@@ -10,6 +10,7 @@ import inspect
 import json
 import re
 import runpy
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from itertools import groupby
@@ -29,9 +30,11 @@ from medmost.cli.main import app
 from medmost.config.settings import Config, Recipient
 from medmost.console.app import make_console
 from medmost.domain.limits import LIMITS
+from medmost.features.mappings.tables import markdown, tables
 from medmost.features.tasks.causes import CAUSES
 from medmost.files.validation import unwrap_type
 from medmost.i18n.names import Lang
+from medmost.mapping import load_mappings
 from medmost.metrics import Metrics
 from medmost.web.ports import ConsolePorts
 
@@ -39,10 +42,14 @@ CATALOGS = Path("src/medmost/i18n/reference")
 ROOT = Path(__file__).parent.parent
 DERIVED_SETTINGS = {"folder", "references", "state.path"}
 """Fields that the loader computes. Users cannot set them."""
-COMMON_OPTIONS = {"--config", "--json", "--help", "--lang"}
-"""Options that the page describes once, instead of under each command."""
+COMMON_OPTIONS = ("--config", "--json")
+"""Options that almost all commands have. The page names the commands that do not."""
+MIN_COMMANDS_PER_SHARED_OPTION = 3
+"""An option is described once if this number of commands describe it in the same words."""
+OWNER_COLUMN = 3
+"""The index of the owner in a mapping table, after the field and its location in each system."""
 HEADERS = {
-    "options": {"en": ("Argument or option", "Description"), "ru": ("Аргумент или параметр", "Описание")},
+    "options": {"en": ("Option", "Description"), "ru": ("Параметр", "Описание")},
     "settings": {"en": ("Setting", "Default", "Description"), "ru": ("Параметр", "По умолчанию", "Описание")},
     "errors": {"en": ("Code", "Meaning", "Action"), "ru": ("Код", "Описание", "Действия")},
     "metrics": {"en": ("Metric", "Type", "Labels", "Description"),
@@ -50,8 +57,6 @@ HEADERS = {
     "api": {"en": ("Request", "Description", "Parameters", "Permission"),
             "ru": ("Запрос", "Описание", "Параметры", "Право")},
     "limits": {"en": ("Input", "Limit", "If exceeded"), "ru": ("Данные", "Предел", "При превышении")},
-    "sizing": {"en": ("Insured people", "13 million", "146 million"),
-               "ru": ("Застрахованных", "13 млн", "146 млн")},
     "city": {"en": ("Measurement", "Result"), "ru": ("Показатель", "Результат")},
     "rights": {"en": ("Permission", "Roles"), "ru": ("Право", "Роли")},
 }  # fmt: skip
@@ -59,53 +64,35 @@ LABELS = {
     "required": {"en": "required", "ru": "обязателен"},
     "alias": {"en": "Alias", "ru": "Синоним"},
     "default": {"en": "Default", "ru": "По умолчанию"},
+    "shared": {"en": "Common options", "ru": "Общие параметры"},
+    "except": {
+        "en": "All commands accept `{option}`, except {commands}.",
+        "ru": "Параметр `{option}` принимают все команды, кроме {commands}.",
+    },
+    "same meaning": {
+        "en": "The following options have the same meaning in each command that lists them, unless the "
+        "command describes them differently.",
+        "ru": "Следующие параметры действуют одинаково во всех командах, в которых они указаны, если в "
+        "описании команды не сказано иное.",
+    },
+    "shared format": {
+        "en": "A format that both systems use follows the field's name. An authoritative system owns all "
+        "fields of its data type.",
+        "ru": "Формат, общий для обеих систем, указан после названия поля. Система-источник владеет всеми "
+        "полями своего типа данных.",
+    },
+    "people": {"en": "Insured people", "ru": "Застрахованных"},
     "public": {"en": "no sign-in", "ru": "без входа"},
 }
 SIZING_ROWS = {
-    "pairs, millions": ("Record pairs, millions", "Пар записей, млн"),
-    "changes per second in the busiest hour": ("Changes per second at peak", "Изменений в секунду в час пик"),
-    "delivery processes": ("Delivery workers", "Процессов доставки"),
     "cores, database included": ("CPU cores, including the database", "Ядер процессора, включая СУБД"),
-    "memory without the database, GB": ("Memory, GB", "Память, ГБ"),
+    "memory without the database, GB": ("Memory, excluding the database, GB", "Память без учёта СУБД, ГБ"),
     "state, GB": ("Database size, GB", "Размер базы, ГБ"),
-    "share of the rate limit in the busiest hour": (
-        "Peak load as a fraction of the rate limit",
-        "Пиковая нагрузка в долях лимита запросов",
-    ),
     "first migration, hours": ("Initial migration, hours", "Первичная миграция, часов"),
     "until the last 90 days are visible, hours": (
         "Until the last 90 days are visible, hours",
         "До появления записей за последние 90 дней, часов",
     ),
-    "reading policies in one process, hours": (
-        "Step 1: read policies in one process, hours",
-        "Шаг 1: чтение полисов одним процессом, часов",
-    ),
-    "link import in one process, hours": (
-        "Step 2: import links in one process, hours",
-        "Шаг 2: загрузка согласий одним процессом, часов",
-    ),
-    "migration work without a rate limit, hours": (
-        "Step 3: copy records, limited by CPU, hours",
-        "Шаг 3: копирование при ограничении процессором, часов",
-    ),
-    "migration calls at the rate limit, hours": (
-        "Step 3: copy records at the rate limit, hours",
-        "Шаг 3: копирование в пределах лимита запросов, часов",
-    ),
-    "final audit by all processes, hours": ("Step 4: final audit, hours", "Шаг 4: итоговая сверка, часов"),
-    "cores during the migration, database included": (
-        "Migration: CPU cores, including the database",
-        "Миграция: ядер процессора, включая СУБД",
-    ),
-    "ferzl.per_minute to check every linked patient": (
-        "Required `ferzl.per_minute`",
-        "Требуемый `ferzl.per_minute`",
-    ),
-    **{
-        f"shortest audit.{name}, seconds": (f"Shortest `audit.{name}`, s", f"Наименьший `audit.{name}`, с")
-        for name in ("verify_upcoming", "verify_recent", "verify_all")
-    },
 }
 """The English and Russian labels of the estimates that the manual takes from deploy/sizing.py."""
 CITY_ROWS = {
@@ -171,43 +158,81 @@ def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 
 def commands(lang: str) -> str:
-    """Return a section for each command, with its usage, help text and options."""
+    """Return the common options, and a section for each command with its help text, usage and options."""
     root = typer.main.get_command(app)
     translate_commands(root, lang)
-    parts = []
-    for section in SECTIONS:
-        parts.append(f"## {HELP.gettext(section.title).text(lang)}")
-        for name in section.commands:
-            parts += _command(root.commands[name], [name], lang)
+    sections = {
+        section.title: [entry for name in section.commands for entry in _walk(root.commands[name], name)]
+        for section in SECTIONS
+    }
+    runnable = {
+        name: command
+        for entries in sections.values()
+        for name, command in entries
+        if not hasattr(command, "commands")
+    }
+    shared = _shared_options(runnable.values(), lang)
+    parts = [f"## {LABELS['shared'][lang]}"]
+    for option in COMMON_OPTIONS:
+        without = [f"`{name}`" for name, entry in runnable.items() if option not in map(_name, entry.params)]
+        parts.append(LABELS["except"][lang].format(option=option, commands=", ".join(without)))
+    parts.append(LABELS["same meaning"][lang])
+    parts.append(table(HEADERS["options"][lang], [(f"`{name}`", shared[name]) for name in sorted(shared)]))
+    for title, entries in sections.items():
+        parts.append(f"## {HELP.gettext(title).text(lang)}")
+        for name, command in entries:
+            parts += _command(command, name, shared, lang)
     return "\n\n".join(parts)
 
 
-def _command(command: Any, path: list[str], lang: str) -> Iterator[str]:
-    if command.hidden:
-        return
-    yield f"{'#' * (len(path) + 2)} medmost {' '.join(path)}"
+def _walk(command: Any, name: str) -> Iterator[tuple[str, Any]]:
+    """Yield a visible command or group and all its subcommands, each with its full name."""
+    if not command.hidden:
+        yield name, command
+        for child in sorted(getattr(command, "commands", ())):
+            yield from _walk(command.commands[child], f"{name} {child}")
+
+
+def _shared_options(runnable: Iterable[Any], lang: str) -> dict[str, str]:
+    """Return the most frequent description of each option that several commands share."""
+    counts = Counter(
+        (_name(parameter), _parameter_help(parameter, lang))
+        for command in runnable
+        for parameter in _own_parameters(command)
+        if parameter.help and parameter.param_type_name == "option"
+    )
+    shared: dict[str, str] = {}
+    for (name, description), count in counts.most_common():
+        if count >= MIN_COMMANDS_PER_SHARED_OPTION:
+            shared.setdefault(name, description)
+    return shared
+
+
+def _command(command: Any, name: str, shared: dict[str, str], lang: str) -> Iterator[str]:
+    yield f"{'#' * (len(name.split()) + 2)} medmost {name}"
     if description := inspect.cleandoc(command.help or "").replace("\b", "").strip():
         yield "\n\n".join(" ".join(part.split()) for part in description.split("\n\n"))
-    if aliases := ALIASES.get(" ".join(path)):
+    if aliases := ALIASES.get(name):
         yield f"{LABELS['alias'][lang]}: {', '.join(f'`{alias}`' for alias in aliases)}."
-    if hasattr(command, "commands"):
-        for name in sorted(command.commands):
-            yield from _command(command.commands[name], [*path, name], lang)
-        return
-    parameters = [parameter for parameter in command.params if not getattr(parameter, "hidden", False)]
-    usage = [_usage(item) if item.required else f"[{_usage(item)}]" for item in parameters]
-    yield f"```text\n{' '.join(['medmost', *path, *usage])}\n```"
-    rows = [
-        (f"`{_usage(parameter)}`", _parameter_help(parameter, lang))
-        for parameter in parameters
-        if parameter.help and not COMMON_OPTIONS & set(parameter.opts)
-    ]
-    if rows:
-        yield table(HEADERS["options"][lang], rows)
+    parameters = _own_parameters(command)
+    if usage := [_usage(item) if item.required else f"[{_usage(item)}]" for item in parameters]:
+        yield f"```text\nmedmost {name} {' '.join(usage)}\n```"
+    descriptions = {_name(item): _parameter_help(item, lang) for item in parameters if item.help}
+    if lines := [f"- `{key}`: {text}" for key, text in descriptions.items() if shared.get(key) != text]:
+        yield "\n".join(lines)
+
+
+def _own_parameters(command: Any) -> list[Any]:
+    visible = [parameter for parameter in command.params if not getattr(parameter, "hidden", False)]
+    return [parameter for parameter in visible if _name(parameter) not in COMMON_OPTIONS]
+
+
+def _name(parameter: Any) -> str:
+    return _usage(parameter).split()[0]
 
 
 def _usage(parameter: Any) -> str:
-    placeholder = (parameter.metavar or parameter.name).strip("_").upper()
+    placeholder = (parameter.metavar or parameter.name).strip("_.").upper()
     if parameter.param_type_name == "argument":
         return placeholder + ("…" if parameter.nargs == -1 and "…" not in placeholder else "")
     flag = max(parameter.opts, key=len)
@@ -356,6 +381,30 @@ def api(lang: str) -> str:
     return "\n\n".join([table(HEADERS["rights"][lang], holders), *groups])
 
 
+def mapping(lang: str) -> str:
+    """Return the page of `medmost mapping docs`, without the formats and owners that its tables repeat."""
+    mappings = load_mappings()
+    introduction = markdown({}, lang)
+    parts = [f"{introduction}\n{LABELS['shared format'][lang]}"]
+    for kind in tables(mappings, lang):
+        header = list(kind.columns)
+        rows = [[*_with_shared_format(*row[:OWNER_COLUMN]), *row[OWNER_COLUMN:]] for row in kind.rows]
+        owners = {row[OWNER_COLUMN] for row in rows} - {""}
+        if mappings[kind.kind].rule.source is not None and len(owners) == 1:
+            for row in (header, *rows):
+                del row[OWNER_COLUMN]
+        parts += [f"## {kind.title} · `{kind.kind}`", kind.facts, table(header, rows)]
+    return "\n\n".join(parts) + "\n"
+
+
+def _with_shared_format(field: str, *locations: str) -> list[str]:
+    """Return the cells of a field and its two locations, with the locations' shared details in the first."""
+    first, second = (location.split("; ") for location in locations)
+    shared = [detail for detail in first[1:] if detail in second[1:]]
+    remaining = ([detail for detail in details if detail not in shared] for details in (first, second))
+    return ["; ".join(details) for details in ([field, *shared], *remaining)]
+
+
 def limits(lang: str) -> str:
     index = ("ru", "en").index(lang)
     rows = [(limit.subject[index], limit.amount(lang), limit.effect[index]) for limit in LIMITS]
@@ -363,15 +412,22 @@ def limits(lang: str) -> str:
 
 
 def sizing(lang: str) -> str:
-    """Return the resource estimates for Moscow and for the whole country."""
+    """Return the main resource estimates for one clinic and for Moscow."""
+    return _estimates((50e3, 13e6), lang, {key: labels[lang == "ru"] for key, labels in SIZING_ROWS.items()})
+
+
+def detailed_sizing() -> str:
+    """Return all estimates for Moscow and for the whole country."""
+    return _estimates((13e6, 146e6), "en")
+
+
+def _estimates(populations: Sequence[float], lang: str, labels: dict[str, str] | None = None) -> str:
     script = runpy.run_path(str(ROOT / "deploy/sizing.py"))
     assumptions = script["DEFAULT_ASSUMPTIONS"] | script["measured_costs"](script["RESULTS"])
-    columns = [script["requirements"](people, assumptions) for people in (13e6, 146e6)]
-    rows = [
-        (labels[lang == "ru"], *(_number(column[key], lang) for column in columns))
-        for key, labels in SIZING_ROWS.items()
-    ]
-    return table(HEADERS["sizing"][lang], rows)
+    columns = [script["requirements"](people, assumptions) for people in populations]
+    labels = labels or {key: key for key in columns[0]}
+    rows = [(label, *(_number(column[key], lang) for column in columns)) for key, label in labels.items()]
+    return table([LABELS["people"][lang], *(_number(people, lang) for people in populations)], rows)
 
 
 def city(lang: str) -> str:

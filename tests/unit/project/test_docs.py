@@ -228,10 +228,11 @@ def test_every_screenshot_is_taken_by_a_browser_test() -> None:
 
 
 @pytest.mark.parametrize(("readme", "lang"), [("README.md", "en"), ("README.ru.md", "ru")])
-def test_readme_links_to_every_page(readme: str, lang: str) -> None:
-    text = read_text(ROOT / readme)
+def test_readme_links_to_contents_with_every_page(readme: str, lang: str) -> None:
+    assert "(docs/README.md#" in read_text(ROOT / readme)
+    text = read_text(DOCS / "README.md")
     pages = [*DOCS.glob(f"{lang}/*.md"), *DOCS.glob("dev/*.md")]
-    missing = [str(page.relative_to(ROOT)) for page in pages if f"({page.relative_to(ROOT)})" not in text]
+    missing = [str(page.relative_to(ROOT)) for page in pages if f"({page.relative_to(DOCS)})" not in text]
     assert missing == [], "Run `.venv/bin/python docs/build.py`."
 
 
@@ -255,7 +256,7 @@ def test_every_page_is_in_the_contents() -> None:
 
 @pytest.mark.parametrize("lang", ["en", "ru"])
 def test_console_page_uses_the_menu_labels(lang: str) -> None:
-    page = read_text(ROOT / f"docs/{lang}/operator-guide.md")
+    page = read_text(ROOT / f"docs/{lang}/api.md")
     for path, label in ((path, label) for _, pages in GROUPS for path, label, _ in pages if path != "/help"):
         name = label.text("en") if lang == "en" else f"«{label.text('ru')}»"
         assert f"\n| {name}, `{path}`" in page

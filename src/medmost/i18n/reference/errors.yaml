@@ -2712,10 +2712,10 @@ console:
         - См. `/api/openapi.json`.
     MM-WEB-TOO-LARGE:
       en:
-        - The request body exceeds 1 MB.
+        - The request body exceeds 10 MB, or 1 MB for a webhook or a SOAP request.
         - Split the data into several requests.
       ru:
-        - Тело запроса больше 1 МБ.
+        - Тело запроса больше 10 МБ, а для вебхука или запроса SOAP — 1 МБ.
         - Разделите данные на несколько запросов.
     MM-WEB-NOT-READY:
       en:

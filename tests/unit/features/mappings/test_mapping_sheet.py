@@ -37,8 +37,14 @@ def test_table_rows_have_the_same_number_of_cells(lang: str) -> None:
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
-def test_page_in_docs_is_up_to_date(lang: str) -> None:
-    assert (DOCS / lang / "mapping.md").read_text(encoding="utf-8") == markdown(MAPPINGS, lang)
+def test_page_in_docs_has_every_detail_of_every_field(lang: str) -> None:
+    page = (DOCS / lang / "mapping.md").read_text(encoding="utf-8")
+    for table, section in zip(tables(MAPPINGS, lang), page.split("\n## ")[1:], strict=True):
+        lines = [line for line in section.splitlines() if line.startswith("| `")]
+        has_owners = MAPPINGS[table.kind].rule.source is None
+        for row, line in zip(table.rows, lines, strict=True):
+            cells = row if has_owners else [*row[:3], *row[4:]]
+            assert [detail for cell in cells for detail in cell.split("; ") if detail not in line] == []
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])

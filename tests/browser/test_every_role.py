@@ -54,6 +54,7 @@ CONDITIONAL_ACTIONS = {
     "/links/{id_:int}/confirm",
     "/mappings/{kind:str}/amend",
     "/mappings/{kind:str}/reject",
+    "/stages/{kind:str}/cancel",
 }
 """Forms that appear only in some cases, such as a passkey or a resolved conflict. Other tests cover them."""
 VIEWS = {

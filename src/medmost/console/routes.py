@@ -196,6 +196,7 @@ ROUTES: Final = (
     route("GET /api/v1/stages", stages.ShowStages, "settings"),
     route("PUT /api/v1/stages/{kind:str}", stages.SetStage, "settings", body=("stage",)),
     route("POST /api/v1/stages/{kind:str}/approve", stages.ApproveStage, "settings"),
+    route("POST /api/v1/stages/{kind:str}/cancel", stages.CancelTrial, "settings"),
     route("POST /api/v1/pause", stages.SetPause, "settings", body=("paused", "kind", "reason", "minutes")),
     route("GET /api/v1/gates", stages.ShowGates, "launch"),
     route("GET /api/v1/entries", double_entry.ListEntries, "launch",

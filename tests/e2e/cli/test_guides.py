@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import orjson
 import psycopg
 import pytest
 from tools.ports import free_port
@@ -45,15 +46,50 @@ def test_both_languages_have_the_same_commands(name: str) -> None:
     assert shell_blocks(read_guide(name, "ru")) == shell_blocks(read_guide(name, "en")) != []
 
 
+def medmost_commands(text: str) -> list[str]:
+    """Return the lowercase words that start each `medmost` command in the shell blocks."""
+    return re.findall(r"\bmedmost((?: [a-z]+(?=\s))+)", "".join(shell_blocks(text)))
+
+
+@pytest.mark.parametrize("lang", ["en", "ru"])
+def test_going_live_has_the_steps_of_the_rehearsal(lang: str) -> None:
+    def steps(name: str) -> list[tuple[str, list[str]]]:
+        text = read_guide(name, lang).replace("medmost run ", "")  # an installed service is already running
+        numbered = [section for section in text.split("\n## ") if section[0].isdigit()]
+        return [(section.splitlines()[0], medmost_commands(section)) for section in numbered]
+
+    assert steps("going-live") == steps("rehearsal") != []
+
+
 @pytest.mark.timeout(900)
 async def test_rehearsal_reaches_full_operation(tmp_path: Path) -> None:
-    *steps, stop = shell_blocks(read_guide("rehearsal"))
+    standard, optional = read_guide("rehearsal").split("\n## Optional")
+    commands = [command.split()[0] for command in medmost_commands(standard)]
+    assert len(commands) <= 15
+    assert commands[0] == "init"
+    assert commands.index("run") < commands.index("backup") < commands.index("stage")
+
+    *trial, stop = shell_blocks(optional)
+    save_outcome = """
+        medmost stage show --json > stages.json
+        curl -sf http://127.0.0.1:8801/stand/export/results | grep rehearsal > result.json
+        curl -sf http://127.0.0.1:8802/stand/export/visits | grep rehearsal > visit.json
+    """
+    save_stages = "medmost stage show --json > stages-after-trial.json\n"
+    script = "".join([*shell_blocks(standard), save_outcome, *trial, save_stages, stop, "wait\n"])
     ports = {port: str(free_port()) for port in ("8800", "8801", "8802")}
-    script = "".join([*steps, "medmost stage show --json > stages.json\n", stop, "wait\n"])
     script = re.sub(r"\b880[012]\b", lambda port: ports[port[0]], script)
     code, output = await run_shell(script, tmp_path, reader_environment(), 840)
     assert code == 0, output
-    assert re.search(r'"policy": ?\{[^}]*"stage": ?"full"', (tmp_path / "stages.json").read_text())
+
+    def saved(name: str) -> dict:
+        return orjson.loads((tmp_path / f"{name}.json").read_bytes())
+
+    for name in ("stages", "stages-after-trial"):
+        assert [kind["stage"] for kind in saved(name).values()] == ["full"] * 8
+    linked_policy = (tmp_path / "consents.csv").read_text().splitlines()[1].split(",")[1]
+    assert saved("result")["Номер полиса"] == linked_policy
+    assert (saved("visit")["policyNumber"], saved("visit")["status"]) == (linked_policy, "BOOKED")
     assert (tmp_path / "protocol/protocol.en.html").is_file()
 
 

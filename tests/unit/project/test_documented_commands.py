@@ -30,7 +30,7 @@ def parse_error(program: str, args: list[str], *, complete: bool) -> str | None:
 
     If `complete` is false, missing arguments are allowed.
     """
-    args = [EXAMPLES.get(arg.strip("…[]"), arg) for arg in args]
+    args = [EXAMPLES.get(arg.strip("…[]$"), arg) for arg in args]
     if program == "medmost-stand":
         try:
             _parser().parse_args(args)

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import math
 from typing import Annotated
 
 import typer
 from rich.text import Text
 
 from medmost.features.stages.schemas import (
+    CHANGE_DETAILS,
     ApproveStage,
+    CancelTrial,
     Gate,
     KindState,
     PlannedCounts,
@@ -18,10 +21,12 @@ from medmost.features.stages.schemas import (
 )
 from medmost.terminal.execute import run_and_print
 from medmost.terminal.formatting import at, display_name, stage, table, translate
-from medmost.terminal.options import Config, Json, KindArgument
+from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.translation import Message
 from medmost.translation import gettext as _
+
+KindsArgument = Annotated[str, typer.Argument(help="data type, comma-separated list, or all")]
 
 app = typer.Typer()
 
@@ -37,7 +42,7 @@ def stage_show(config: Config = None, json: Json = False) -> None:
 
 @app.command("set")
 def stage_set(
-    kind: KindArgument,
+    kind: KindsArgument,
     stage: Annotated[str, typer.Argument(help="new stage, such as shadow or full")],
     config: Config = None,
     json: Json = False,
@@ -47,9 +52,15 @@ def stage_set(
 
 
 @app.command("approve")
-def stage_approve(kind: KindArgument, config: Config = None, json: Json = False) -> None:
+def stage_approve(kind: KindsArgument, config: Config = None, json: Json = False) -> None:
     """Approve a stage change that another user proposed."""
     run_and_print(config, ApproveStage(kind=kind), json, at_terminal=print_stage_change)
+
+
+@app.command("cancel")
+def stage_cancel(kind: KindsArgument, config: Config = None, json: Json = False) -> None:
+    """Cancel a trial and return to the previous stage. This needs another user's approval."""
+    run_and_print(config, CancelTrial(kind=kind), json, at_terminal=print_stage_change)
 
 
 @gate_app.command("show")
@@ -66,11 +77,14 @@ def gate_show(
 
 
 def print_stage_change(result: dict[str, str]) -> None:
-    """Print a kind's stage, and how to approve a change that was only proposed."""
-    kind, current = next(iter(result.items()))
-    out.print(f"{display_name(kind)}: {stage(current)} ({current})")
+    """Print each kind's stage, and how to approve a change that was only proposed."""
+    for kind, current in result.items():
+        if kind not in CHANGE_DETAILS:
+            out.print(f"{display_name(kind)}: {stage(current)} ({current})")
+    if canceled := result.get("cancels_trial"):
+        print_localized(_("This change cancels the trial of: {kinds}").format(kinds=canceled))
     if proposed := result.get("proposed"):
-        target = f"{stage(proposed)} ({proposed})"
+        target = ", ".join(f"{stage(name)} ({name})" for name in proposed.split(","))
         command = result["next"]
         print_localized(
             _("Proposed stage: {target}. Another user must run: {command}").format(
@@ -96,6 +110,8 @@ def print_gates(gates: list[Gate]) -> None:
             _("({compared} comparisons since {since})").format(compared=trial.compared, since=since)
         )
         for condition in gate.conditions:
+            if not condition.is_required:
+                continue
             symbol = ("✓", "green") if condition.holds else ("✗", "red")
             remaining = f" (+{condition.lacking})" if condition.lacking and not condition.holds else ""
             out.print(Text.assemble("  ", symbol, f" {localized(Message.of(condition))}{remaining}"))
@@ -128,10 +144,8 @@ def _print_forecast(gate: Gate) -> None:
             _("  Next: medmost stage set {kind} {next_stage}").format(kind=kind, next_stage=next_stage)
         )
     elif not gate.open and gate.forecast_days is not None:
-        days = gate.forecast_days
-        print_localized(
-            _("  At the current rate, the criteria will be met in {days:.3g} days").format(days=days)
-        )
+        days = gate.forecast_days and math.ceil(gate.forecast_days)
+        print_localized(_("  At the current rate, days until the criteria are met: {days}").format(days=days))
     if gate.trial and gate.trial.settings_changed:
         print_localized(
             _("  The criteria settings have changed. They take effect when the next trial starts")
@@ -145,11 +159,13 @@ def print_stages(result: dict[str, KindState]) -> None:
     )
     for kind, row in result.items():
         blocker = row.brake or (translate("paused") if row.paused else "")
-        proposed = row.proposal.stage if row.proposal else None
+        proposed = stage(row.proposal.stage) if row.proposal else ""
+        if row.proposal_cancels_trial:
+            proposed = localized(_("{stage} (cancels the trial)").format(stage=proposed))
         rows.add_row(
             f"{display_name(kind)} ({kind})",
             f"{stage(row.stage)} ({row.stage})",
             blocker,
-            stage(proposed) if proposed else "",
+            proposed,
         )
     out.print(rows)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import math
 from collections.abc import Mapping
+from decimal import Decimal
 from typing import Any, Final
 
 import msgspec
@@ -74,13 +75,12 @@ def start_round(
     tx: Transaction, context: Context, gate: GateSettings, kind: str, actor: str, *, reached: int = 0
 ) -> Trial:
     """Start a new trial round with the current thresholds, and record their hash in the journal first."""
-    previous = trials.all_trials(tx).get(kind)
     now = context.clock.now()
     thresholds = msgspec.to_builtins(profile_of(gate, context.declared_kind(kind)))
     profile = orjson.dumps(thresholds, option=orjson.OPT_SORT_KEYS)
     trial = Trial(
         kind=kind,
-        round=previous.round + 1 if previous else 1,
+        round=trials.next_round(tx, kind),
         began_at=now,
         began_by=actor,
         mapping=kind_hash(context.mappings[kind].rule),
@@ -234,16 +234,23 @@ _MINIMUM_CRITERIA: Final = ("never", "fidelity", "cover", "duration", "step", "o
 
 def format_condition(condition: Condition) -> Message:
     """Describe a criterion in Russian and English, with its threshold and current value."""
-    message = _CRITERION_LABELS[condition.name]
-    prefix = f"{condition.subject}: " if condition.subject else ""
-    is_minimum = condition.name in _MINIMUM_CRITERIA and not (
-        condition.name == "never" and condition.threshold == 0
-    )
-    sign = "≥" if is_minimum else "≤"
-    unknown = not math.isfinite(condition.present)
-    value = _("not measured") if unknown else verbatim(number(condition.present))
-    return verbatim("{prefix}{reason} {sign} {threshold}: {value}").format(
-        prefix=prefix, reason=message, sign=sign, threshold=number(condition.threshold), value=value
+    label = _CRITERION_LABELS[condition.name]
+    is_minimum = condition.name in _MINIMUM_CRITERIA
+    present = condition.present
+    if condition.name == "never" and condition.threshold == 0:
+        label = _("critical errors (wrong patient, duplicate or lost record)")
+        is_minimum = False
+    if condition.name in ("duration", "step"):
+        present = math.floor(present * 10) / 10
+    if is_minimum:
+        template = _("{prefix}{label}: {value} of {threshold}")
+    else:
+        template = _("{prefix}{label}: {value} (at most {threshold})")
+    return template.format(
+        prefix=f"{condition.subject}: " if condition.subject else "",
+        label=label,
+        value=verbatim(number(present)) if math.isfinite(present) else _("not measured"),
+        threshold=number(condition.threshold),
     )
 
 
@@ -259,4 +266,6 @@ def number(value: float) -> str:
         return f"{value:.0f}"
     if value >= 100:
         return str(math.floor(value))
-    return f"{value:.3g}"
+    if value < 1e-6:
+        return "< 0.000001"
+    return format(Decimal(f"{value:.3g}"), "f")

@@ -8,6 +8,10 @@ from medmost.operations.base import LocalizedText, Request, Short, WriteOperatio
 from medmost.operations.results import Proposal
 from medmost.operations.rights import Right
 
+ALL_KINDS = "all"
+CHANGE_DETAILS = ("proposed", "by", "next", "cancels_trial")
+"""The keys in the result of a stage change that are not kinds. Commas separate several values."""
+
 
 class KindState(Struct, kw_only=True):
     """The rollout state of a kind.
@@ -21,6 +25,8 @@ class KindState(Struct, kw_only=True):
     paused: bool
     pause: dict[str, str] | None
     proposal: Proposal | None
+    proposal_cancels_trial: bool = False
+    can_cancel_trial: bool = False
     possible: list[str] | UnsetType = UNSET
 
 
@@ -35,6 +41,7 @@ class ShowStages(Request[dict[str, KindState]]):
 class SetStage(WriteOperation[dict[str, str]]):
     """Change the stage of a data type
 
+    `kind` is a data type, a comma-separated list or `all`. If one data type is rejected, none is changed.
     Deletions held by a safety stop still need a second user's approval, unless the request comes from the
     command line.
     """
@@ -45,7 +52,20 @@ class SetStage(WriteOperation[dict[str, str]]):
 
 @operation("stage.approve", Right.SETTINGS)
 class ApproveStage(WriteOperation[dict[str, str]]):
-    """Approve a stage that another user proposed"""
+    """Approve a stage that another user proposed
+
+    `kind` is a data type, a comma-separated list, or `all` for every pending proposal.
+    """
+
+    kind: str
+
+
+@operation("stage.cancel", Right.SETTINGS)
+class CancelTrial(WriteOperation[dict[str, str]]):
+    """Propose to cancel a trial and return to the previous stage
+
+    `kind` is a data type, a comma-separated list, or `all` for every data type in a trial stage.
+    """
 
     kind: str
 
@@ -66,6 +86,11 @@ class GateCondition(Struct, kw_only=True):
     lacking: int | None
     ru: str
     en: str
+
+    @property
+    def is_required(self) -> bool:
+        """Whether the criterion can fail. A minimum of 0 is always met."""
+        return self.threshold > 0 or self.name not in ("cover", "duration", "step", "outages")
 
 
 class TrialCounts(Struct, kw_only=True):

@@ -1,6 +1,7 @@
 """Changes of a kind's rollout stage.
 
 Promoting a kind that is on trial requires an open gate and a decision by users. A rollback is automatic.
+Users can also cancel a trial that they started (see `cancellation`).
 """
 
 from __future__ import annotations
@@ -14,11 +15,13 @@ from medmost.domain.rollout import criteria
 from medmost.domain.rollout.criteria import Count, TrialStatistics
 from medmost.domain.rollout.stages import SHARES, Stage, stage_named, stages_of, trial_of
 from medmost.domain.wait_reasons import WaitReason
+from medmost.features.stages import cancellation
 from medmost.features.stages import gate as stage_gate
 from medmost.mapping.version import kind_hash
 from medmost.operations.results import Proposal
 from medmost.store.controls import comparisons, held_changes, safety_stops, trials
 from medmost.store.controls import stages as kind_stages
+from medmost.store.controls.trials import Trial
 from medmost.store.history import events, journal
 from medmost.store.records import wakeups
 from medmost.store.transaction import Transaction
@@ -55,17 +58,42 @@ def request_change(
     current = _current_stage(tx, kind)
     stage = stage_named(stage_name, kind)
     if stage.share <= current.share:
-        _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes)
-        return {kind: stage}
-    _check_promotion(tx, context, gate, kind, stage)
-    if gate.people == 1:
-        _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes)
-        return {kind: stage}
+        return _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes)
+    cancels = _needs_cancellation(tx, context, gate, kind, stage)
+    if gate.people > 1:
+        return _propose(tx, context, kind=kind, stage=stage, actor=actor, cancels=cancels)
+    return _change_stage(
+        tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes, cancels=cancels
+    )
+
+
+def request_cancellation(
+    tx: Transaction, context: Context, gate: GateSettings, *, kind: str, actor: str, deletes: bool = True
+) -> dict[str, str]:
+    """Propose to cancel a kind's trial, or cancel it if `gate.people` is 1.
+
+    Raises:
+        Fatal: MM-STAGE-CANCEL if the trial cannot be canceled.
+    """
+    stage = cancellation.check(tx, kind).stage
+    if gate.people > 1:
+        return _propose(tx, context, kind=kind, stage=stage, actor=actor, cancels=True)
+    return _change_stage(
+        tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes, cancels=True
+    )
+
+
+def _propose(
+    tx: Transaction, context: Context, *, kind: str, stage: Stage, actor: str, cancels: bool
+) -> dict[str, str]:
     proposal = Proposal(kind=kind, stage=stage, proposed_by=actor, proposed_at=context.clock.now())
     trials.propose(tx, proposal)
+    cancellation.record_proposal(tx, kind, cancels=cancels)
+    details = {"cancels_trial": kind} if cancels else {}
     entry = {"act": "stage.proposed", "kind": kind, "stage": stage, "actor": actor}
-    journal.append(tx, context.writer, proposal.proposed_at, entry, [])
-    return {kind: current, "proposed": stage, "by": actor, "next": f"medmost stage approve {kind}"}
+    journal.append(tx, context.writer, proposal.proposed_at, entry | details, [])
+    command = f"medmost stage approve {kind}"
+    return {kind: _current_stage(tx, kind), "proposed": stage, "by": actor, "next": command} | details
 
 
 def approve(tx: Transaction, context: Context, gate: GateSettings, kind: str, actor: str) -> dict[str, str]:
@@ -73,7 +101,7 @@ def approve(tx: Transaction, context: Context, gate: GateSettings, kind: str, ac
 
     Raises:
         Fatal: MM-STAGE-NONE if there is no proposal, MM-STAGE-SAME if `actor` made the proposal, or
-            MM-GATE-SHUT or MM-GATE-STEP if the gate does not allow the change.
+            MM-GATE-SHUT, MM-GATE-STEP or MM-STAGE-CANCEL if the change is no longer allowed.
     """
     proposal = trials.proposals(tx).get(kind)
     if proposal is None:
@@ -86,9 +114,19 @@ def approve(tx: Transaction, context: Context, gate: GateSettings, kind: str, ac
             ),
         )
     stage = Stage(proposal.stage)
-    _check_promotion(tx, context, gate, kind, stage)
-    _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, proposed_by=proposal.proposed_by)
-    return {kind: stage}
+    cancels = cancellation.is_proposed(tx, kind)
+    if not cancels:
+        _check_promotion(tx, context, gate, kind, stage)
+    return _change_stage(
+        tx,
+        context,
+        gate,
+        kind=kind,
+        stage=stage,
+        actor=actor,
+        proposed_by=proposal.proposed_by,
+        cancels=cancels,
+    )
 
 
 def allowed_stages(tx: Transaction, context: Context, gate: GateSettings, kind: str) -> list[str]:
@@ -98,7 +136,7 @@ def allowed_stages(tx: Transaction, context: Context, gate: GateSettings, kind: 
     for stage in stages_of(kind):
         try:
             if stage.share > current_share:
-                _check_promotion(tx, context, gate, kind, stage)
+                _needs_cancellation(tx, context, gate, kind, stage)
         except Fatal:
             continue
         allowed.append(stage)
@@ -109,6 +147,30 @@ def _current_stage(tx: Transaction, kind: str) -> Stage:
     return kind_stages.stages(tx)[kind].stage
 
 
+def _needs_cancellation(
+    tx: Transaction, context: Context, gate: GateSettings, kind: str, stage: Stage
+) -> bool:
+    """Return whether a promotion is possible only by canceling the trial. Raise `Fatal` if it is impossible.
+
+    A promotion implies a cancellation only if it leads to or from the stage before the trial. Any other
+    promotion is an attempt to pass the trial.
+    """
+    try:
+        _check_promotion(tx, context, gate, kind, stage)
+    except Fatal:
+        origin = cancellation.cancelable_origin(tx, trials.all_trials(tx).get(kind))
+        if origin is None or origin.stage not in (stage, _current_stage(tx, kind)):
+            raise
+        if _is_gated(origin.trial, stage):
+            raise
+        return True
+    return False
+
+
+def _is_gated(trial: Trial | None, stage: Stage) -> bool:
+    return trial is not None and stage.share > trial.reached
+
+
 def _check_promotion(tx: Transaction, context: Context, gate: GateSettings, kind: str, stage: Stage) -> None:
     """Raise `Fatal` unless the kind can be promoted to `stage`.
 
@@ -116,16 +178,18 @@ def _check_promotion(tx: Transaction, context: Context, gate: GateSettings, kind
     trial can be promoted at the users' discretion.
     """
     trial = trials.all_trials(tx).get(kind)
-    if trial is None or stage.share <= trial.reached:
+    if trial is None or not _is_gated(trial, stage):
         return
     step = next(step for step in SHARES if step.share > trial.reached)
     if stage.share > step.share:
-        raise Fatal(
-            "MM-GATE-STEP",
-            _("the share must be increased one step at a time; the next allowed stage is {step}").format(
-                step=step
-            ),
-        )
+        if cancellation.cancelable_origin(tx, trial):
+            message = _(
+                "{kind} is on trial, so its next stage is {step}; "
+                "to cancel the trial, run medmost stage cancel {kind}"
+            )
+        else:
+            message = _("the percentage increases one step at a time; the next stage for {kind} is {step}")
+        raise Fatal("MM-GATE-STEP", message.format(kind=kind, step=step.value))
     evaluation = stage_gate.evaluate(tx, context, gate, kind)
     if not evaluation.open:
         unmet = [condition for condition in evaluation.conditions if not condition.holds]
@@ -151,18 +215,23 @@ def _change_stage(
     actor: str,
     proposed_by: str = "",
     deletes: bool = True,
-) -> None:
+    cancels: bool = False,
+) -> dict[str, str]:
     """Change the stage and write the journal entry in the same transaction.
 
     Entering the trial stage starts a new round with no comparisons. Safety stops caused by an exceeded
     threshold are released, because the user who sets a stage is assumed to have reviewed them. If `deletes`
-    is False and the kind has held deletions, the safety stops stay active.
+    is False and the kind has held deletions, the safety stops stay active. `cancels` cancels the trial first.
     """
     now = context.clock.now()
     previous = _current_stage(tx, kind)
     trial = trials.all_trials(tx).get(kind)
-    if stage == trial_of(kind):
+    if cancels:
+        trial = _cancel_trial(tx, context, gate, kind, stage)
+    elif stage == trial_of(kind):
+        replaced = trial
         trial = stage_gate.start_round(tx, context, gate, kind, actor)
+        cancellation.record_start(tx, previous, replaced, trial)
     elif trial is not None:
         trials.save(tx, replace(trial, stage_at=now, reached=max(trial.reached, stage.share)))
     kind_stages.set_stage(tx, kind, stage)
@@ -181,7 +250,20 @@ def _change_stage(
     entry = {"act": "stage.set", "kind": kind, "stage": stage, "from": previous, "actor": actor}
     entry |= {"proposed_by": proposed_by} if proposed_by else {}
     entry |= {"gate": trial.digest} if trial is not None else {}
-    journal.append(tx, context.writer, now, entry, [])
+    details = {"cancels_trial": kind} if cancels else {}
+    journal.append(tx, context.writer, now, entry | details, [])
+    return {kind: stage, **details}
+
+
+def _cancel_trial(
+    tx: Transaction, context: Context, gate: GateSettings, kind: str, stage: Stage
+) -> Trial | None:
+    """Cancel a kind's trial, and return the round that applies from now on, if any."""
+    origin = cancellation.check(tx, kind)
+    cancellation.restore(tx, kind, origin, context.clock.now())
+    if origin.trial is not None and origin.trial.mapping != kind_hash(context.mappings[kind].rule):
+        return stage_gate.start_round(tx, context, gate, kind, "mapping", reached=stage.share)
+    return origin.trial
 
 
 # ---------------------------------------------------------------- automatic transitions
@@ -235,6 +317,7 @@ def start_needed_rounds(tx: Transaction, context: Context, gate: GateSettings) -
             stage_gate.start_round(tx, context, gate, kind, "settings")
             started.append(kind)
         elif trial is not None and trial.mapping != kind_hash(mapping.rule):
-            stage_gate.start_round(tx, context, gate, kind, "mapping", reached=stage.share)
+            restarted = stage_gate.start_round(tx, context, gate, kind, "mapping", reached=stage.share)
+            cancellation.record_restart(tx, trial, restarted)
             started.append(kind)
     return started

@@ -7,11 +7,13 @@ from litestar.params import FromPath
 from litestar.response import Redirect
 
 from medmost.auth.roles import SETTINGS, STATE, WORK
-from medmost.domain.errors import MedmostError
+from medmost.domain.errors import Fatal, MedmostError
+from medmost.domain.rollout.stages import Stage
 from medmost.features.common.views import apply_pause_form
 from medmost.features.double_entry.schemas import CountEntries
 from medmost.features.double_entry.views import DAYS
-from medmost.features.stages.schemas import ApproveStage, SetStage, ShowGates, ShowStages
+from medmost.features.stages.schemas import ApproveStage, CancelTrial, SetStage, ShowGates, ShowStages
+from medmost.translation import gettext as _
 from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
@@ -39,7 +41,8 @@ async def _render_stages(
     request: WebRequest, ports: ConsolePorts, error: MedmostError | None = None
 ) -> Response[str]:
     kinds = await ports.run(ShowStages(possible=True))
-    return render_screen(request, "stages.html", kinds=kinds, error=error)
+    possible = [stage for stage in Stage if any(stage in (kind.possible or ()) for kind in kinds.values())]
+    return render_screen(request, "stages.html", kinds=kinds, possible=possible, error=error)
 
 
 @get("/stages", include_in_schema=False, opt=STATE)
@@ -49,9 +52,31 @@ async def stages(request: WebRequest, ports: Ports) -> Response[str]:
 
 @post("/stages/{kind:str}", include_in_schema=False, opt=SETTINGS, status_code=200)
 async def stage(request: WebRequest, ports: Ports, kind: FromPath[str]) -> Response[str] | Redirect:
-    """Change or propose a kind's stage. If the change is rejected, show the page again with the error."""
+    """Change or propose a kind's stage."""
     form = await request.form()
-    operation = SetStage(kind=kind, stage=str(form.get("stage", "")))
+    return await _change(request, ports, SetStage(kind=kind, stage=str(form.get("stage", ""))))
+
+
+@post("/stages", include_in_schema=False, opt=SETTINGS, status_code=200)
+async def several_stages(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
+    """Change or propose the stage of the selected kinds."""
+    form = await request.form()
+    kinds = ",".join(map(str, form.getall("kind", [])))
+    if not kinds:
+        return await _render_stages(request, ports, Fatal("MM-CLI-KIND", _("select at least one data type")))
+    return await _change(request, ports, SetStage(kind=kinds, stage=str(form.get("stage", ""))))
+
+
+@post("/stages/{kind:str}/cancel", include_in_schema=False, opt=SETTINGS, status_code=200)
+async def cancel_trial(request: WebRequest, ports: Ports, kind: FromPath[str]) -> Response[str] | Redirect:
+    """Propose to cancel a kind's trial."""
+    return await _change(request, ports, CancelTrial(kind))
+
+
+async def _change(
+    request: WebRequest, ports: ConsolePorts, operation: SetStage | CancelTrial
+) -> Response[str] | Redirect:
+    """Run a stage change. If it is rejected, show the page again with the error."""
     try:
         result = await ports.run(operation)
     except MedmostError as error:

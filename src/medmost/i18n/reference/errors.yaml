@@ -627,6 +627,13 @@ rollout:
       ru:
         - Нельзя утвердить собственное предложение о смене этапа.
         - Команду `medmost stage approve` должен выполнить другой пользователь.
+    MM-STAGE-CANCEL:
+      en:
+        - The trial cannot be canceled.
+        - Review the differences with `medmost entries list`, and check the [conditions](going-live.md#cancel-a-trial).
+      ru:
+        - Опытную эксплуатацию нельзя отменить.
+        - Разберите расхождения (`medmost entries list`) и проверьте [условия отмены](going-live.md#отмена-опытной-эксплуатации).
     MM-GATE-SHUT:
       en:
         - The data type does not satisfy the promotion criteria yet.

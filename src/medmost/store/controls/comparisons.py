@@ -146,6 +146,15 @@ def delete_values(tx: Transaction, patients: Iterable[bytes]) -> None:
     )
 
 
+def void_pending(tx: Transaction, kind: str, first_round: int, at: float) -> None:
+    """Close the comparisons that await a second entry or a sample review. No counter includes them yet."""
+    tx.execute(
+        "UPDATE comparison SET verdict = ?, closed_at = ?, body = NULL "
+        "WHERE kind = ? AND round >= ? AND verdict IN (?, ?)",
+        (VOID, at, kind, first_round, WAITING, ASKED),
+    )
+
+
 # ---------------------------------------------------------------- queries
 def by_id(tx: Transaction, id_: int) -> EntryComparison | None:
     row = tx.execute(f"SELECT {_COLUMNS} FROM comparison WHERE id = ?", (id_,)).fetchone()
@@ -267,7 +276,7 @@ def _update_counters(tx: Transaction, rows: list[tuple[Any, ...]]) -> None:
 def sum_counters(
     tx: Transaction, kinds: Sequence[str], by: Sequence[str], *, round_: int | None = None, since: str = ""
 ) -> list[dict[str, Any]]:
-    """Return the sums of the counters, grouped by any of kind, day, operation, organization and field.
+    """Return the sums of the counters, grouped by kind, round, day, operation, organization or field.
 
     `since` is the first day to include, in Moscow time. Field counters and record counters are never mixed:
     the result contains field counters if `by` includes ``field``, and record counters otherwise.

@@ -6,8 +6,11 @@ import msgspec
 
 from medmost.domain.record import Side
 from medmost.operations.results import Proposal
+from medmost.store import settings
 from medmost.store.rows import insert, put, select_rows
 from medmost.store.transaction import Transaction
+
+_CANCELED_PREFIX = "trial.canceled."
 
 
 class Trial(msgspec.Struct, frozen=True, kw_only=True):
@@ -33,6 +36,13 @@ class Trial(msgspec.Struct, frozen=True, kw_only=True):
     sampled_at: float | None = None
 
 
+class Cancellation(msgspec.Struct, frozen=True, kw_only=True):
+    """The time at which users canceled a trial, and its last round."""
+
+    at: float
+    round: int
+
+
 # ---------------------------------------------------------------- trials
 def all_trials(tx: Transaction) -> dict[str, Trial]:
     """Return the current or most recent trial of every kind that has had one."""
@@ -41,6 +51,22 @@ def all_trials(tx: Transaction) -> dict[str, Trial]:
 
 def save(tx: Transaction, trial: Trial) -> None:
     put(tx, "trial", "kind", **msgspec.structs.asdict(trial))
+
+
+def cancel(tx: Transaction, kind: str, cancellation: Cancellation) -> None:
+    tx.execute("DELETE FROM trial WHERE kind = ?", (kind,))
+    settings.set_setting(tx, _CANCELED_PREFIX + kind, msgspec.json.encode(cancellation).decode())
+
+
+def last_cancellation(tx: Transaction, kind: str) -> Cancellation | None:
+    stored = settings.setting(tx, _CANCELED_PREFIX + kind)
+    return msgspec.json.decode(stored, type=Cancellation) if stored else None
+
+
+def next_round(tx: Transaction, kind: str) -> int:
+    """Return an unused round number. The counters of a canceled trial remain under its numbers."""
+    earlier = (all_trials(tx).get(kind), last_cancellation(tx, kind))
+    return 1 + max(trial.round if trial else 0 for trial in earlier)
 
 
 def count_never_event(tx: Transaction, kind: str) -> None:

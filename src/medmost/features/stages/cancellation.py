@@ -1,0 +1,122 @@
+"""The conditions for canceling a trial, and the state that a cancellation restores.
+
+Users may cancel a trial that they could have skipped. The stage and the round that it replaced return, so the
+criteria of an earlier trial, such as one after an automatic rollback, apply again.
+"""
+
+from __future__ import annotations
+
+import msgspec
+from msgspec.structs import replace
+
+from medmost.domain.errors import Fatal
+from medmost.domain.rollout.stages import Stage, trial_of
+from medmost.store import settings
+from medmost.store.controls import comparisons, trials
+from medmost.store.controls.trials import Trial
+from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
+
+_SETTING_PREFIX = "trial.origin."
+
+
+class Origin(msgspec.Struct, frozen=True, kw_only=True):
+    """The stage and the round that a kind had before a user started its trial.
+
+    The trial consists of the rounds from `first_round` to `last_round`. Restarting the count therefore does
+    not hide its errors.
+    """
+
+    stage: Stage
+    trial: Trial | None
+    first_round: int
+    last_round: int
+    never: int = 0  # never events before the last round
+    is_proposed: bool = False  # whether the kind's latest proposal cancels the trial
+
+
+def origin_of(tx: Transaction, trial: Trial | None) -> Origin | None:
+    """Return the origin of a trial, or None if an automatic rollback started it or its rollout has begun."""
+    if trial is None or trial.reached:
+        return None
+    if stored := settings.setting(tx, _SETTING_PREFIX + trial.kind):
+        origin = msgspec.json.decode(stored, type=Origin)
+    else:  # the settings or an earlier release started the trial; a first round never follows a rollback
+        origin = Origin(stage=Stage.OBSERVE, trial=None, first_round=1, last_round=1)
+    return origin if origin.last_round == trial.round else None
+
+
+def record_start(tx: Transaction, stage: Stage, previous: Trial | None, trial: Trial) -> None:
+    """Store the origin of the round that a user started while the kind was at `stage`."""
+    if previous is not None and origin_of(tx, previous) is not None:
+        record_restart(tx, previous, trial)
+    elif stage != trial_of(trial.kind):
+        origin = Origin(stage=stage, trial=previous, first_round=trial.round, last_round=trial.round)
+        _save(tx, trial.kind, origin)
+
+
+def record_restart(tx: Transaction, previous: Trial, trial: Trial) -> None:
+    """Add a new round to the trial of the previous round."""
+    if origin := origin_of(tx, previous):
+        _save(tx, trial.kind, replace(origin, last_round=trial.round, never=origin.never + previous.never))
+
+
+def record_proposal(tx: Transaction, kind: str, *, cancels: bool) -> None:
+    if origin := origin_of(tx, trials.all_trials(tx).get(kind)):
+        _save(tx, kind, replace(origin, is_proposed=cancels))
+
+
+def is_proposed(tx: Transaction, kind: str) -> bool:
+    """Return whether the kind has a proposal that cancels its trial."""
+    if kind not in trials.proposals(tx):
+        return False
+    origin = origin_of(tx, trials.all_trials(tx).get(kind))
+    return origin is not None and origin.is_proposed
+
+
+def cancelable_origin(tx: Transaction, trial: Trial | None) -> Origin | None:
+    """Return the origin of a trial if it can be canceled now."""
+    origin = origin_of(tx, trial)
+    if trial is None or origin is None or any(_count_obstacles(tx, trial, origin)):
+        return None
+    return origin
+
+
+def check(tx: Transaction, kind: str) -> Origin:
+    """Return the origin of the kind's trial. Raise `Fatal` with the reason if it cannot be canceled."""
+    trial = trials.all_trials(tx).get(kind)
+    origin = origin_of(tx, trial)
+    if trial is None or origin is None:
+        message = _(
+            "{kind} has no trial to cancel: only a trial that a user started can be canceled, "
+            "and only before its rollout"
+        )
+        raise Fatal("MM-STAGE-CANCEL", message.format(kind=kind))
+    errors, unreviewed = _count_obstacles(tx, trial, origin)
+    if errors or unreviewed:
+        message = _(
+            "the trial of {kind} cannot be canceled; errors by medmost: {errors}, "
+            "unreviewed differences: {unreviewed}"
+        )
+        raise Fatal("MM-STAGE-CANCEL", message.format(kind=kind, errors=errors, unreviewed=unreviewed))
+    return origin
+
+
+def restore(tx: Transaction, kind: str, origin: Origin, now: float) -> None:
+    """Discard the trial's pending comparisons, and restore the round that preceded it."""
+    comparisons.void_pending(tx, kind, origin.first_round, now)
+    trials.cancel(tx, kind, trials.Cancellation(at=now, round=origin.last_round))
+    if origin.trial is not None:
+        trials.save(tx, origin.trial)
+
+
+def _count_obstacles(tx: Transaction, trial: Trial, origin: Origin) -> tuple[int, int]:
+    """Return the numbers of medmost's errors and of unreviewed differences in all rounds of a trial."""
+    all_rounds = comparisons.sum_counters(tx, [trial.kind], ("round",))
+    rounds = [row for row in all_rounds if row["round"] >= origin.first_round]
+    errors = origin.never + trial.never + sum(row["medmost"] for row in rounds)
+    return errors, sum(row["undecided"] for row in rounds)
+
+
+def _save(tx: Transaction, kind: str, origin: Origin) -> None:
+    settings.set_setting(tx, _SETTING_PREFIX + kind, msgspec.json.encode(origin).decode())

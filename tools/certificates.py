@@ -19,7 +19,8 @@ VALIDITY_DAYS = 30
 def make(folder: Path, owner: int | None = None) -> dict[str, Path]:
     """Write the PEM files and return their paths, keyed by `ca`, `certificate`, `key` and `both`.
 
-    `both` contains the key and the certificate. If `owner` is given, the files are owned by that user ID.
+    `both` contains the key and the certificate. Servers and clients can both use it. `expired` is an expired
+    certificate for the same key. If `owner` is given, the files are owned by that user ID.
     """
     ca_key = ec.generate_private_key(ec.SECP256R1())
     key = ec.generate_private_key(ec.SECP256R1())
@@ -27,11 +28,15 @@ def make(folder: Path, owner: int | None = None) -> dict[str, Path]:
         "medmost test authority", ca_key, "medmost test authority", ca_key, authority=True
     )
     server = _issue_certificate("127.0.0.1", key, "medmost test authority", ca_key, authority=False)
+    expired = _issue_certificate(
+        "127.0.0.1", key, "medmost test authority", ca_key, authority=False, days=-0.5
+    )
     key_pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     certificate_pem = server.public_bytes(Encoding.PEM)
     files = {
         "ca": authority.public_bytes(Encoding.PEM),
         "certificate": certificate_pem,
+        "expired": expired.public_bytes(Encoding.PEM),
         "key": key_pem,
         "both": key_pem + certificate_pem,
     }
@@ -52,6 +57,7 @@ def _issue_certificate(
     issuer_key: ec.EllipticCurvePrivateKey,
     *,
     authority: bool,
+    days: float = VALIDITY_DAYS,
 ) -> x509.Certificate:
     def x509_name(common_name: str) -> x509.Name:
         return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
@@ -64,7 +70,7 @@ def _issue_certificate(
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
         .not_valid_before(now - dt.timedelta(days=1))
-        .not_valid_after(now + dt.timedelta(days=VALIDITY_DAYS))
+        .not_valid_after(now + dt.timedelta(days=days))
         .add_extension(x509.BasicConstraints(ca=authority, path_length=None), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
         .add_extension(

@@ -5,6 +5,7 @@
     services.py start hapi_on_disk gateway               start the servers of the maintenance drill
     services.py start vault                              start a key service (never by default)
     services.py start nginx compose_postgresql pgbouncer start servers configured from deploy/
+    services.py start mutual_tls gost_tls                start servers that need a certificate or a gateway
     services.py start rabbitmq_cluster kafka_cluster     start three nodes each; NAME.0 is a node to restart
     services.py build                                    fetch and build hapi, medplum and vault
     services.py env                                      print MEDMOST_POSTGRESQL_URL and the other URLs

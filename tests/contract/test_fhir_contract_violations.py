@@ -280,3 +280,10 @@ async def test_trial_reports_guarantee_that_server_ignores(
     trial = SystemProbe(connect(server), KINDS["policy"], file=FHIR, in_small_pages=small, now=now)
     await trial.run_all()
     assert next((step.en for step in trial.steps if step.broken), None) == expected_text
+
+
+async def test_trial_does_not_pass_a_search_that_was_not_sent() -> None:
+    trial = SystemProbe(connect(FhirServer()), KINDS["visit"], file=FHIR)
+    await trial.check_lists()
+    step = next(step for step in trial.steps if "fictional key" in step.en)
+    assert (step.why.startswith("not tested"), step.broken) == (True, False)

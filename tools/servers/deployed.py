@@ -6,6 +6,7 @@ import secrets
 import subprocess
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from typing import Any
 
 import certificates
 
@@ -48,19 +49,25 @@ def _start_nginx(folder: Path, entry: Entry) -> None:
     entry |= {"home": str(home), "port": port, "url": f"https://127.0.0.1:{port}", "upstream": upstream}
     tls_files = certificates.make(home, run_as.get("user"))
     entry |= {"ca": str(tls_files["ca"]), "staff": STAFF_ADDRESS}
-    site = (DEPLOY / "nginx" / "medmost.conf").read_text()
-    for shipped, local in {
+    edits = {
         "listen 443": f"listen 127.0.0.1:{port}",
         "127.0.0.1:8800": f"127.0.0.1:{upstream}",
         "/etc/ssl/medmost/fullchain.pem": str(tls_files["certificate"]),
         "/etc/ssl/medmost/key.pem": str(tls_files["key"]),
         "/var/log/nginx": str(home),
         "10.0.0.0/8": STAFF_ADDRESS,
-    }.items():
-        if shipped not in site:
-            raise ServiceError(f"deploy/nginx/medmost.conf no longer contains {shipped!r}")
-        site = site.replace(shipped, local)
-    _serve_nginx("nginx", folder, entry, site)
+    }
+    serve_nginx("nginx", folder, entry, edited("nginx/medmost.conf", edits))
+
+
+def edited(name: str, edits: Mapping[str, str]) -> str:
+    """Return the text of a file in `deploy/`, with its example values replaced."""
+    text = (DEPLOY / name).read_text()
+    for shipped, local in edits.items():
+        if shipped not in text:
+            raise ServiceError(f"deploy/{name} no longer contains {shipped!r}")
+        text = text.replace(shipped, local)
+    return text
 
 
 def _start_gateway(folder: Path, entry: Entry) -> None:
@@ -70,10 +77,11 @@ def _start_gateway(folder: Path, entry: Entry) -> None:
     entry |= {"home": str(home), "port": port, "url": f"http://127.0.0.1:{port}"}
     (home / "routes.conf").write_text("return 404;\n")
     site = f"access_log off;\nserver {{ listen 127.0.0.1:{port}; include {home}/routes.conf; }}\n"
-    _serve_nginx("gateway", folder, entry, site)
+    serve_nginx("gateway", folder, entry, site)
 
 
-def _serve_nginx(name: str, folder: Path, entry: Entry, site: str) -> None:
+def serve_nginx(name: str, folder: Path, entry: Entry, site: str, **options: Any) -> None:
+    """Start nginx with `site` as its `http` block. `options` are passed to `launch`."""
     nginx = program_path("nginx", "nginx", "/usr/sbin")
     home = Path(entry["home"])
     run_as = unprivileged()
@@ -81,11 +89,18 @@ def _serve_nginx(name: str, folder: Path, entry: Entry, site: str) -> None:
     temporary = "".join(f"{kind}_temp_path {home}/{kind};\n" for kind in kinds)
     config = home / "nginx.conf"
     config.write_text(f"daemon off;\npid {home}/pid;\nevents {{}}\nhttp {{\n{temporary}{site}}}\n")
-    serve(entry, [nginx, "-e", "stderr", "-c", str(config)], folder / f"{name}.log", cwd=str(home), **run_as)
-    wait(name, folder, entry, _responds_to_http)
+    serve(
+        entry,
+        [nginx, "-e", "stderr", "-c", str(config)],
+        folder / f"{name}.log",
+        cwd=str(home),
+        **run_as,
+        **options,
+    )
+    wait(name, folder, entry, responds_to_http)
 
 
-def _responds_to_http(entry: Entry) -> bool:
+def responds_to_http(entry: Entry) -> bool:
     return first_response(entry["port"], b"GET / HTTP/1.0\r\n\r\n") is not None
 
 
@@ -144,8 +159,8 @@ def _accepts_queries(url: str) -> bool:
 
 
 HEALTH_CHECKS: Mapping[str, Callable[[Entry], bool]] = {
-    "nginx": _responds_to_http,
-    "gateway": _responds_to_http,
+    "nginx": responds_to_http,
+    "gateway": responds_to_http,
     "compose_postgresql": lambda entry: _accepts_queries(entry["admin"]),
     "pgbouncer": lambda entry: _accepts_queries(entry["url"]),
 }

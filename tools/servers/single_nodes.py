@@ -15,7 +15,7 @@ from typing import Any
 
 import certificates
 
-from servers import deployed, fhir, vault
+from servers import deployed, fhir, tls, vault
 from servers.background import children, end, launch
 from servers.startup import (
     ROOT,
@@ -250,6 +250,7 @@ API_VERSIONS_REQUEST = struct.pack(">ihhih", 10, 18, 0, 7, -1)
 HEALTH_CHECKS: Mapping[str, Callable[[Entry], bool]] = {
     "vault": vault.is_responding,
     **deployed.HEALTH_CHECKS,
+    **tls.HEALTH_CHECKS,
     **dict.fromkeys(fhir.STARTS, fhir.is_responding),
     "postgresql": _postgresql_is_ready,
     "rabbitmq": lambda entry: (first_response(entry["port"], b"AMQP\x00\x00\x09\x01") or b"")[:1] == b"\x01",
@@ -264,6 +265,7 @@ STARTS: Mapping[str, Callable[[Path, Entry], None]] = {
     "vault": vault.start_vault,
     **fhir.STARTS,
     **deployed.STARTS,
+    **tls.STARTS,
 }
 
 

@@ -25,7 +25,6 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.systems.http.aiohttp_transport import connection_options
 from medmost.systems.http.network_errors import ConnectionProblem, diagnose_connection
-from medmost.translation import Message
 from medmost.translation import gettext as _
 
 log = structlog.get_logger("medmost.console")
@@ -66,6 +65,7 @@ class ProviderUser(msgspec.Struct, frozen=True, kw_only=True):
     role: str | None
     proved_at: float | None
     has_code: bool = False  # the provider verified a second factor
+    missing_claim: str = ""  # the name of the role claim, if the provider did not return it
 
 
 class Provider:
@@ -162,18 +162,39 @@ class Provider:
         response = await self._request("POST", str(metadata["token_endpoint"]), form, headers)
         claims = await self._validate_id_token(str(response.get("id_token", "")), attempt.nonce)
         self._logged_failure = ""
-        groups = _claim(claims, self._settings.role_claim)
+        role_claim = self._settings.role_claim
+        profile = claims
+        if _claim(claims, role_claim) is None:
+            profile = claims | await self._fetch_user_info(response.get("access_token"), claims["sub"])
+        groups = _claim(profile, role_claim)
+        missing_claim = role_claim if groups is None else ""
         groups = [groups] if isinstance(groups, str) else groups if isinstance(groups, list) else []
         auth_time = claims.get("auth_time")
         factors = claims.get("amr")
         factors = [*factors, claims.get("acr")] if isinstance(factors, list) else [factors, claims.get("acr")]
         return ProviderUser(
             subject=f"{self._settings.issuer} {claims['sub']}",
-            name=str(claims.get(self._settings.name_claim) or claims["sub"]),
+            name=str(profile.get(self._settings.name_claim) or claims["sub"]),
             role=next((role for group, role in self._settings.roles.items() if group in groups), None),
             proved_at=float(auth_time) if isinstance(auth_time, int | float) else None,
             has_code=any(factor in self._settings.second_factor for factor in factors),
+            missing_claim=missing_claim,
         )
+
+    async def _fetch_user_info(self, access_token: str | None, subject: str) -> dict[str, Any]:
+        """Return the claims of the UserInfo endpoint (Core §5.3), or none if it does not provide them."""
+        endpoint = self._metadata.get("userinfo_endpoint")
+        if not (endpoint and access_token):
+            return {}
+        headers = {"Authorization": f"Bearer {access_token}"}
+        try:
+            claims = await self._request("GET", str(endpoint), headers=headers)
+        except Transient:  # already logged; a user who has lost all groups must still lose the sessions
+            return {}
+        if claims.get("sub") != subject:
+            log.warning("OpenID UserInfo response rejected, because it describes another user")
+            raise _invalid_response()
+        return claims
 
     async def _validate_id_token(self, token: str, nonce: str) -> dict[str, Any]:
         """Validate an ID token's signature, issuer, audience, expiry and nonce, and return its claims."""
@@ -200,10 +221,7 @@ class Provider:
                 return claims
             except (JoseError, ValueError) as error:
                 log.warning("ID token validation failed", why=type(error).__name__)
-        raise _rejection(
-            "MM-OPENID-TOKEN",
-            _("the provider's response could not be validated: sign in again or contact an administrator"),
-        )
+        raise _invalid_response()
 
     async def _get_metadata(self, *, fresh: bool = False) -> dict[str, Any]:
         """Return the provider's metadata.
@@ -321,12 +339,15 @@ def parse_signing_keys(keys: Any) -> KeySet:
     return KeySet(readable)
 
 
-def _rejection(code: str, message: Message) -> Refused:
-    return Refused(code, message)
+def _invalid_response() -> Refused:
+    return Refused(
+        "MM-OPENID-TOKEN",
+        _("the provider's response could not be validated: sign in again or contact an administrator"),
+    )
 
 
 def _expired() -> Refused:
-    return _rejection(
+    return Refused(
         "MM-OPENID-SESSION", _("the sign-in was started in another window or has expired: start again")
     )
 

@@ -129,6 +129,12 @@ class Auth:
             )
         name = await self._database.write(lambda tx: self._sync_provider_account(tx, provider_user))
         now = self._now()
+        if provider_user.missing_claim:
+            message = _(
+                "you have no role in this console, because the provider did not return the claim `{claim}`: "
+                "ask an administrator to check your groups, openid.role_claim and openid.scopes"
+            )
+            raise Refused("MM-OPENID-ROLE", message.format(claim=provider_user.missing_claim))
         if name is None:
             raise Refused(
                 "MM-OPENID-ROLE",

@@ -78,6 +78,11 @@ def set_role(tx: Transaction, name: str, role: str, snils: bytes | None = None) 
     )
 
 
+def set_organization(tx: Transaction, name: str, organization: str) -> None:
+    """Limit an account to one organization from its next request. An empty OID lifts the limit."""
+    tx.execute("UPDATE account SET organization = ? WHERE name = ?", (organization, name))
+
+
 def set_second_factor(tx: Transaction, name: str, factor: bytes | None) -> bool:
     """Store or clear the encrypted second factor. Return False if the account does not exist."""
     return tx.execute("UPDATE account SET second_factor = ? WHERE name = ?", (factor, name)).rowcount == 1

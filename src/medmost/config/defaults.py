@@ -45,7 +45,7 @@ name = "test"                     # stand | test | production
 # support = "Поддержка: телефон и почта вашей организации"   # это видят пользователи / shown to users
 # [[contacts.people]]             # кому приходят уведомления / who receives notifications
 # name = "Дежурный"
-# urls = ["file:secrets/notices.url"]   # адрес Apprise, например mailtos://имя:пароль@сервер?to=почта
+# urls = ["file:secrets/notices.url"]   # адрес Apprise: mailtos://имя:пароль@сервер?from=почта&to=почта
 # events = ["outage", "token", "refused", "brake", "page", "drift", "stale"]  # без строки: все / default: all
 
 [legal]

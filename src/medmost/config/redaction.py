@@ -12,7 +12,7 @@ from medmost.config.secrets import SECRETS
 from medmost.config.settings import Config
 from medmost.domain.values.contacts import CONTACT_METHODS
 
-_SECRET_NAMES = {*SECRETS, "password", "proxy_password"}
+_SECRET_NAMES = {*SECRETS, "password", "proxy_password", "client_key"}
 
 
 def describe(config: Config) -> dict[str, Any]:

@@ -40,11 +40,15 @@ SECRETS = {"api_key", "client_secret", "token", "webhook_secret"}
 
 
 _ISSUED_CREDENTIALS = {"api_key", "client_secret", "token"}
-"""The secrets that a system issues. Each must be a single line of ASCII characters."""
+"""The secrets that a system issues. Except for a private key, each must be one line of ASCII characters."""
 
 
 _NAME_PREFIX = re.compile(r"\w+ ?[=:] ")
 """Matches a secret that was copied together with its name, such as ``api_key = …``."""
+
+
+_PRIVATE_KEY = re.compile(r'-----BEGIN [A-Z ]*PRIVATE KEY-----|\A\{.*"kty".*\}\Z', re.DOTALL)
+"""Matches a key in PEM or JWK format, which the `smart` login takes as `client_secret`."""
 
 
 FILES = {"key", "certificate"}
@@ -53,6 +57,10 @@ FILES = {"key", "certificate"}
 
 CONNECTION_SETTINGS = ("ca", "proxy_password")
 """Optional connection settings: the path of a CA bundle and a reference to the proxy password."""
+
+
+CLIENT_TLS_SETTINGS = ("client_certificate", "client_key")
+"""Both are replaced with PEM text, so that they still match while their files are being renewed."""
 
 
 CONTAINER_SECRETS = "/run/secrets"
@@ -113,6 +121,8 @@ class ReferenceResolver:
             )
             if resolved is not None and key[0] == "systems" and key[-1] in SECRETS:
                 resolved = self._clean_secret(resolved, key)
+            if resolved is not None and name == "client_certificate":
+                resolved = self._read_chain(resolved, key)
             if resolved is not None:
                 self.read[dotted(key)] = value
                 table[name] = self._decode_key(resolved, key) if key == STATE_KEY else resolved
@@ -147,6 +157,8 @@ class ReferenceResolver:
         text = "".join(char for char in text if unicodedata.category(char) != "Cf").strip()
         if len(text) > 2 and text[0] == text[-1] and text[0] in "\"'":
             text = text[1:-1]
+        if key[-1] == "client_secret" and _PRIVATE_KEY.search(text):
+            return text
         has_extra_text = "\n" in text or _NAME_PREFIX.match(text) is not None
         if key[-1] in _ISSUED_CREDENTIALS and (has_extra_text or not text.isascii()):
             self._report(
@@ -230,6 +242,14 @@ class ReferenceResolver:
             return None
         return str(path)
 
+    def _read_chain(self, path: str, key: Key) -> str | None:
+        from medmost.systems.signing.certificates import read_chain  # slow to import
+
+        if chain := read_chain(path):
+            return chain
+        self._report(key, _("{path} contains no certificate; expected PEM, .cer or .p7b").format(path=path))
+        return None
+
     def _decode_key(self, text: str, key: Key) -> bytes | None:
         try:
             data = base64.b64decode(text, validate=True)
@@ -301,7 +321,7 @@ def _is_mounted_read_only(path: Path) -> bool:
 
 
 def _is_path_setting(key: Key) -> bool:
-    return (key[0] == "systems" and key[-1] in FILES) or key[-1] == "ca"
+    return (key[0] == "systems" and key[-1] in FILES) or key[-1] in ("ca", "client_certificate")
 
 
 def _find_references(values: dict[str, Any]) -> Iterator[tuple[Any, Any, Key]]:
@@ -330,7 +350,9 @@ def _find_references(values: dict[str, Any]) -> Iterator[tuple[Any, Any, Key]]:
             for name in sorted((SECRETS | FILES) & set(table)):
                 yield table, name, ("systems", side, name)
             yield from (
-                (table, name, ("systems", side, name)) for name in CONNECTION_SETTINGS if table.get(name)
+                (table, name, ("systems", side, name))
+                for name in (*CONNECTION_SETTINGS, *CLIENT_TLS_SETTINGS)
+                if table.get(name)
             )
     notifications = values.get("notices")
     if isinstance(notifications, dict):

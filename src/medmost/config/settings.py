@@ -12,7 +12,7 @@ from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.values.contacts import CONTACT_METHODS, ContactMethod
 from medmost.domain.values.maintenance_windows import parse
-from medmost.systems.settings import EmiasSettings, FerzlSettings, GosuslugiSettings
+from medmost.systems.settings import EmiasSettings, FerzlSettings, GosuslugiSettings, TlsSettings
 
 EVENTS: Final = (
     "outage",
@@ -33,8 +33,11 @@ EVENTS: Final = (
     "registry",
     "checkpoint",
     "secret",
+    "sign-in",
 )
 """The event groups that a contact can subscribe to."""
+INCLUDED_IN: Final = {"patient": "refused", "sign-in": "token"}
+"""The event groups that are also sent to the subscribers of another group."""
 ONLY_IF_NAMED: Final = ("checkpoint",)
 """The event groups that are sent only to contacts who list them explicitly."""
 
@@ -168,7 +171,7 @@ class PollSettings(_Section, frozen=True, kw_only=True):
 class EnvironmentSettings(_Section, frozen=True, kw_only=True):
     """The deployment environment.
 
-    The simulator environment (`stand`) may connect only to loopback addresses. The others may connect only to
+    The simulator environment (`stand`) may connect only to loopback addresses. The others may also connect to
     remote hosts, over HTTPS.
     """
 
@@ -207,7 +210,7 @@ class Recipient(_Section, frozen=True, kw_only=True):
         if self.events is None:
             subscribed = group not in ONLY_IF_NAMED
         else:
-            subscribed = group in self.events or (group == "patient" and "refused" in self.events)
+            subscribed = group in self.events or INCLUDED_IN.get(group) in self.events
         return (
             subscribed
             and (self.kinds is None or not kind or kind in self.kinds)
@@ -410,6 +413,11 @@ class Systems(_Section, frozen=True, kw_only=True):
     gosuslugi: GosuslugiSettings
     emias: EmiasSettings
     ferzl: FerzlSettings = FerzlSettings()
+
+    @property
+    def tls(self) -> dict[str, TlsSettings]:
+        """The TLS settings by table name. The other federal services use those of Gosuslugi."""
+        return {"gosuslugi": self.gosuslugi, "emias": self.emias, "ferzl": self.ferzl}
 
 
 class Config(_Section, frozen=True, kw_only=True):

@@ -31,6 +31,7 @@ from medmost.domain.values.contacts import ADDRESS_PARSERS, CONTACT_METHODS, Con
 from medmost.domain.values.maintenance_windows import parse
 from medmost.systems.adapter.definition.load import find_system
 from medmost.systems.channels import EXCHANGE_CHANNELS
+from medmost.systems.settings import TlsSettings
 from medmost.translation import Message, pgettext
 from medmost.translation import gettext as _
 
@@ -63,6 +64,9 @@ class ConfigValidator:
         self._check_notifications()
         self._check_openid()
         self._check_systems()
+        for name, settings in self.config.systems.tls.items():
+            self._check_client_certificate(("systems", name), settings)
+            self._check_gateways(("systems", name, "gateways"), settings)
         self._check_channels()
         self._check_ferzl()
         self._check_legal()
@@ -371,8 +375,8 @@ class ConfigValidator:
                     self._report(
                         (*key, "urls"),
                         _(
-                            "expected a URL with a scheme, such as mailto://mail-server?to=…, or a file: or "
-                            "env: reference"
+                            "expected a URL with a scheme, such as mailto://mail-server?from=…&to=…, "
+                            "or a file: or env: reference"
                         ),
                     )
             for window in person.duty:
@@ -410,7 +414,7 @@ class ConfigValidator:
                     ("notices", method),
                     _(
                         "expected an Apprise URL with {to} for the recipient, such as "
-                        "mailtos://name:password@host?to={to}"
+                        "mailtos://name:password@host?from=address&to={to}"
                     ),
                 )
         night = self.config.notices.night
@@ -483,9 +487,9 @@ class ConfigValidator:
                 self._report(
                     ("systems", side, "canary"), _("expected a data type and a record ID, such as policy/ID")
                 )
-            self._check_base_url(("systems", side, "base_url"), settings.base_url, is_simulator)
+            self._check_base_url(("systems", side, "base_url"), settings.base_url, settings.proxy)
             if token_url := getattr(settings, "token_url", ""):
-                self._check_base_url(("systems", side, "token_url"), token_url, is_simulator)
+                self._check_base_url(("systems", side, "token_url"), token_url, settings.proxy)
             self._check_proxy(("systems", side, "proxy"), settings.proxy)
             if not (
                 settings.user_agent.isascii() and settings.user_agent.isprintable() and settings.user_agent
@@ -510,6 +514,7 @@ class ConfigValidator:
         """Report the `[emias]` settings that a custom system requires but that were not set."""
         name = self.config.systems.emias.system or EMIAS
         if not is_custom(name, self.config.folder):
+            self._reject_private_key()
             return
         try:
             system = find_system(name, self.config.folder / "systems")
@@ -517,6 +522,8 @@ class ConfigValidator:
             if name != EMIAS:  # no setting names that file, so the commands that load it report its errors
                 self._report(("systems", EMIAS, "system"), Message.of(error), error.code)
             return
+        if system.login.by != "smart" and not system.python:
+            self._reject_private_key()
         for setting in required_settings(system):
             if setting not in explicit_settings:
                 self._report(
@@ -524,6 +531,12 @@ class ConfigValidator:
                     _('this setting is required for the system "{name}"').format(name=name),
                     "MM-CFG-MISSING",
                 )
+
+    def _reject_private_key(self) -> None:
+        """Reject a key in `client_secret`, because a login other than `smart` would send it to the server."""
+        if "\n" in self.config.systems.emias.client_secret:
+            message = _("only the `smart` login takes a private key")
+            self._report(("systems", EMIAS, "client_secret"), message, "MM-CFG-SECRET")
 
     def _is_new_installation(self) -> bool:
         """Return whether this installation uses SQLite and has no database yet.
@@ -544,21 +557,44 @@ class ConfigValidator:
                 "MM-CFG-MISSING",
             )
 
-    def _check_base_url(self, key: Key, url: str, is_simulator: bool) -> None:
+    def _check_base_url(self, key: Key, url: str, proxy: str) -> None:
         """Validate a system's URL. Errors never include the URL, because it may contain a password."""
         parts = split_url(url)
+        is_simulator = self.config.environment.name == "stand"
+        is_local = is_loopback(parts.hostname or "")
         if not is_web_url(url):
             self._report(key, WEB_URL_MESSAGE)
-        elif is_simulator and not is_loopback(parts.hostname or ""):
+        elif is_simulator and not is_local:
             self._report(key, LOOPBACK_ONLY_MESSAGE, "MM-CFG-STAND")
-        elif not is_simulator and is_loopback(parts.hostname or ""):
-            self._report(
-                key,
-                _('only a simulator configuration may point to this machine: environment.name = "stand"'),
-                "MM-CFG-STAND",
-            )
-        elif not is_simulator and parts.scheme != "https":
-            self._report(key, _("only https:// is allowed outside the simulator"))
+        elif not is_simulator and is_local and proxy:
+            self._report(key, _("a proxy cannot connect to this machine: remove proxy, or use gateways"))
+        elif not is_local and parts.scheme != "https":
+            self._report(key, _("a remote host requires https://"))
+
+    def _check_client_certificate(self, key: Key, settings: TlsSettings) -> None:
+        if bool(settings.client_certificate) != bool(settings.client_key):
+            missing = "client_key" if settings.client_certificate else "client_certificate"
+            self._report((*key, missing), _("set both client_certificate and client_key"), "MM-CFG-MISSING")
+        elif settings.client_certificate:
+            import ssl  # both modules are slow to import
+
+            from medmost.systems.http.client_certificates import load_client_certificate
+
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            try:
+                load_client_certificate(context, settings.client_certificate, settings.client_key)
+            except Fatal as error:
+                self._report((*key, "client_key"), Message.of(error), error.code)
+
+    def _check_gateways(self, key: Key, settings: TlsSettings) -> None:
+        for server, gateway in settings.gateways.items():
+            are_origins = all(is_web_url(url) and not has_path(url) for url in (server, gateway))
+            is_local = gateway.startswith("http://") and is_loopback(split_url(gateway).hostname or "")
+            if not (are_origins and is_local and server.startswith("https://")):
+                self._report(
+                    key,
+                    _('expected "https://name[:port]" = "http://127.0.0.1:port": a gateway must be local'),
+                )
 
 
 def unusual_webhook_secrets(config: Config) -> list[str]:

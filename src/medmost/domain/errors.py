@@ -33,6 +33,10 @@ class MedmostError(Exception):
     no entries in the catalog, so it passes both texts: ``MedmostError(code, ru, en)``.
     """
 
+    # The system's own error code and text, if it explained a failure. The text may quote a record, so it is
+    # never logged.
+    explanation: tuple[str, str] | None = None
+
     def __init__(self, code: str, ru: Message | str, en: str | None = None) -> None:
         if isinstance(ru, Message):
             ru, en = ru

@@ -30,6 +30,7 @@ def detach_record(pair: Pair, side: Side, *, copied: bool) -> None:
     pair.holds = {Hold.REASSIGNED}
     pair.rejection = None
     pair.review_fields = []
+    pair.failures = {}
     pair.owner_unclear = False
 
 

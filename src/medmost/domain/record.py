@@ -387,6 +387,8 @@ class Pair(msgspec.Struct, kw_only=True):
     # `failed` if a system rejected a retraction, and `confirmed` after an operator has had it made by hand.
     retraction: Literal["failed", "confirmed"] | None = None
     rejection: Rejection | None = None
+    # The last error response to each side's pending delivery. It may quote the record.
+    failures: dict[str, str] = msgspec.field(default_factory=dict)
     declined: Decline | None = None  # the last request that the clinic rejected
     note: str | None = None  # the explanation to add to an appointment's copy when it is created again
     # The values of the rejected record that replaces a blocked booking (`domain.appointments.notices`).

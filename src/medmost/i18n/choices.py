@@ -151,6 +151,7 @@ EVENT_LABELS: Final = Choices(
         "refused": Label("rejections"),
         "registry": Label("REMD is not accepting documents"),
         "secret": Label("a key or password expires soon"),
+        "sign-in": Label("citizens cannot sign in"),
         "stale": Label("data out of date"),
         "still": Label("a run has stalled"),
         "token": Label("access denied"),

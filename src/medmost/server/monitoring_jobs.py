@@ -23,6 +23,7 @@ from medmost.store.history import activity, counters, throughput
 from medmost.store.records import overdue
 from medmost.store.sizes import size_metrics
 from medmost.store.transaction import Transaction
+from medmost.systems.http.client_certificates import days_left
 
 log = structlog.get_logger()
 SIZES_SECONDS: Final = 60.0
@@ -105,10 +106,11 @@ async def probe_systems(app: App) -> None:
 async def check_certificate_and_disk(app: App) -> None:
     """Check certificate expiry and free disk space, because no request reveals them."""
     now = datetime.fromtimestamp(app.context.clock.now(), UTC)
-    days = app.systems[Side.GOSUSLUGI].health().certificate_days
+    expiries = {side.value: system.health().days_to_first_expiry for side, system in app.systems.items()}
+    expiries["ferzl"] = days_left(app.config.systems.ferzl.client_certificate)
     free = await asyncio.to_thread(free_disk_bytes, app.config)
     for event in (
-        *certificate_events(days, Side.GOSUSLUGI.value, now),
+        *(event for system, days in expiries.items() for event in certificate_events(days, system, now)),
         disk_event(free, app.config.notices.disk_free, now),
     ):
         await app.notifier.event(event)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from medmost.domain.attribution import is_contested
+from medmost.domain.record import Side
 from medmost.domain.states import Hold, PairState
 from medmost.store.channels import documents
 from medmost.store.records import links
@@ -71,6 +72,10 @@ def _save(work: UnitOfWork, **entry: object) -> None:
     """Reopen the reports that a rollback removed, delete the documents that may not be sent, and save."""
     rows = [work.rows[id_] for id_ in sorted(work.dirty)]
     for row in rows:
+        if failures := row.pair.failures:  # they end with their deliveries
+            row.pair.failures = {
+                side: text for side, text in failures.items() if work.delivery(row.pair.id, Side(side))
+            }
         if row.pair.disputed:
             lost_reports.attach(work.tx, work.context.cipher, row, work.waiting_reports)
     if withdrawn := [row.pair.id for row in rows if _loses_documents(work, row)]:

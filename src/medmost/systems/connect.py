@@ -298,10 +298,10 @@ def _default_headers(system: SystemFile, settings: SystemSettings, client: str) 
 
 
 def create_transport(settings: SystemSettings) -> AiohttpTransport:
-    """Create the transport for a system, using the proxy from its settings."""
-    from medmost.systems.http.aiohttp_transport import AiohttpTransport, connection_options
+    """Create the transport for a system, using the proxy and the TLS options from its settings."""
+    from medmost.systems.http.aiohttp_transport import AiohttpTransport, system_connection_options
 
-    options = connection_options(settings.proxy, settings.proxy_password, settings.ca)
+    options = system_connection_options(settings, settings.proxy, settings.proxy_password)
     return AiohttpTransport(connections=settings.in_flight, connect=settings.connect, options=options)
 
 

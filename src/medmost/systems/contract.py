@@ -161,6 +161,13 @@ class Health(msgspec.Struct, frozen=True, kw_only=True):
     retries_per_minute: int = 0
     retries_held_back: int = 0  # retries suppressed by the retry budget since startup
     trouble: MedmostError | None = None  # the error, if the probe failed
+    client_certificate_days: int | None = None  # `certificate_days` is for the signing certificate
+
+    @property
+    def days_to_first_expiry(self) -> int | None:
+        """The days until the signing or the client certificate expires, whichever is first."""
+        both = (self.certificate_days, self.client_certificate_days)
+        return min((days for days in both if days is not None), default=None)
 
     def with_trouble(self, error: MedmostError) -> Health:
         return msgspec.structs.replace(self, trouble=error)

@@ -21,6 +21,7 @@ from medmost.translation import gettext as _
 
 MAX_RETRY_AFTER_SECONDS = 3600.0
 """The maximum delay in seconds that a system can request."""
+MAX_EXPLANATION_LENGTH = 500
 THROTTLED_CODES = ("MM-SYS-BUSY", "MM-SYS-LIMIT")
 """The error codes of a request that exceeded medmost's own rate limit or that of the system."""
 
@@ -85,6 +86,12 @@ def error_for_status(
             ),
         )
     return rejection_error(side, remote_error)
+
+
+def explanation(status: int, remote_error: RemoteError, plain_text: bytes) -> tuple[str, str] | None:
+    """Return the code and the text of a failure, or None if the response only indicates an outage."""
+    text = remote_error.reason or " ".join(plain_text.decode(errors="replace").split())
+    return (remote_error.code, text[:MAX_EXPLANATION_LENGTH]) if text or status == 500 else None
 
 
 def stale_error(side: Side) -> Stale:

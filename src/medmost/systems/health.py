@@ -8,6 +8,7 @@ from medmost.domain.errors import MedmostError
 from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.contract import Health
 from medmost.systems.http.client import HttpClient
+from medmost.systems.http.client_certificates import days_left
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.signing.signer import Signer
 
@@ -16,12 +17,18 @@ class HealthView:
     """A view of one system's health, derived from its recent requests."""
 
     def __init__(
-        self, http: HttpClient, tokens: TokenManager | None, time: RemoteClock, signer: Signer | None = None
+        self,
+        http: HttpClient,
+        tokens: TokenManager | None,
+        time: RemoteClock,
+        signer: Signer | None = None,
+        client_certificate: str = "",
     ) -> None:
         self._http = http
         self._tokens = tokens
         self._time = time
         self._signer = signer
+        self._client_certificate = client_certificate
 
     def now(self) -> Health:
         """Return the current health without making a request."""
@@ -32,6 +39,7 @@ class HealthView:
             breaker=self._http.limits.state(),
             token_seconds=self._tokens.seconds_left() if self._tokens is not None else None,
             certificate_days=signer.certificate_days() if signer is not None else None,
+            client_certificate_days=days_left(self._client_certificate),
             calls_per_minute=self._http.limits.calls_per_minute(),
             last_ok=last_ok.strftime("%Y-%m-%dT%H:%M:%SZ") if last_ok is not None else None,
             overloaded=self._http.limits.overloaded(),

@@ -32,14 +32,23 @@ MIN_DEFAULT_OVERLAP_SECONDS = 120.0
 MAX_DEFAULT_OVERLAP_SECONDS = 3600.0
 
 
-class _End(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class TlsSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Settings for secure connections to a system, including its token endpoint."""
+
+    ca: str = ""  # a file of CA certificates to trust in addition to the system trust store
+    client_certificate: str = ""  # the chain for mutual TLS as PEM text, with the leaf first
+    client_key: str = ""  # its private key as PEM text
+    # The local gateway that makes the TLS connection to each origin, such as https://host:port.
+    gateways: dict[str, str] = {}
+
+
+class _End(TlsSettings, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Settings that both systems have. Durations are in seconds."""
 
     system: str = ""  # the definition to use, systems/NAME.yaml; defaults to the name of the side
     base_url: str  # without a trailing slash
     webhook_secret: str  # Standard Webhooks: whsec_…
     environment: Literal["stand", "test", "production"] = "production"
-    ca: str = ""  # a file of CA certificates to trust in addition to the system trust store
     proxy: str = ""  # http(s)://[name@]host:port; proxy environment variables are ignored
     proxy_password: str = ""  # the password of the user in `proxy`
     user_agent: str = "medmost"  # some firewalls only allow known user agents
@@ -108,12 +117,11 @@ class Smev3Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     organization_codes: bool = False
 
 
-class FerzlSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class FerzlSettings(TlsSettings, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Settings for ФЕРЗЛ, the registry of insured persons, which verifies the policies of linked patients."""
 
     url: str = ""  # if empty, policies are not checked
     token: str = ""  # sent as X-Auth-Token
-    ca: str = ""  # a file of CA certificates to trust in addition to the system trust store
     namespace: str = "http://ffoms.ru/types"  # newer releases may include a version number
     every: float = 2_592_000  # the interval in seconds between checks of the same patient
     per_minute: int = 60  # the maximum number of queries per minute

@@ -5,17 +5,14 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any
 
 import aiohttp
 import pytest
 
-from medmost.config.settings import OpenIdSettings
 from medmost.domain.errors import Fatal
+from support.config_files import load_with
 from support.console.server import ConsoleEnv, console_env
 from support.fakes.oidc_provider import SECRET, Person, openid_provider
-
-ROLES: dict[str, Any] = {"mm-seniors": "senior", "mm-operators": "operator"}
 
 
 @pytest.fixture
@@ -25,6 +22,10 @@ def provider(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
         Person("17", {"preferred_username": "Ivanova@clinic.example", "groups": ["staff", "mm-seniors"]}),
         Person("18", {"preferred_username": "operator", "groups": "mm-operators"}),
         Person("19", {"preferred_username": "petrov", "groups": ["staff"]}),
+        Person("20", {}, {"preferred_username": "anna", "groups": ["clerks"]}),
+        Person("21", {}, {"preferred_username": "anna", "groups": ["doctors"]}),
+        Person("22", {}, {"sub": "17", "groups": ["mm-seniors"]}),
+        Person("23", {}),
     ]
     with openid_provider(users) as issuer:
         yield issuer
@@ -32,7 +33,14 @@ def provider(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
 @pytest.fixture
 async def env(tmp_path: Path, provider: str) -> AsyncIterator[ConsoleEnv]:
-    settings = OpenIdSettings(issuer=provider, client_id="medmost", client_secret=SECRET, roles=ROLES)
+    table = f"""
+        [openid]
+        issuer = "{provider}"
+        client_id = "medmost"
+        client_secret = "file:secrets/openid"
+        roles = {{mm-seniors = "senior", mm-operators = "operator", clerks = "clerk", doctors = "doctor"}}
+    """
+    settings = load_with(tmp_path / "config", main=table, openid=SECRET).openid
     async with console_env(tmp_path, openid=settings) as server:
         yield server
 
@@ -135,3 +143,30 @@ async def test_cross_site_request_cannot_start_sign_in(env: ConsoleEnv) -> None:
             "/sign-in/openid?next=/stages", headers=cross_site, allow_redirects=False
         ) as response:
             assert response.headers["location"] == "/sign-in?next=%2Fstages"
+
+
+@pytest.mark.parametrize(
+    ("sub", "role", "name", "value"),
+    [("20", "clerk", "organization", "1.2.643.5.1"), ("21", "doctor", "snils", "11223344595")],
+)
+async def test_clinic_and_snils_survive_sign_in(
+    env: ConsoleEnv, sub: str, role: str, name: str, value: str
+) -> None:
+    """The names and groups of these users are available only from UserInfo."""
+    async with browser(env) as earlier, browser(env) as later:
+        assert (await openid_sign_in(earlier, sub, "/own"))[0] == 200
+        await env.operate("user.role", name="anna", role=role, actor="admin", **{name: value})
+        assert (await openid_sign_in(later, sub, "/own"))[0] == 200
+        for client in (earlier, later):
+            token = next(cookie.value for cookie in client.cookie_jar if cookie.key == "medmost")
+            assert getattr(await env.console.state.ports.auth.authenticate(token), name) == value
+
+
+@pytest.mark.parametrize(("sub", "text"), [("22", "не удалось проверить ответ"), ("23", "groups")])
+async def test_unusable_user_info_is_explained(env: ConsoleEnv, sub: str, text: str) -> None:
+    async with browser(env) as client:
+        async with client.get("/sign-in/openid", allow_redirects=False) as response:
+            provider_url = response.headers["location"]
+        async with client.post(provider_url, data={"sub": sub}) as response:
+            assert response.status == 403
+            assert text in await response.text()

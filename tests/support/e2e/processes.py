@@ -284,6 +284,7 @@ async def simulator_process(
     arguments: Iterable[str] = (),
     variables: Mapping[str, str] | None = None,
     kinds: Collection[str] = KINDS,
+    ports: Mapping[str, int] | None = None,
 ) -> AsyncIterator[Systems]:
     """Start the simulator, and write a matching medmost configuration to `folder`/medmost.
 
@@ -295,9 +296,10 @@ async def simulator_process(
         arguments: Additional options for medmost-stand, such as `--token-life 5`.
         variables: Environment variables that Python reads at startup, such as `PYTHONPATH`.
         kinds: The kinds that `medmost run` polls. The others start at the `stopped` stage.
+        ports: The port of each system, if a proxy already expects it there.
     """
     config = folder / "medmost"
-    ports = {system: free_port() for system in SYSTEMS}
+    ports = ports or {system: free_port() for system in SYSTEMS}
     console = f"http://127.0.0.1:{free_port()}"
     urls = {system: f"http://127.0.0.1:{port}" for system, port in ports.items()}
     command_line = [

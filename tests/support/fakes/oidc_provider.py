@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from authlib.integrations.flask_oauth2 import AuthorizationServer
@@ -23,6 +23,7 @@ SECRET = "a secret of two & more words"
 class Person:
     sub: str
     claims: dict[str, Any]
+    user_info: dict[str, Any] = field(default_factory=dict)  # claims that the ID token omits
 
 
 class Client(ClientMixin):  # type: ignore[misc]  # untyped
@@ -72,6 +73,21 @@ class Code(AuthorizationCodeMixin):  # type: ignore[misc]  # untyped
     get_acr = get_amr = get_auth_time
 
 
+def _add_user_info(app: Flask) -> Callable[..., None]:
+    """Add the UserInfo endpoint, and return the callback that registers its access tokens."""
+    users_by_token: dict[str, Person] = {}
+
+    def save_token(token: dict[str, Any], oauth_request: Any) -> None:
+        users_by_token[f"Bearer {token['access_token']}"] = oauth_request.user
+
+    @app.get("/userinfo")
+    def user_info() -> Any:
+        person = users_by_token[request.headers["Authorization"]]
+        return jsonify({"sub": person.sub, **person.user_info})
+
+    return save_token
+
+
 @contextmanager
 def openid_provider(users: list[Person]) -> Iterator[str]:
     """Run the provider and yield its issuer URL. A client logs in by posting a user's `sub` to `/in`."""
@@ -112,7 +128,7 @@ def openid_provider(users: list[Person]) -> Iterator[str]:
         def generate_user_info(self, user: Person, scope: str) -> dict[str, Any]:
             return {"sub": user.sub, **user.claims}
 
-    server = AuthorizationServer(app, query_client=lambda _: Client(), save_token=lambda *_: None)
+    server = AuthorizationServer(app, query_client=lambda _: Client(), save_token=_add_user_info(app))
     server.register_grant(Grant, [IdToken(require_nonce=True), CodeChallenge(required=True)])
 
     @app.get("/.well-known/openid-configuration")
@@ -121,6 +137,7 @@ def openid_provider(users: list[Person]) -> Iterator[str]:
             issuer=issuer[0],
             authorization_endpoint=f"{issuer[0]}/in",
             token_endpoint=f"{issuer[0]}/token",
+            userinfo_endpoint=f"{issuer[0]}/userinfo",
             jwks_uri=f"{issuer[0]}/keys",
         )
 

@@ -20,67 +20,12 @@ from medmost.config.environment import misspelled_variables
 from medmost.config.validation import unusual_webhook_secrets
 from medmost.domain.errors import Fatal
 from medmost.systems.adapter.definition.load import SHIPPED
-
-MAIN = """\
-[state]
-url = "sqlite:///state.db"
-key = "file:medmost.key"
-[queue]
-url = "embedded:"
-[console]
-host = "127.0.0.1"
-port = 8800
-[poll]
-min = 300
-max = 900
-[environment]
-name = "stand"
-[contacts]
-support = "Поддержка: 8-800"
-[stages]
-policy = "full"
-visit = "roll-out:5"
-"""
-SYSTEMS = """\
-[gosuslugi]
-base_url = "http://127.0.0.1:8801/"
-api_key = "file:secrets/gosuslugi.api-key"
-signer = "openssl-gost"
-key = "file:secrets/gosuslugi.key.pem"
-certificate = "file:secrets/gosuslugi.cert.pem"
-webhook_secret = "env:HOOK"
-client = "medmost"
-environment = "stand"
-[emias]
-base_url = "http://127.0.0.1:8802"
-client_id = "medmost"
-client_secret = "file:secrets/emias.client-secret"
-api_key = "file:secrets/emias.api-key"
-webhook_secret = "file:secrets/emias.webhook"
-environment = "stand"
-"""
-SECRETS = {
-    "gosuslugi.api-key": "0c1f-key",
-    "gosuslugi.key.pem": "PEM",
-    "gosuslugi.cert.pem": "PEM",
-    "emias.client-secret": "emias-secret-value",
-    "emias.api-key": "emias-api-key-value",
-    "emias.webhook": "whsec_ZW1pYXM=",
-}
-ENVIRON = {"HOOK": "whsec_Z29zdXNsdWdp"}
+from support.config_files import ENVIRON, SECRETS, SYSTEMS, write_config
 
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
-    (tmp_path / "secrets").mkdir()
-    files = {f"secrets/{name}": text + "\n" for name, text in SECRETS.items()}
-    files["medmost.key"] = base64.b64encode(bytes(range(32))).decode()
-    for name, text in files.items():
-        (tmp_path / name).write_text(text)
-        (tmp_path / name).chmod(0o600)
-    (tmp_path / "medmost.toml").write_text(MAIN)
-    (tmp_path / "systems.toml").write_text(SYSTEMS)
-    return tmp_path
+    return write_config(tmp_path)
 
 
 def replace_in_config(directory: Path, old: str, new: str) -> None:
@@ -522,16 +467,20 @@ def test_section_of_the_wrong_type_is_rejected(directory: Path, value: str) -> N
     assert "medmost.toml:1: poll" in load_error(directory).ru
 
 
-def test_production_requires_remote_https_urls(directory: Path) -> None:
+def test_production_requires_https_for_remote_urls(directory: Path) -> None:
     text = (directory / "systems.toml").read_text().replace('"stand"', '"production"')
     (directory / "systems.toml").write_text(text)
     replace_in_config(directory, 'name = "stand"', 'name = "production"')
-    assert load_error(directory).ru.count("адрес этой машины допустим только в настройках стенда") == 2
+    assert load_config(directory, ENVIRON).systems.emias.base_url == "http://127.0.0.1:8802"
+    assert (
+        "a proxy cannot"
+        in load_error(directory, MEDMOST_SYSTEMS__EMIAS__PROXY="http://proxy.invalid:3128").en
+    )
     remote = {
         "MEDMOST_SYSTEMS__EMIAS__BASE_URL": "http://emias.example.org",
         "MEDMOST_SYSTEMS__GOSUSLUGI__BASE_URL": "https://gosuslugi.example.org",
     }
-    assert "только https://" in load_error(directory, **remote).ru
+    assert "requires https://" in load_error(directory, **remote).en
     remote["MEDMOST_SYSTEMS__EMIAS__BASE_URL"] = "https://emias.example.org"
     assert load_config(directory, {**ENVIRON, **remote}).environment.name == "production"
 

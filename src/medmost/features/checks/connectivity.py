@@ -48,6 +48,7 @@ ERROR_FINDINGS = {
     "MM-SYS-SIGNER": ("SIGNATURE", _("the signature could not be created")),
     "MM-SYS-CERTIFICATE": ("HTTPS", _("no secure connection")),
     "MM-SYS-HTTPS": ("HTTPS", _("no secure connection")),
+    "MM-SYS-CLIENT-CERT": ("CLIENT-CERT", _("no secure connection")),
     "MM-SYS-PROXY": ("PROXY", _("no connection through the proxy")),
     "MM-SYS-DENIED": ("DENIED", _("access is denied")),
 }

@@ -8,7 +8,8 @@ from uuid import uuid4
 from medmost.app import App, soap_client, status_events
 from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Side
-from medmost.features.checks.schemas import CheckFinding, Severity
+from medmost.features.checks.findings import general_finding
+from medmost.features.checks.schemas import CheckFinding
 from medmost.features.documents.remd.client import Search
 from medmost.features.documents.remd.connect import remd_client
 from medmost.features.documents.visibility import document_kinds, visibility_warnings
@@ -16,7 +17,7 @@ from medmost.features.insurance.client import create_ferzl_client
 from medmost.systems.error_mapping import RemoteError, error_for_status
 from medmost.systems.signing import gost
 from medmost.systems.soap.envelope import CONTENT_TYPES, build_envelope
-from medmost.translation import EMPTY, Message, verbatim
+from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 
 _UNAVAILABLE = frozenset({401, 403, 404, 502, 503, 504})
@@ -44,7 +45,7 @@ async def _check_insurance_register(app: App) -> list[CheckFinding]:
         await register.probe(str(uuid4()))
     except MedmostError as error:
         return [
-            _finding(
+            general_finding(
                 "MM-CHECK-FERZL",
                 Message.of(error),
                 "warning",
@@ -53,7 +54,7 @@ async def _check_insurance_register(app: App) -> list[CheckFinding]:
         ]
     finally:
         await register.close()
-    return [_finding("MM-CHECK-FERZL", _("FERZL responds"))]
+    return [general_finding("MM-CHECK-FERZL", _("FERZL responds"))]
 
 
 async def _check_status_events(app: App) -> list[CheckFinding]:
@@ -65,11 +66,13 @@ async def _check_status_events(app: App) -> list[CheckFinding]:
     except MedmostError as error:
         message = _("check url under gosuslugi.smev3 in systems.toml; request statuses stay queued")
         return [
-            _finding("MM-CHECK-SMEV", verbatim("СМЭВ 3: {error}").format(error=error), "problem", message)
+            general_finding(
+                "MM-CHECK-SMEV", verbatim("СМЭВ 3: {error}").format(error=error), "problem", message
+            )
         ]
     finally:
         await events.close()
-    return [_finding("MM-CHECK-SMEV", _("SMEV 3 responds"))]
+    return [general_finding("MM-CHECK-SMEV", _("SMEV 3 responds"))]
 
 
 async def _check_remd(app: App) -> list[CheckFinding]:
@@ -87,20 +90,24 @@ async def _check_remd(app: App) -> list[CheckFinding]:
     except Refused as error:
         message = _("REMD rejected the test search: {error}").format(error=error)
         advice = _("check url, client_entity_id and organizations under gosuslugi.remd in systems.toml")
-        return [_finding("MM-CHECK-REMD", message, "warning", advice)]
+        return [general_finding("MM-CHECK-REMD", message, "warning", advice)]
     except MedmostError as error:
         message = _("check url under gosuslugi.remd in systems.toml; documents stay queued")
-        return [_finding("MM-CHECK-REMD", verbatim("РЭМД: {error}").format(error=error), "problem", message)]
+        return [
+            general_finding(
+                "MM-CHECK-REMD", verbatim("РЭМД: {error}").format(error=error), "problem", message
+            )
+        ]
     finally:
         await remd.close()
-    return [_finding("MM-CHECK-REMD", _("REMD responds"))]
+    return [general_finding("MM-CHECK-REMD", _("REMD responds"))]
 
 
 async def _check_editions(app: App) -> list[CheckFinding]:
     read = partial(visibility_warnings, drafts=app.drafts, kinds=document_kinds(app.context))
     advice = _("load the current dictionaries (medmost dictionaries load), or contact the operator of REMD")
     return [
-        _finding("MM-CHECK-EDITION", Message.from_dict(warning), "warning", advice)
+        general_finding("MM-CHECK-EDITION", Message.from_dict(warning), "warning", advice)
         for warning in await app.database.read(read)
     ]
 
@@ -123,7 +130,7 @@ def _check_document_defaults(app: App) -> list[CheckFinding]:
     advice = _(
         "if they are correct, set gosuslugi.remd.defaults_confirmed; if not, edit documents/assumed.xml"
     )
-    return [_finding("MM-CHECK-DEFAULTS", message, "warning", advice)]
+    return [general_finding("MM-CHECK-DEFAULTS", message, "warning", advice)]
 
 
 async def _check_booking_services(app: App) -> list[CheckFinding]:
@@ -146,7 +153,7 @@ async def _check_booking_services(app: App) -> list[CheckFinding]:
         except MedmostError as error:
             message = _("check {name} under gosuslugi.fer in systems.toml").format(name=name)
             findings.append(
-                _finding(
+                general_finding(
                     "MM-CHECK-FER",
                     verbatim("{title}: {error}").format(title=title, error=error),
                     "problem",
@@ -154,7 +161,7 @@ async def _check_booking_services(app: App) -> list[CheckFinding]:
                 )
             )
         else:
-            findings.append(_finding("MM-CHECK-FER", _("{title} responds").format(title=title)))
+            findings.append(general_finding("MM-CHECK-FER", _("{title} responds").format(title=title)))
         finally:
             await client.close()
     return findings
@@ -167,8 +174,4 @@ def _check_gost_library() -> list[CheckFinding]:
         "GOST digests are computed in Python, so checking the signature of a large document takes minutes"
     )
     advice = _("install Libgcrypt 1.9 or newer (libgcrypt20)")
-    return [_finding("MM-CHECK-GOST", message, "warning", advice)]
-
-
-def _finding(code: str, message: Message, severity: Severity = "ok", todo: Message = EMPTY) -> CheckFinding:
-    return CheckFinding.create(code=code, severity=severity, system="", kind="", message=message, todo=todo)
+    return [general_finding("MM-CHECK-GOST", message, "warning", advice)]

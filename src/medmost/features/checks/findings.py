@@ -18,6 +18,7 @@ ADVICE: Final[dict[str, Message]] = {
         "system's maintenance schedule"
     ),
     "HTTPS": _("see the reason above, and check this system's base_url, ca and proxy in systems.toml"),
+    "CLIENT-CERT": _("install a valid client certificate and its key, then restart medmost or the gateway"),
     "PROXY": _(
         "check proxy and proxy_password in systems.toml, or ask the proxy administrator to allow the address"
     ),
@@ -135,3 +136,10 @@ class FindingsBuilder:
             verbatim("{reason} ({code}: {error})").format(reason=message, code=error.code, error=error),
             kind=kind,
         )
+
+
+def general_finding(
+    code: str, message: Message, severity: Severity = "ok", todo: Message = EMPTY
+) -> CheckFinding:
+    """Return a finding that belongs to neither system."""
+    return CheckFinding.create(code=code, severity=severity, system="", kind="", message=message, todo=todo)

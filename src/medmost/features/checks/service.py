@@ -8,6 +8,7 @@ from functools import partial
 from medmost.app import App
 from medmost.config import Config
 from medmost.config.system_files import systems_of
+from medmost.features.checks.access import check_broker, check_client_certificates, check_sign_in
 from medmost.features.checks.clinic_api import check_clinic_api
 from medmost.features.checks.connectivity import check
 from medmost.features.checks.consents import check_consents, check_recreated_links
@@ -54,6 +55,9 @@ async def check_systems(app: App, _request: CheckSystems, progress: Progress) ->
     report.findings += await check_clinic_api(app)
     progress("check", 1, CHECK_STEPS)
     report.findings += await check_services(app)
+    report.findings += check_client_certificates(app.config)
+    report.findings += await check_sign_in(app)
+    report.findings += await check_broker(app.config)
     progress("check", 2, CHECK_STEPS)
     report.findings += await app.database.read(partial(_mapping_findings, app=app))
     report.findings += await check_anchoring(app)

@@ -29,6 +29,7 @@ from medmost.features.citizen.policies import (
 from medmost.features.citizen.receipts import Receipt, receipts_of
 from medmost.features.citizen.reports_service import OwnReport
 from medmost.features.citizen.sessions import CitizenSession, CitizenSessions
+from medmost.features.citizen.sign_in_failures import SignInMonitor
 from medmost.features.links import families
 from medmost.features.links.consent_terms import Terms, consequences_of, store_receipt, unnamed_recipients
 from medmost.features.links.create import LinkRequest, open_link, rejection
@@ -82,6 +83,7 @@ class CitizenService:
         self.home_url = console + "/link"
         self.secure = console.startswith("https://")
         self._sessions = CitizenSessions()
+        self._sign_ins = SignInMonitor(engine.database, self.now)
         self._backlog_reads: set[asyncio.Task[None]] = set()
 
     # Authentication
@@ -105,7 +107,8 @@ class CitizenService:
         if started is None:
             raise rejection("MM-LINK-CROWDED", _("too many sign-ins are in progress: try again in a minute"))
         cookie, visit = started
-        return cookie, await self._login.address(visit.state, visit.verifier, self._back)
+        async with self._sign_ins.counting_failures():
+            return cookie, await self._login.address(visit.state, visit.verifier, self._back)
 
     async def finish_login(self, cookie: str | None, query: Mapping[str, str]) -> str:
         """Complete the login from the ЕСИА callback, and return the new session cookie.
@@ -120,9 +123,11 @@ class CitizenService:
         # the state is single-use
         verifier = visit.verifier
         visit.state = ""
-        if not query.get("code"):
-            raise login_error(query.get("error_description", query.get("error", "")))
-        account = await self._login.account(query["code"], verifier, self._back)
+        async with self._sign_ins.counting_failures():
+            if not query.get("code"):
+                raise login_error(query.get("error_description", ""), query.get("error", ""))
+            account = await self._login.account(query["code"], verifier, self._back)
+        await self._sign_ins.record_success()
         if not account.trusted:
             self._sessions.end(cookie)
             raise unverified_account_error()

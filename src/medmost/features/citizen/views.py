@@ -26,6 +26,7 @@ from medmost.features.citizen.presenters import choices_of, history_view, paper_
 from medmost.features.citizen.schemas import MAX_TEXT_LENGTH
 from medmost.features.citizen.service import CitizenService
 from medmost.features.citizen.sessions import LIFETIME_SECONDS, CitizenSession
+from medmost.features.citizen.sign_in_failures import log_failure
 from medmost.features.links.consent_terms import consequences_of
 from medmost.features.links.create import rejection
 from medmost.i18n.labels import CitizenLabel
@@ -302,6 +303,7 @@ def router() -> Router:
 
 def _error_page(request: CitizenRequest, error: MedmostError) -> Response[Any]:
     """Render a rejection or an outage as a page, without revealing which personal detail did not match."""
+    log_failure(request.url.path, error)
     ports: ConsolePorts = request.app.state.ports
     service = ports.linking
     session = service.find_session(_cookie(request, service)) if service is not None else None

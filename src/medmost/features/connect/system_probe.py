@@ -461,11 +461,22 @@ class SystemProbe:
         if names := unknown_placeholders(self._file, self._mapping, self._system.side):
             self._note(_("the search uses its filters"), False, unknown_placeholder_message(names))
             return
-        await self._attempt(
-            _("a search for a fictional key finds nothing"),
-            lambda: self._system.find(self._kind, natural=natural),
-            lambda rows: rows == [],
-        )
+        message = _("a search for a fictional key finds nothing")
+        try:
+            rows = await self._system.find(self._kind, natural=natural)
+        except MedmostError as error:
+            self._note(message, False, _why(error))
+            return
+        if not rows and self._searches_by_id():
+            why = _("not tested, because the search needs the IDs of existing records")
+            self._note(message, False, why, promised=False, explained=True)
+        else:
+            self._note(message, not rows)
+
+    def _searches_by_id(self) -> bool:
+        """Return whether a search first looks up the records in its key, and ends if one is missing."""
+        has_ids = isinstance(self._system, FhirSystem) or bool(self._file and self._file.ids)
+        return has_ids and self._kind != POLICY
 
     def _is_searched(self) -> bool:
         """Return whether medmost searches for records of the kind, as it does before a create or a link."""

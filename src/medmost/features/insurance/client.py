@@ -15,7 +15,7 @@ from medmost.config import Config
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.insurance import RegisteredPerson, RegisteredPolicy
 from medmost.features.insurance.statuses import Statuses, load_statuses
-from medmost.systems.http.aiohttp_transport import AiohttpTransport, connection_options
+from medmost.systems.http.aiohttp_transport import AiohttpTransport, system_connection_options
 from medmost.systems.http.transport import HttpRequest, NoResponse, Transport
 from medmost.systems.settings import FerzlSettings
 from medmost.systems.soap.envelope import (
@@ -189,6 +189,6 @@ def create_ferzl_client(config: Config) -> FerzlClient | None:
     overrides = config.folder / TEMPLATES_DIR
     statuses = load_statuses(overrides)
     transport = AiohttpTransport(
-        connections=1, connect=config.systems.gosuslugi.connect, options=connection_options("", "", ferzl.ca)
+        connections=1, connect=config.systems.gosuslugi.connect, options=system_connection_options(ferzl)
     )
     return FerzlClient(ferzl, transport, Templates(overrides), statuses)

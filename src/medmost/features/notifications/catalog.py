@@ -44,12 +44,13 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "certificate": (
-        NotificationText("{system}: the signing certificate expires soon"),
+        NotificationText("{system}: a certificate expires soon"),
         NotificationText(
             "{cert} ({code}).\n"
             "After it expires, the system will not issue tokens and synchronization with it will "
             "stop.\n"
-            "What to do: get a new certificate and register it: medmost access, then medmost check."
+            "What to do: `medmost check` shows whether it is the signing or the client certificate. "
+            "Get a new one and register it."
         ),
     ),
     "checkpoint": (
@@ -198,6 +199,14 @@ NOTIFICATIONS: Final = {
         NotificationText(
             "{since}: a key or password used for authentication expires soon.\n"
             "What to do: run `medmost check` to identify it, then replace it. No restart is needed."
+        ),
+    ),
+    "sign-in": (
+        NotificationText("citizens cannot sign in"),
+        NotificationText(
+            "{since}: several sign-ins through ESIA have failed in a row ({code}).\n"
+            "Citizens cannot give or withdraw consent online. Synchronization continues.\n"
+            "What to do: run `medmost check`, and search the log for “citizen request failed”."
         ),
     ),
     "stale": (

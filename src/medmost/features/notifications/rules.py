@@ -31,6 +31,7 @@ _START_EVENTS: Final = {
     "anchor": "anchor",
     "registry": "registry",
     "secret": "secret",
+    "sign-in": "sign-in",
 }
 _IMMEDIATE_GROUPS: Final = (
     "token",
@@ -45,6 +46,7 @@ _IMMEDIATE_GROUPS: Final = (
     "anchor",
     "registry",
     "secret",
+    "sign-in",
 )
 """Groups that are announced immediately.
 

@@ -46,6 +46,8 @@ EventKind = Literal[
     "registry-ok",
     "secret",
     "secret-ok",
+    "sign-in",
+    "sign-in-ok",
 ]
 """The type of an event. `reachable` and the `-ok` events end the incident that their counterpart started.
 
@@ -59,6 +61,7 @@ EventKind = Literal[
 - `insurance`: ФЕРЗЛ and EMIAS disagree about a policy.
 - `registry`: РЭМД rejects all documents of an organization.
 - `secret`: a secret must be rotated soon.
+- `sign-in`: several citizens' sign-ins in a row have failed.
 """
 
 

@@ -14,7 +14,7 @@ from medmost.domain.record import SYSTEM_NAMES
 from medmost.domain.states import PairState
 from medmost.domain.values.pair_ids import format_pair_id
 from medmost.features.pairs.choices import SENT_BY_LABELS
-from medmost.features.pairs.schemas import Card, ListPairs, PairSummary, ReleasePair, ShowPairs
+from medmost.features.pairs.schemas import Card, ListPairs, PairDelivery, PairSummary, ReleasePair, ShowPairs
 from medmost.features.patients.schemas import FindPatients, ShowPatient
 from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.operations.base import LocalizedText
@@ -59,6 +59,14 @@ def pairs_table(rows: list[PairSummary]) -> Table:
 def _omitted(record: PairSummary | Card) -> str:
     fields = ", ".join(gap.title[lang()] for gap in record.gaps)
     return localized(_("omitted: {fields}").format(fields=fields)) if fields else ""
+
+
+def _print_delivery(delivery: PairDelivery) -> None:
+    reason = f": {delivery.why[lang()]}" if delivery.reason else ""
+    next_at = localized(_("next attempt {next}").format(next=at(delivery.next)))
+    out.print(f"  → {localized(SYSTEM_NAMES[delivery.side])}{reason}; {next_at}")
+    if delivery.response:
+        out.print(f"    {delivery.response}", style="red")
 
 
 def print_pair(cards: list[Card]) -> None:
@@ -117,9 +125,7 @@ def print_pair(cards: list[Card]) -> None:
             channel = SENT_BY_LABELS[lang()][row.channel or "nobody"]
             out.print(f"  {row.status}, {when}: {channel}")
         for delivery in card.deliveries:
-            reason = f": {delivery.why[lang()]}" if delivery.reason else ""
-            next_at = localized(_("next attempt {next}").format(next=at(delivery.next)))
-            out.print(f"  → {localized(SYSTEM_NAMES[delivery.side])}{reason}; {next_at}")
+            _print_delivery(delivery)
         for field in card.conflicts:
             name = title(card, field)
             print_localized(_("  conflict: {name}").format(name=name), style="yellow")

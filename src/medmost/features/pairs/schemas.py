@@ -222,6 +222,7 @@ class PairDelivery(Struct, kw_only=True):
     reason: str
     why: LocalizedText
     correlation: str | None
+    response: str | None = None  # the system's last error code and text
 
 
 class SentRow(Struct):

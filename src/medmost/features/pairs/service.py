@@ -240,7 +240,9 @@ def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) 
         "gaps": _gaps(app, row.pair, include_values),
         "waiting_records": deliveries.count_waiting_for(tx, f"{PARENT_REASON_PREFIX}{row.pair.id}"),
         "conflicts": sorted(merged.conflicts),
-        "deliveries": [_delivery(delivery) for delivery in deliveries.of_pairs(tx, [row.pair.id]).values()],
+        "deliveries": [
+            _delivery(delivery, row.pair) for delivery in deliveries.of_pairs(tx, [row.pair.id]).values()
+        ],
         "story": [orjson.loads(entry) for entry in journal.pair_history(tx, row.pair.id)],
         "history": _history(row.pair, app.context.kind(row.pair.kind)) if include_values else [],
     }
@@ -277,7 +279,7 @@ def _card_side(state: SideState, include_values: bool) -> CardSide:
     )
 
 
-def _delivery(row: deliveries.Delivery) -> PairDelivery:
+def _delivery(row: deliveries.Delivery, pair: Pair) -> PairDelivery:
     message = explain(row.reason)
     return PairDelivery(
         side=row.side,
@@ -287,6 +289,7 @@ def _delivery(row: deliveries.Delivery) -> PairDelivery:
         next=row.not_before,
         reason=row.reason,
         why=message.as_dict(),
+        response=pair.failures.get(row.side),
         correlation=row.correlation,
     )
 

@@ -40,6 +40,12 @@ _EXPLANATIONS: Final = {
         Label("An operator checks why that record is held."),
     ),
     "delayed": (Label("a system is not responding"), _AUTOMATIC),
+    "failing": (
+        Label("the system responds to this record with an error"),
+        Label(
+            "Sending is retried. An operator sends the error on the record's page to the system's support."
+        ),
+    ),
     "registry": (Label("awaiting registration in REMD"), _AUTOMATIC),
     "not_final": (
         Label("the result is preliminary or canceled"),

@@ -90,7 +90,7 @@ def apply_answers(installation: Installation, answers: Mapping[str, str]) -> Reg
     for key, file in _SECRETS.items():
         if value := answers.get(key):
             installation.put_secret(file, value)
-    _set_environment(installation, answers.get("environment"))
+    _set_environment(installation, answers)
     for side in ("gosuslugi", "emias"):
         if not installation.secret(f"{side}.webhook"):
             installation.put_secret(f"{side}.webhook", new_webhook_secret())
@@ -121,15 +121,17 @@ def store_certificate(installation: Installation, pem: str) -> None:
     installation.put_secret(CERTIFICATE, pem)
 
 
-def _set_environment(installation: Installation, requested: str | None) -> None:
-    """Set the same environment in all three sections. Loopback addresses imply the simulator."""
+def _set_environment(installation: Installation, answers: Mapping[str, str]) -> None:
+    """Set the same environment in all three sections.
+
+    Newly entered loopback addresses imply the simulator, except in production. Others may be gateways.
+    """
+    requested = answers.get("environment")
     name = requested or installation.value("medmost.toml", "environment", "name")
     addresses = [installation.value("systems.toml", side, "base_url") for side in ("gosuslugi", "emias")]
-    if (
-        requested is None
-        and addresses
-        and all(is_loopback(urlsplit(address).hostname or "") for address in addresses)
-    ):
+    are_local = all(is_loopback(urlsplit(address).hostname or "") for address in addresses)
+    are_new = "gosuslugi.base_url" in answers or "emias.base_url" in answers
+    if requested is None and are_local and are_new and name != "production":
         name = "stand"
     installation.put("medmost.toml", "environment", "name", name)
     for side in ("gosuslugi", "emias"):

@@ -44,10 +44,11 @@ class NewUser(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class UserChange(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
-    """A change to an account. Exactly one field must be set, apart from `snils`."""
+    """A change to an account. Exactly one field must be set, apart from `snils` and `organization`."""
 
     role: Role | None = None
     snils: Short = ""  # accompanies the role `doctor`
+    organization: Short = ""  # accompanies a role: an OID, or `all` to lift the limit
     password: Short | None = None
     disabled: bool | None = None
     # False resets the second factor if the phone and recovery codes are lost.
@@ -154,10 +155,12 @@ async def user_add(ports: Ports, data: JSONBody[NewUser]) -> dict[str, str]:
 async def user_change(ports: Ports, name: FromPath[str], data: JSONBody[UserChange]) -> dict[str, str]:
     if sum(value is not None for value in (data.role, data.password, data.disabled, data.code)) != 1:
         raise ClientException
+    if data.organization and not data.role:
+        raise ClientException
     if data.disabled is not None:
         return await ports.run(DisableUser(name, enable=not data.disabled))
     if data.code is not None:
         return await ports.run(ResetSecondFactor(name))
     if data.role:
-        return await ports.run(SetRole(name, data.role, data.snils))
+        return await ports.run(SetRole(name, data.role, data.snils, data.organization))
     return await ports.run(SetPassword(name, data.password or ""))

@@ -31,6 +31,10 @@ NameArgument = Annotated[str, typer.Argument(help="user name")]
 SnilsOption = Annotated[
     str, typer.Option("--snils", help="a doctor's SNILS; the doctor sees only their own documents")
 ]
+OrganizationOption = Annotated[
+    str,
+    typer.Option("--organization", help="OID of the organization whose records the clerk can see, or all"),
+]
 RoleOption = Annotated[str | None, typer.Option("--role", help=", ".join(Role))]
 
 
@@ -41,9 +45,7 @@ def add(
     role: RoleOption = None,
     config: Config = None,
     json: Json = False,
-    organization: Annotated[
-        str, typer.Option("--organization", help="OID of the organization whose records the clerk can see")
-    ] = "",
+    organization: OrganizationOption = "",
     snils: SnilsOption = "",
 ) -> None:
     """Create a user.
@@ -69,14 +71,16 @@ def forget_code(name: NameArgument, config: Config = None, json: Json = False) -
 
 @app.command("role")
 def role_(
+    *,
     name: NameArgument,
     role: Annotated[str, typer.Argument(help="new role, such as operator")],
     config: Config = None,
     json: Json = False,
     snils: SnilsOption = "",
+    organization: OrganizationOption = "",
 ) -> None:
-    """Change a user's role, effective from their next request."""
-    run_and_confirm(config, SetRole(name=name, role=role, snils=snils), json)
+    """Change a user's role, organization or SNILS, effective from their next request."""
+    run_and_confirm(config, SetRole(name=name, role=role, snils=snils, organization=organization), json)
 
 
 @app.command("disable")
@@ -130,6 +134,6 @@ def print_users(rows: list[Account]) -> None:
     )
     for user in rows:
         status = localized(_("disabled")) if user.disabled else ""
-        role = f"{ROLE_LABELS[lang()].get(user.role, user.role)} ({user.role})"
+        role = f"{ROLE_LABELS[lang()].get(user.role, user.role)} ({user.role}) {user.organization}".strip()
         users_table.add_row(user.name, role, at(user.since), user.by, status)
     out.print(users_table)

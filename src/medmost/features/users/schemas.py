@@ -55,6 +55,7 @@ class SetRole(WriteOperation[dict[str, str]]):
     name: str
     role: str
     snils: str = ""  # required for a doctor
+    organization: str = ""  # an OID, or `all` to lift the limit; if empty, the limit is unchanged
 
 
 @operation("user.disable", Right.USERS)

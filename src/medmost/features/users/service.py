@@ -10,7 +10,7 @@ from medmost.auth import passwords
 from medmost.auth import store as accounts
 from medmost.auth.roles import Role
 from medmost.domain.errors import Fatal
-from medmost.domain.values import parse
+from medmost.domain.values import normalize, parse
 from medmost.features.users.schemas import (
     Account,
     AddUser,
@@ -25,6 +25,7 @@ from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
 NAME = re.compile(r"[a-z][a-z0-9._-]{1,31}")
+ALL_ORGANIZATIONS = "all"
 
 
 async def add_user(app: App, request: AddUser) -> dict[str, str]:
@@ -46,7 +47,7 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
         password=await passwords.hash_password(password),
         created_at=app.context.clock.now(),
         created_by=request.actor,
-        organization=request.organization,
+        organization="" if request.organization == ALL_ORGANIZATIONS else request.organization,
         snils=_encrypted_snils(app, name, role, request.snils),
     )
 
@@ -91,16 +92,24 @@ async def reset_second_factor(app: App, request: ResetSecondFactor) -> dict[str,
 
 
 async def set_role(app: App, request: SetRole) -> dict[str, str]:
-    """Change a user's role. Raise `Fatal` for an unknown role, an unknown user or an OpenID user."""
+    """Set a user's role, SNILS and organization. An OpenID user's role must be the current one."""
     name = request.name
     role = _parse_role(request.role)
     snils = _encrypted_snils(app, name, role, request.snils)
+    organization = _parse_organization(request.organization)
 
     def write(tx: Transaction) -> None:
-        _require_local_account(tx, name)
-        if not accounts.set_role(tx, name, role, snils):
+        account = accounts.by_name(tx, name)
+        if account is None:
             raise _unknown_user(name)
-        _write_journal_entry(tx, app, "user.role", request.actor, user=name, role=role.value)
+        if account.role != role:
+            _require_local_account(tx, name)
+        accounts.set_role(tx, name, role, snils)
+        details = {"user": name, "role": role.value}
+        if organization is not None:
+            accounts.set_organization(tx, name, organization)
+            details["organization"] = organization or ALL_ORGANIZATIONS
+        _write_journal_entry(tx, app, "user.role", request.actor, **details)
 
     await app.database.write(write)
     return {"changed": name, "role": role.value}
@@ -158,9 +167,9 @@ def _require_local_account(tx: Transaction, name: str) -> None:
         raise Fatal(
             "MM-USER-OPENID",
             _(
-                "{name} signs in through the OpenID provider, which assigns the role. You can only disable "
-                "this account. To sign in without the provider, create a separate account"
-            ).format(name=name),
+                "{name} signs in through the OpenID provider, which manages the password and the role. "
+                "To set an organization or a SNILS, specify the current role, {role}"
+            ).format(name=name, role=account.role),
         )
 
 
@@ -177,6 +186,18 @@ def _parse_role(role: str) -> Role:
             "MM-USER-ROLE", _("unknown role {role}; allowed: {allowed}").format(role=role, allowed=allowed)
         )
     return Role(role)
+
+
+def _parse_organization(text: str) -> str | None:
+    """Return the OID to store, which is empty for all organizations, or None if `text` is blank."""
+    text = text.strip()
+    if not text:
+        return None
+    if text == ALL_ORGANIZATIONS:
+        return ""
+    if oid := normalize.oid(text):
+        return oid
+    raise Fatal("MM-USER-ORGANIZATION", _("expected an organization's OID, or `all` to lift the limit"))
 
 
 def _unknown_user(name: str) -> Fatal:

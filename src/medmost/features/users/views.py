@@ -66,7 +66,7 @@ async def user_action(request: WebRequest, ports: Ports) -> Response[str] | Redi
     operations: dict[str, Request[dict[str, str]]] = {
         "add": AddUser(**entered),
         "passwd": SetPassword(name, entered["password"]),
-        "role": SetRole(name, entered["role"], entered["snils"]),
+        "role": SetRole(name, entered["role"], entered["snils"], entered["organization"]),
         "disable": DisableUser(name),
         "enable": DisableUser(name, enable=True),
         "forget_code": ResetSecondFactor(name),

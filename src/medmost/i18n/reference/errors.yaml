@@ -1576,10 +1576,17 @@ systems:
     MM-SYS-HTTPS:
       en:
         - The TLS handshake failed, or the port does not serve HTTPS.
-        - Check the port in `base_url`. If the server requires GOST TLS, connect through a gateway.
+        - Check the port in `base_url`. The server may require a [client certificate or GOST TLS](proxy.md#client-certificates).
       ru:
         - Не удалось согласовать параметры TLS, или порт не обслуживает HTTPS.
-        - Проверьте порт в `base_url`. Если сервер требует TLS по ГОСТ, подключайтесь через шлюз.
+        - Проверьте порт в `base_url`. Возможно, сервер требует [клиентский сертификат или TLS по ГОСТ](proxy.md#клиентские-сертификаты).
+    MM-SYS-CLIENT-CERT:
+      en:
+        - The client certificate is missing, rejected or expired.
+        - Install a valid [client certificate](proxy.md#client-certificates).
+      ru:
+        - Клиентский сертификат не задан, отклонён или истёк.
+        - Установите действующий [клиентский сертификат](proxy.md#клиентские-сертификаты).
     MM-SYS-PROXY:
       en:
         - The proxy is not responding, or rejected the password or the destination.
@@ -1597,10 +1604,10 @@ systems:
     MM-SYS-DOWN:
       en:
         - The system is not responding or returns 5xx errors.
-        - medmost retries automatically. See [A system is down](troubleshooting.md#a-system-is-down).
+        - medmost retries automatically. If only some records fail, send the *Last response* on their pages to the system's support. Otherwise, see [A system is down](troubleshooting.md#a-system-is-down).
       ru:
         - Система не отвечает или возвращает ошибки 5xx.
-        - Запрос будет повторён автоматически. См. [«Система недоступна»](troubleshooting.md#система-недоступна).
+        - Запрос будет повторён автоматически. Если ошибка возникает только для отдельных записей, передайте поддержке системы «Последний ответ» с их страниц. Иначе см. [«Система недоступна»](troubleshooting.md#система-недоступна).
     MM-SYS-LOST:
       en:
         - No complete response was received. The request may have been applied.
@@ -1998,6 +2005,13 @@ notifications:
       ru:
         - РЭМД не принимает документы организации.
         - Найдите организацию командой `medmost documents list` и исправьте её регистрацию. [Ожидающие документы](remd.md#регистрация) будут отправлены автоматически.
+    MM-NTF-SIGN-IN:
+      en:
+        - Three citizens' sign-ins in a row have failed.
+        - Run `medmost check`, and find the cause in the log.
+      ru:
+        - Три попытки входа граждан подряд завершились ошибкой.
+        - Выполните `medmost check` и найдите причину в логе.
     MM-NTF-SECRET:
       en:
         - A key or password is nearing its maximum age.
@@ -2028,11 +2042,11 @@ notifications:
         - См. [«Система недоступна»](troubleshooting.md#система-недоступна).
     MM-NTF-CERTIFICATE:
       en:
-        - The signing certificate is about to expire.
-        - Obtain a new certificate and install it with `medmost access`.
+        - A signing or client certificate is about to expire.
+        - Obtain a new certificate and install it with `medmost access` or as `client_certificate`.
       ru:
-        - Истекает срок действия сертификата подписи.
-        - Получите новый сертификат и установите его командой `medmost access`.
+        - Истекает срок действия сертификата подписи или клиентского сертификата.
+        - Получите новый сертификат и установите его командой `medmost access` или в `client_certificate`.
     MM-NTF-STRANGER:
       en:
         - An existing record now contains another patient's data.
@@ -2175,24 +2189,24 @@ notifications:
         - Действий не требуется.
     MM-CERTIFICATE-MONTH:
       en:
-        - The signing certificate expires within 30 days.
+        - A signing or client certificate expires within 30 days.
         - Order a new certificate.
       ru:
-        - До истечения сертификата подписи не больше 30 дней.
+        - До истечения сертификата подписи или клиентского сертификата не больше 30 дней.
         - Закажите новый сертификат.
     MM-CERTIFICATE-WEEK:
       en:
-        - The signing certificate expires within 7 days.
+        - A signing or client certificate expires within 7 days.
         - Register the new certificate.
       ru:
-        - До истечения сертификата подписи не больше 7 дней.
+        - До истечения сертификата подписи или клиентского сертификата не больше 7 дней.
         - Зарегистрируйте новый сертификат.
     MM-CERTIFICATE-DAY:
       en:
-        - The signing certificate expires within a day.
+        - A signing or client certificate expires within a day.
         - Replace it today. Synchronization stops once the certificate has expired.
       ru:
-        - До истечения сертификата подписи не больше суток.
+        - До истечения сертификата подписи или клиентского сертификата не больше суток.
         - Замените его сегодня. С истёкшим сертификатом синхронизация остановится.
     MM-DISK-LOW:
       en:
@@ -2249,6 +2263,13 @@ check:
       ru:
         - Не удалось установить соединение TLS. Причина указана в сообщении.
         - Проверьте `base_url` и `ca`.
+    MM-CHECK-CLIENT-CERT:
+      en:
+        - Whether the client certificate is accepted, and when it expires.
+        - Install a valid [client certificate](proxy.md#client-certificates).
+      ru:
+        - Принят ли клиентский сертификат и когда он истекает.
+        - Установите действующий [клиентский сертификат](proxy.md#клиентские-сертификаты).
     MM-CHECK-PROXY:
       en:
         - The connection through the proxy failed.
@@ -2410,6 +2431,20 @@ check:
       ru:
         - Отвечают ли КУ ФЭР и сервис, которому перенаправляются запросы.
         - Проверьте `hub_url` и `forward` в разделе `[gosuslugi.fer]`.
+    MM-CHECK-BROKER:
+      en:
+        - Whether medmost can use the message broker.
+        - Check the broker, `queue.url` and `queue.password`.
+      ru:
+        - Может ли medmost работать с брокером сообщений.
+        - Проверьте брокер, `queue.url` и `queue.password`.
+    MM-CHECK-SIGN-IN:
+      en:
+        - Citizens cannot sign in through ESIA.
+        - Fix the cause in the message, then sign in at `/link`.
+      ru:
+        - Граждане не могут войти через ЕСИА.
+        - Устраните указанную причину и выполните вход на странице `/link`.
     MM-CHECK-GOST:
       en:
         - Libgcrypt is missing, so GOST digests are computed slowly in Python.
@@ -2608,10 +2643,10 @@ console:
     MM-OPENID-ROLE:
       en:
         - None of the user's groups maps to a role, or the account is disabled.
-        - Check `openid.roles` and `medmost user list`.
+        - Check `openid.roles`, `openid.role_claim` and `medmost user list`.
       ru:
         - Ни одной из групп пользователя не назначена роль, или учётная запись отключена.
-        - Проверьте `openid.roles` и `medmost user list`.
+        - Проверьте `openid.roles`, `openid.role_claim` и `medmost user list`.
     MM-OPENID-PROOF:
       en:
         - The provider did not confirm a new sign-in by the same user.
@@ -2682,6 +2717,13 @@ console:
       ru:
         - Неизвестная роль.
         - Выберите роль из списка в сообщении.
+    MM-USER-ORGANIZATION:
+      en:
+        - The user's organization is not an OID.
+        - Enter the clinic's OID, or `all` to lift the limit.
+      ru:
+        - Организация пользователя указана не в виде OID.
+        - Введите OID клиники или `all`, чтобы снять ограничение.
     MM-USER-SNILS:
       en:
         - A doctor's account has no valid SNILS, or a SNILS was given for another role.

@@ -103,8 +103,8 @@ poll.alarm:
   en: A data type is stale, and triggers a notification, if it is unread for 15 minutes (or `poll.max`) plus this number of seconds
   ru: Если тип данных не считывался 15 минут (или `poll.max`) плюс это число секунд, он считается устаревшим и отправляется уведомление
 environment.name:
-  en: '`stand` (the simulator), `test` or `production`. `stand` connects only to the local machine. The others connect only to remote hosts, over HTTPS'
-  ru: '`stand`, `test` или `production`. В среде `stand` разрешены только локальные адреса, в остальных — только удалённые и по HTTPS'
+  en: '`stand` (the simulator), `test` or `production`. `stand` connects only to the local machine. The others also connect to remote hosts, over HTTPS'
+  ru: '`stand`, `test` или `production`. В среде `stand` разрешены только локальные адреса, в остальных — также удалённые по HTTPS'
 contacts.support:
   en: Your support contact. It appears on the overview, sign-in and `/link` pages, and at the end of every notification
   ru: Контакты поддержки. Выводятся на главной странице, странице входа, на `/link` и в конце каждого уведомления
@@ -199,8 +199,8 @@ notices.hosts:
   ru: Узлы, разрешённые в адресах уведомлений из веб-консоли, например `["api.telegram.org", "mail.example.ru:465"]`. По умолчанию запрещены частные и локальные адреса. Узлы из `contacts.people` разрешены всегда
   default: {en: "any public host", ru: "любой публичный узел"}
 notices.mail:
-  en: 'An Apprise URL for email, with `{to}` for the recipient: `mailtos://name:password@mail.example.ru?to={to}`. For port 465, write `mail.example.ru:465?mode=ssl&to={to}`. Can be a `file:` or `env:` reference. Enables the *Mail* field in the console'
-  ru: 'Адрес Apprise для почты с `{to}` на месте получателя: `mailtos://name:password@mail.example.ru?to={to}`. Для порта 465 укажите `mail.example.ru:465?mode=ssl&to={to}`. Допускается ссылка `file:` или `env:`. Включает поле «Почта» в веб-консоли'
+  en: 'An Apprise URL for email, with `{to}` for the recipient: `mailtos://bot%40example.ru:password@mail.example.ru?from=bot@example.ru&to={to}`. For port 465, write `mail.example.ru:465?mode=ssl&from=bot@example.ru&to={to}`. Can be a `file:` or `env:` reference. Enables the *Mail* field in the console'
+  ru: 'Адрес Apprise для почты с `{to}` на месте получателя: `mailtos://bot%40example.ru:password@mail.example.ru?from=bot@example.ru&to={to}`. Для порта 465 укажите `mail.example.ru:465?mode=ssl&from=bot@example.ru&to={to}`. Допускается ссылка `file:` или `env:`. Включает поле «Почта» в веб-консоли'
 notices.telegram:
   en: An Apprise URL for Telegram, such as `tgram://BOT_TOKEN/{to}`, or a reference to one
   ru: Адрес Apprise для Telegram, например `tgram://BOT_TOKEN/{to}`, или ссылка на него
@@ -335,6 +335,15 @@ systems.*.base_url:
 systems.*.ca:
   en: CA certificates to trust in addition to the operating system's, such as `file:ca.pem` (PEM, `.cer` or `.p7b`)
   ru: Сертификаты удостоверяющих центров в дополнение к системным, например `file:ca.pem` (PEM, `.cer` или `.p7b`)
+systems.*.client_certificate:
+  en: The [client certificate](proxy.md#client-certificates) with its intermediate certificates, such as `file:client.pem` (PEM, `.cer` or `.p7b`)
+  ru: '[Клиентский сертификат](proxy.md#клиентские-сертификаты) с промежуточными сертификатами, например `file:client.pem` (PEM, `.cer` или `.p7b`)'
+systems.*.client_key:
+  en: A reference to the client certificate's private key, as PEM without a password
+  ru: Ссылка на закрытый ключ клиентского сертификата в формате PEM без пароля
+systems.*.gateways:
+  en: The [local gateway](proxy.md#gost-tls) for each server that needs one
+  ru: '[Локальный шлюз](proxy.md#tls-по-гост) для каждого сервера, которому он нужен'
 systems.*.proxy:
   en: 'The proxy for this system: `http://[name@]host:port`. Environment variables such as `HTTPS_PROXY` are ignored'
   ru: 'Прокси для этой системы: `http://[имя@]узел:порт`. Переменные окружения, например `HTTPS_PROXY`, не учитываются'
@@ -540,6 +549,15 @@ systems.ferzl.token:
 systems.ferzl.ca:
   en: A file of CA certificates to trust in addition to the operating system's
   ru: Файл сертификатов удостоверяющих центров в дополнение к системным
+systems.ferzl.client_certificate:
+  en: The same as `systems.*.client_certificate`
+  ru: То же, что `systems.*.client_certificate`
+systems.ferzl.client_key:
+  en: The same as `systems.*.client_key`
+  ru: То же, что `systems.*.client_key`
+systems.ferzl.gateways:
+  en: The same as `systems.*.gateways`
+  ru: То же, что `systems.*.gateways`
 systems.ferzl.namespace:
   en: The XML namespace prefix of FERZL messages. A newer FERZL release may use `http://ffoms.ru/types/4.5`
   ru: Префикс пространств имён XML в сообщениях ФЕРЗЛ. В новых версиях может быть `http://ffoms.ru/types/4.5`

@@ -8,7 +8,19 @@ from medmost.store.rows import insert, select_rows
 from medmost.store.transaction import Transaction
 
 ONGOING_EVENTS = frozenset(
-    ("unreachable", "token", "brake", "page", "drift", "stale", "audit", "still", "booking", "registry")
+    (
+        "unreachable",
+        "token",
+        "brake",
+        "page",
+        "drift",
+        "stale",
+        "audit",
+        "still",
+        "booking",
+        "registry",
+        "sign-in",
+    )
 )
 """Events that open an incident until another event closes it. All other events are instantaneous."""
 CLOSING_EVENTS = {"reachable": "unreachable"} | {f"{event}-ok": event for event in ONGOING_EVENTS}

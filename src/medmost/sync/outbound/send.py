@@ -152,6 +152,7 @@ def _retry_later(request: OutboundRequest, error: Fatal | Stale) -> Outcome:
     search has no expected version, so a `Stale` error for either is treated as temporary.
     """
     transient = Transient(error.code, Message.of(error), retry_after=FATAL_RETRY_SECONDS, arrived=False)
+    transient.explanation = error.explanation
     return Outcome(request=request, result=SendResult.WAIT, error=transient)
 
 

@@ -98,7 +98,7 @@ class DeclarativeSystem:
         self._references = self._named if self._named.enabled else references
         self._lists = lists = self._lists_with(self._references)
         self._pages = _pages(lists)
-        self._health_view = HealthView(http, tokens, lists.remote_clock, signer)
+        self._health_view = HealthView(http, tokens, lists.remote_clock, signer, settings.client_certificate)
         if parent is None:
             http.set_error_form(
                 ErrorForm(bool(system.errors.code), system.errors.strict), self._probe_request

@@ -103,6 +103,17 @@ class EsiaLogin:
             {"client_id": self._settings.client, "redirect_url": redirect_uri}
         )
 
+    async def probe(self) -> None:
+        """Sign a login request and connect to ЕСИА. Raise the error if either fails."""
+        await self._signed_parameters(str(uuid.uuid4()), "")
+        if self._settings.esia_url:  # otherwise, the health check of Gosuslugi covers the connection
+            statuses = tuple(range(200, 500))  # ЕСИА does not have to publish its certificates
+            await self._http.call(
+                Call(
+                    operation="read", method="GET", route=KEYS, path=KEYS, until=self._deadline(), ok=statuses
+                )
+            )
+
     async def close(self) -> None:
         await self._http.close()
 
@@ -187,13 +198,13 @@ class EsiaLogin:
         return self._http.clock.monotonic() + self._settings.deadline
 
 
-def login_error(description: str) -> Refused:
+def login_error(description: str, oauth_error: str = "") -> Refused:
     """Convert an ЕСИА error description to an error message for the citizen."""
     match = _ERROR_CODE.search(description)
     code = match[0] if match else "error"
     if code == _UNTRUSTED:
         return unverified_account_error(code)
-    if code == _DECLINED_BY_USER:
+    if code == _DECLINED_BY_USER or (match is None and oauth_error == "access_denied"):
         message = _("You did not allow Gosuslugi to share your data")
         return Refused("MM-LINK-DECLINED", message, said=code, reason="")
     message = _("Gosuslugi did not confirm the login ({code})").format(code=code)

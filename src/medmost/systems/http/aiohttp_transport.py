@@ -11,10 +11,22 @@ import msgspec
 from yarl import URL
 
 from medmost.domain.limits import MAX_RESPONSE_BYTES, MAX_SCANNED_BYTES
-from medmost.systems.http.network_errors import diagnose_connection
+from medmost.systems.http.client_certificates import load_client_certificate
+from medmost.systems.http.network_errors import (
+    ConnectionProblem,
+    client_certificate_problem,
+    diagnose_connection,
+    diagnose_first_request,
+    diagnose_gateway,
+    is_certificate_alert,
+    is_certificate_page,
+)
 from medmost.systems.http.record_filter import StreamingRecordFilter
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, ResponseTooLarge
+from medmost.systems.settings import TlsSettings
 from medmost.systems.signing.certificates import read_authorities
+
+_NOT_CONNECTED = (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError, aiohttp.ClientHttpProxyError)
 
 
 class ConnectionOptions(msgspec.Struct, frozen=True):
@@ -23,6 +35,8 @@ class ConnectionOptions(msgspec.Struct, frozen=True):
     proxy: str | None = None  # the proxy URL without credentials
     headers: dict[str, str] = {}  # proxy authentication headers
     trust: ssl.SSLContext | None = None
+    client_certificate: str = ""  # the chain that `trust` presents
+    gateways: dict[tuple[str | None, int | None], URL] = {}  # by the host and port of the server
 
 
 def connection_options(proxy: str, password: str, ca: str) -> ConnectionOptions:
@@ -44,10 +58,24 @@ def connection_options(proxy: str, password: str, ca: str) -> ConnectionOptions:
     return ConnectionOptions(str(url.with_user(None)) if proxy else None, headers, ssl_context)
 
 
+def system_connection_options(tls: TlsSettings, proxy: str = "", password: str = "") -> ConnectionOptions:
+    """Build the connection options of a system, with its client certificate and gateways."""
+    options = connection_options(proxy, password, tls.ca)
+    ssl_context = options.trust
+    if tls.client_certificate:
+        ssl_context = ssl_context or ssl.create_default_context()
+        load_client_certificate(ssl_context, tls.client_certificate, tls.client_key)
+    gateways = {(URL(server).host, URL(server).port): URL(local) for server, local in tls.gateways.items()}
+    return msgspec.structs.replace(
+        options, trust=ssl_context, client_certificate=tls.client_certificate, gateways=gateways
+    )
+
+
 class AiohttpTransport:
     """A transport with one connection pool per system.
 
-    It does not follow redirects, read proxy environment variables, store cookies or retry requests.
+    It does not follow redirects, read proxy environment variables, store cookies or retry requests. Only the
+    transport knows about gateways, so links, token audiences and browsers all use a system's real address.
     """
 
     def __init__(self, *, connections: int, connect: float, options: ConnectionOptions | None = None) -> None:
@@ -56,6 +84,7 @@ class AiohttpTransport:
         self._connect_timeout = connect
         self._options = options or ConnectionOptions()
         self._session: aiohttp.ClientSession | None = None
+        self._responding_servers: set[str] = set()
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         session = self._get_session()
@@ -63,28 +92,43 @@ class AiohttpTransport:
             total=request.timeout, connect=None, sock_connect=self._connect_timeout
         )
         try:
+            url = URL(request.url)
+        except ValueError:
+            raise NoResponse("InvalidURL", arrived=False) from None
+        headers = request.headers
+        if gateway := self._options.gateways.get((url.host, url.port)):
+            headers = {"Host": url.host_port_subcomponent or "", **headers}
+            url = URL(f"{gateway.origin()}{url.raw_path_qs}", encoded=True)
+        try:
             async with session.request(
                 request.method,
-                request.url,
+                url,
                 data=request.body,
-                headers=request.headers,
+                headers=headers,
+                proxy=None if gateway else self._options.proxy,
                 skip_auto_headers=("Content-Type",),  # do not set a content type if there is no body
                 allow_redirects=False,
                 proxy_headers=self._options.headers,
                 timeout=timeout,
             ) as response:
+                self._responding_servers.add(url.raw_authority)
                 body = await _read_body(response, request.record_depth)
-                return HttpResponse(response.status, response.headers, body)
-        except (
-            aiohttp.ClientConnectorError,
-            aiohttp.ConnectionTimeoutError,
-            aiohttp.ClientHttpProxyError,
-        ) as error:
-            raise NoResponse(
-                type(error).__name__, arrived=False, obstacle=diagnose_connection(error)
-            ) from None
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
-            raise NoResponse(type(error).__name__, arrived=True) from None
+            problem = diagnose_gateway(error, str(gateway)) if gateway else self._diagnose(error, url)
+            arrived = problem.arrived if problem else not isinstance(error, _NOT_CONNECTED)
+            raise NoResponse(type(error).__name__, arrived=arrived, obstacle=problem) from None
+        if is_certificate_page(response.status, body):
+            problem = client_certificate_problem(self._options.client_certificate, by_gateway=bool(gateway))
+            raise NoResponse(f"HTTP {response.status}", arrived=False, obstacle=problem)
+        return HttpResponse(response.status, response.headers, body)
+
+    def _diagnose(self, error: Exception, url: URL) -> ConnectionProblem | None:
+        if is_certificate_alert(error):
+            return client_certificate_problem(self._options.client_certificate)
+        if isinstance(error, _NOT_CONNECTED):
+            return diagnose_connection(error)
+        is_first_request = url.scheme == "https" and url.raw_authority not in self._responding_servers
+        return diagnose_first_request(error) if is_first_request else None
 
     async def close(self) -> None:
         if self._session is not None:
@@ -95,7 +139,6 @@ class AiohttpTransport:
         if self._session is None:
             session = aiohttp.ClientSession(
                 connector=aiohttp.TCPConnector(limit=self._connections, ssl=self._options.trust or True),
-                proxy=self._options.proxy,
                 cookie_jar=aiohttp.DummyCookieJar(),
                 trust_env=False,
                 auto_decompress=True,

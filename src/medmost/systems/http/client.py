@@ -273,7 +273,10 @@ class HttpClient:
         self.limits.record_result(call.operation, response is not None and healthy and response.status != 429)
         if healthy and not was_closed:
             self.limits.recovered()
-        self.reachable = healthy
+        # A single record can cause status 500, so the health check decides whether the system is down.
+        is_failed_write = call.operation == "write" and response is not None and response.status == 500
+        if not is_failed_write:
+            self.reachable = healthy
         if response is not None and response.status < 300:
             self.last_ok = self.clock.now()
         # Check the level first, because even a discarded log entry costs as much as the rest of this method.
@@ -328,6 +331,11 @@ class HttpClient:
             return error_mapping.retry_later_error(self.side, wait, error)
         if response.status == 429 and isinstance(error, Transient):
             self.limits.back_off(call.operation, wait)
+        elif call.operation != "auth":
+            is_text = headers.get("Content-Type", "").startswith("text/plain")
+            error.explanation = error_mapping.explanation(
+                status, remote_error, response.body if is_text else b""
+            )
         return error
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import ssl
 
 import aiohttp
@@ -10,6 +11,7 @@ import msgspec
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.systems.error_mapping import system_title
+from medmost.systems.http.client_certificates import days_left
 from medmost.translation import gettext as _
 from medmost.translation import verbatim
 
@@ -18,6 +20,10 @@ _OUTSIDE_VALIDITY_PERIOD = (9, 10)
 """OpenSSL certificate verification codes. Almost all other codes mean that the issuer is not trusted."""
 _NO_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "HTTP_REQUEST", "PACKET_LENGTH_TOO_LONG")
 _PROXY_AUTH_REQUIRED = 407
+_CERTIFICATE_ALERT = re.compile(r"_ALERT_(\w*CERTIFICATE|UNKNOWN_CA|ACCESS_DENIED|DECRYPT_ERROR)")
+"""OpenSSL's names of the alerts with which a server rejects a client certificate (RFC 8446 §6.2)."""
+_CERTIFICATE_PAGE = re.compile(rb"<title>400 (No required SSL certificate|The SSL certificate error)")
+_DISCONNECTED = (aiohttp.ServerDisconnectedError, aiohttp.ClientOSError, ConnectionError)
 
 
 class ConnectionProblem(msgspec.Struct, frozen=True):
@@ -66,6 +72,55 @@ def diagnose_connection(error: BaseException, address: str = "base_url") -> Conn
     return None
 
 
+def is_certificate_alert(error: Exception) -> bool:
+    """Return whether the server rejected the client certificate. In TLS 1.3, this follows the handshake."""
+    return isinstance(error, OSError) and _CERTIFICATE_ALERT.search(str(error)) is not None
+
+
+def is_certificate_page(status: int, body: bytes) -> bool:
+    """Return whether nginx rejected the client certificate. It responds with a page instead of an alert."""
+    return status == 400 and body.startswith(b"<html>") and _CERTIFICATE_PAGE.search(body) is not None
+
+
+def client_certificate_problem(chain: str, *, by_gateway: bool = False) -> ConnectionProblem:
+    """Explain why a server did not accept `chain`, which is empty if no certificate is configured."""
+    days = days_left(chain)
+    if by_gateway:
+        message = _("the server requires a valid client certificate: set it in the gateway's configuration")
+    elif days is None:
+        message = _("the server requires a client certificate: set client_certificate and client_key")
+    elif days < 0:
+        message = _("the client certificate has expired")
+    else:
+        message = _(
+            "the server rejected the client certificate: include its intermediate certificates, and ask the "
+            "system's operator whether its issuer is trusted"
+        )
+    return ConnectionProblem("MM-SYS-CLIENT-CERT", *message)
+
+
+def diagnose_first_request(error: Exception) -> ConnectionProblem | None:
+    """Diagnose a TLS server that has never responded. Some reject a client certificate without an alert."""
+    if not isinstance(error, _DISCONNECTED):
+        return None
+    message = _(
+        "the server closed the connection after the TLS handshake: if it requires a client certificate, "
+        "check client_certificate"
+    )
+    return ConnectionProblem("MM-SYS-LOST", *message, arrived=True)
+
+
+def diagnose_gateway(error: Exception, gateway: str) -> ConnectionProblem | None:
+    """Diagnose a request through a local gateway, which disconnects if its own connection fails."""
+    if isinstance(error, aiohttp.ClientConnectorError) and isinstance(error.os_error, ConnectionRefusedError):
+        message = _("the gateway {gateway} is not running")
+        return ConnectionProblem("MM-SYS-UNREACHABLE", *message.format(gateway=gateway))
+    if isinstance(error, _DISCONNECTED):
+        message = _("the gateway {gateway} closed the connection: see its log")
+        return ConnectionProblem("MM-SYS-LOST", *message.format(gateway=gateway), arrived=True)
+    return None
+
+
 def _diagnose_certificate(error: Exception, address: str) -> ConnectionProblem:
     verify_code = getattr(error, "verify_code", 0)
     if verify_code in _HOSTNAME_MISMATCH:
@@ -96,7 +151,7 @@ def _diagnose_handshake(error: OSError, address: str) -> ConnectionProblem:
     return ConnectionProblem(
         "MM-SYS-HTTPS",
         *_(
-            "TLS handshake failed ({reason}): if the server requires GOST TLS, connect through a gateway "
-            "that supports it"
+            "TLS handshake failed ({reason}): the server may require a client certificate, or GOST TLS, "
+            "which needs a gateway"
         ).format(reason=reason),
     )

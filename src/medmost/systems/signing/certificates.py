@@ -66,6 +66,13 @@ def read_authorities(file: str) -> str:
     return "".join(certificate.public_bytes(Encoding.PEM).decode() for certificate in certificates)
 
 
+def read_chain(file: str) -> str:
+    """Return the certificates in a file as PEM, with the leaf first, or an empty string if there are none."""
+    certificates = _parse_certificates(_read_source(file)[0])
+    chain = sorted(certificates, key=lambda certificate: certificate != _leaf_certificate(certificates))
+    return "".join(certificate.public_bytes(Encoding.PEM).decode() for certificate in chain)
+
+
 def read_key(setting: str) -> bytes:
     """Load a private key from PEM text or a file path (PEM or DER), and return it as PEM.
 

@@ -1,0 +1,121 @@
+"""The settings for client certificates and gateways, and the diagnosis of TLS alerts."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import ssl
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
+from tools import certificates
+from tools.ports import free_port
+
+from contract.system_harness import MemoryVault
+from medmost.config import Config, describe, load_config
+from medmost.domain.errors import Fatal
+from medmost.features.checks.access import check_client_certificates
+from medmost.systems.adapter.definition.load import shipped
+from medmost.systems.clock import MachineClock
+from medmost.systems.connect import connect_emias, create_transport
+from medmost.systems.http.transport import HttpRequest, NoResponse
+from support.config_files import ENVIRON, SYSTEMS, load_with, write_config
+
+KEY = 'client_key = "file:key.pem"\n'
+CERTIFICATE = 'client_certificate = "file:certificate.pem"\n'
+EXPIRED = 'client_certificate = "file:expired.pem"\n'
+FOREIGN = 'client_certificate = "file:other/both.pem"\nclient_key = "file:other/both.pem"\n'
+
+
+def configure(folder: Path, lines: str) -> Config:
+    """Load a configuration with `lines` added to `[emias]`."""
+    write_config(folder)
+    (folder / "other").mkdir()
+    certificates.make(folder)
+    certificates.make(folder / "other")
+    (folder / "systems.toml").write_text(f'{SYSTEMS}ca = "file:ca.pem"\n{lines}')
+    return load_config(folder, ENVIRON)
+
+
+@pytest.mark.parametrize(
+    ("lines", "message"),
+    [
+        (KEY, "set both"),
+        (CERTIFICATE, "set both"),
+        (KEY + 'client_certificate = "file:key.pem"', "contains no certificate"),
+        (CERTIFICATE + 'client_key = "file:other/key.pem"', "KEY_VALUES_MISMATCH"),
+        (CERTIFICATE + 'client_key = "file:medmost.key"', "RSA or ECDSA key"),
+        (CERTIFICATE + 'client_key = "inline"', "must not be written"),
+        ('gateways = {"https://a.invalid" = "http://b.invalid"}', "must be local"),
+        ('gateways = {"a.invalid" = "http://127.0.0.1:1"}', "must be local"),
+    ],
+)
+def test_invalid_setting_is_explained(tmp_path: Path, lines: str, message: str) -> None:
+    with pytest.raises(Fatal, match=message):
+        configure(tmp_path, lines)
+
+
+def test_expiry_is_a_warning_and_the_key_is_not_displayed(tmp_path: Path) -> None:
+    config = configure(tmp_path, "[ferzl]\n" + EXPIRED + KEY)
+    (finding,) = check_client_certificates(config)
+    assert (finding.severity, finding.en) == ("warning", "ferzl.client_certificate has expired")
+    assert "BEGIN" not in str(describe(config))
+
+
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
+@pytest.mark.parametrize(
+    ("lines", "message"),
+    [("", "a client certificate"), (EXPIRED + KEY, "has expired"), (FOREIGN, "rejected the client")],
+)
+async def test_alert_is_diagnosed(tmp_path: Path, version: ssl.TLSVersion, lines: str, message: str) -> None:
+    transport = create_transport(configure(tmp_path, lines).systems.emias)
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=tmp_path / "ca.pem")
+    context.load_cert_chain(tmp_path / "both.pem")
+    context.verify_mode = ssl.CERT_REQUIRED
+    context.maximum_version = version
+
+    def reject() -> None:
+        with listener.accept()[0] as connection, suppress(ConnectionError):
+            with pytest.raises(ssl.SSLError):
+                context.wrap_socket(connection.dup(), server_side=True)
+            while connection.recv(4096):  # closing with unread data would discard the alert
+                pass
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        server = asyncio.create_task(asyncio.to_thread(reject))
+        url = f"https://127.0.0.1:{listener.getsockname()[1]}/"
+        with pytest.raises(NoResponse) as raised:
+            await transport(HttpRequest(method="POST", url=url, headers={}, body=b"{}", timeout=30))
+        await transport.close()
+        await server
+    assert message in raised.value.obstacle.en
+    assert not raised.value.arrived
+
+
+async def test_paging_link_to_the_real_host_uses_the_gateway(tmp_path: Path) -> None:
+    host = f"localhost:{free_port()}"
+    requests = []
+
+    async def serve(request: web.BaseRequest) -> web.Response:
+        requests.append((request.host, request.query.get("page")))
+        bundle = {"resourceType": "Bundle", "type": "searchset"}
+        if request.path.endswith("/Patient/_search"):
+            bundle["link"] = [{"relation": "next", "url": f"https://{host}/fhir/Patient?page=a%26b"}]
+        return web.json_response(bundle)
+
+    async with RawTestServer(serve) as gateway:
+        table = f"""
+            system = "fhir-r4"
+            base_url = "https://{host}/fhir"
+            proxy = "http://{host}"
+            gateways = {{"https://{host}" = "http://127.0.0.1:{gateway.port}"}}
+            collections = {{policy = "Patient"}}
+        """
+        settings = load_with(tmp_path, emias=table).systems.emias
+        system = connect_emias(settings, MemoryVault(), MachineClock(), system=shipped("fhir-r4"))
+        await system.find("policy", origin="unused")
+        await system.close()
+    assert (host, "a&b") in requests

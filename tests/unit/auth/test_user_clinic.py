@@ -1,0 +1,36 @@
+"""A user's clinic is set together with the role, and only an explicit request lifts the limit."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from support.console.server import console_env
+from support.console.users import PASSWORD
+
+CLINIC = "1.2.643.5.1"
+OTHER_CLINIC = "1.2.643.5.2"
+
+
+@pytest.mark.parametrize("through", ["page", "api"])
+async def test_change_applies_to_an_open_session(tmp_path: Path, through: str) -> None:
+    async with console_env(tmp_path) as env, env.browser("admin") as admin:
+        auth = env.console.state.ports.auth
+        token = await auth.sign_in("viewer", PASSWORD)
+        for entered, expected in [
+            (CLINIC, CLINIC),
+            ("", CLINIC),
+            (" ", CLINIC),
+            ("ГП 2", CLINIC),
+            (f" {OTHER_CLINIC} ", OTHER_CLINIC),
+            ("all", ""),
+        ]:
+            change = {"role": "clerk", "organization": entered}
+            if through == "api":
+                _, body = await admin.request("PUT", "/api/v1/users/viewer", change)
+            else:
+                form = {"act": "role", "name": "viewer", "_csrf": admin.csrf_token, **change}
+                _, body = await admin.request("POST", "/users", data=form)
+            assert ("MM-USER-ORGANIZATION" in str(body)) == (entered == "ГП 2")
+            assert (await auth.authenticate(token)).organization == expected

@@ -1,0 +1,62 @@
+"""A write that fails with a server error is retried, and staff can read the server's explanation."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from structlog.testing import capture_logs
+
+from medmost.dispatch import operate
+from medmost.domain.record import Side
+from medmost.store.records import pairs
+from medmost.systems.http.transport import HttpRequest, HttpResponse
+from support.console.server import app_of
+from support.memory.app import ManualClock
+from support.memory.fhir_clinic import BOOKING, MAPPINGS, Clinic, directory, patient, slot
+from support.memory.visits import pass_minutes
+
+TEXT = "appointmentType is null"
+OUTCOME = {"resourceType": "OperationOutcome", "issue": [{"code": "exception", "diagnostics": TEXT}]}
+
+
+@pytest.mark.parametrize(("form", "end"), [("json", "success"), ("text", "success"), ("json", "withdrawal")])
+async def test_explanation_is_stored_until_the_delivery_ends(tmp_path: Path, form: str, end: str) -> None:
+    clinic = Clinic(*directory(), patient(), slot())
+    failure = {
+        "json": clinic.server.respond(500, OUTCOME),
+        "text": HttpResponse(500, {"Content-Type": "text/plain"}, TEXT.encode()),
+    }[form]
+
+    def fail_booking(request: HttpRequest) -> HttpResponse | None:
+        return failure if request.method == "POST" and request.url.endswith("/Appointment") else None
+
+    async with clinic.synchronized(tmp_path) as env:
+
+        async def run(operation: str, **arguments):
+            return (await operate(app_of(env, tmp_path), operation, arguments, lambda *_: None))[1]
+
+        clinic.server.before = fail_booking
+        env.gosuslugi.put("visit", MAPPINGS["visit"].write(Side.GOSUSLUGI, BOOKING, None))
+        await env.engine.poll_once()
+        with capture_logs() as logs:
+            await pass_minutes(env, ManualClock(), Side.EMIAS, 1)
+        (pair,) = await env.database.read(
+            lambda tx: tx.execute("SELECT id FROM pair WHERE kind = 'visit'").fetchone()
+        )
+        (delivery,) = (await run("pairs.card", pair=pair))["deliveries"]
+        assert (delivery["state"], TEXT in delivery["response"]) == ("waiting", True)
+        records = (await run("patients.show", pair=pair))["records"]
+        assert [item["cause"]["code"] for item in records if item["record"]["pair"] == pair] == ["failing"]
+        assert TEXT not in str(logs)
+        assert not any(TEXT.encode() in file.read_bytes() for file in tmp_path.glob("*.db*"))
+
+        if end == "withdrawal":
+            await run("link.revoke", id=1, actor="officer")
+        else:
+            clinic.server.before = lambda _: None
+            await env.database.write(lambda tx: tx.execute("UPDATE delivery SET not_before = 0"))
+            await env.synchronize()
+            assert await env.states("visit") == {"level": 1}
+        rows = await env.database.read(lambda tx: pairs.by_ids(tx, env.context.cipher, [pair]))
+        assert rows[pair].pair.failures == {}

@@ -13,7 +13,6 @@ from litestar.di import Provide
 from litestar.exceptions import HTTPException
 from litestar.handlers import HTTPRouteHandler
 from litestar.openapi import OpenAPIConfig
-from litestar.openapi.plugins import JsonRenderPlugin
 from litestar.openapi.spec import Components, SecurityScheme
 from litestar.static_files import create_static_files_router
 from litestar.types import ControllerRouterHandler, Message, Scope
@@ -21,6 +20,7 @@ from litestar.types import ControllerRouterHandler, Message, Scope
 from medmost import __version__, console, features
 from medmost.auth.roles import Right, SignedInUser
 from medmost.console import routes
+from medmost.console.api_names import PublishedDocument, operation_id
 from medmost.console.error_handlers import on_http, on_medmost, on_other, on_recursion
 from medmost.console.soap import soap_routes
 from medmost.domain.errors import Fatal, MedmostError
@@ -154,7 +154,8 @@ def build_application(soap_paths: tuple[str, ...]) -> Litestar:
             version=__version__,
             description="Status of the synchronization between Gosuslugi and EMIAS.",
             path="/api",
-            render_plugins=[JsonRenderPlugin(path="/openapi.json")],
+            operation_id_creator=operation_id,
+            render_plugins=[PublishedDocument(path="/openapi.json")],
             components=Components(
                 security_schemes={
                     "session": SecurityScheme(

@@ -67,7 +67,7 @@ def route(
         return await ports.run(operation(**fields | user_fields, **(structs.asdict(data) if data else {})))
 
     result_type = operation.response_type()
-    execute.__name__ = operation.__name__  # Litestar derives the operation ID from this name
+    execute.__name__ = operation.__name__
     execute.__annotations__ = {"request": WebRequest, "ports": Ports, **parameters, "return": result_type}
     defaults = {info.name: info.default for info in structs.fields(operation)}
     execute.__signature__ = Signature(  # type: ignore[attr-defined]  # Litestar inspects this signature

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from stand.harness import Client, running_simulator
-from stand.tiny import ANNA, emias_policy, emias_visit, gosuslugi_policy
+from stand.tiny import ANNA, DAY, emias_policy, emias_visit, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
 
@@ -43,7 +43,7 @@ async def test_user_actions_need_no_version(client: Client) -> None:
 
 async def test_only_emias_can_reschedule_a_visit(client: Client) -> None:
     response = await client.as_user(
-        "POST", f"visits/{client.name[0]}-visits-0:move", {"startTime": "2027-03-10T10:30:00+03:00"}
+        "POST", f"visits/{client.name[0]}-visits-0:move", {"startTime": f"{DAY}T10:30:00+03:00"}
     )
     assert response.status == (201 if client.name == "emias" else 405)
 

@@ -72,7 +72,7 @@ async def test_health_page_lists_every_personal_record(client: Client, visitor: 
     await client.create("visits", gosuslugi_visit(ANNA, "10:00", Специальность="Окулист"))
     text = (await visitor.open("/cabinet/health")).text
     for expected in (
-        "10.03.2027 10:00 · Окулист",
+        f"{DAY:%d.%m.%Y} 10:00 · Окулист",
         "Городская поликлиника № 1",
         "Лекарева Вера Павловна",
         "Общий анализ крови",
@@ -140,7 +140,7 @@ async def test_urls_contain_no_personal_data(visitor: Visitor) -> None:
 async def test_citizen_books_and_cancels_a_visit(client: Client, visitor: Visitor) -> None:
     await visitor.enter("anna")
     result = await book_visit(client, visitor, comment="Нужна справка")
-    assert (result.path, "Вы записаны: 10.03.2027 10:00" in result.text) == ("/cabinet/health", True)
+    assert (result.path, f"Вы записаны: {DAY:%d.%m.%Y} 10:00" in result.text) == ("/cabinet/health", True)
     visit = (await annas_records(client))[-1]
     assert visit["Статус записи"] == "Записан"
     assert (visit["Кем записан"], visit["Комментарий"], visit["СНИЛС врача"]) == (

@@ -9,7 +9,7 @@ import pytest
 from medmost_stand.clock import MOSCOW
 from medmost_stand.simulator import SystemName
 from stand.harness import Client, running_simulator
-from stand.tiny import ANNA, emias_policy, gosuslugi_policy
+from stand.tiny import ANNA, DAY, emias_policy, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
 NEW = "7700000000000077"
@@ -155,14 +155,14 @@ async def test_visit_search_accepts_any_time_zone_format(client: Client) -> None
         "emias": [
             {"policyNumber": ANNA, "lpuOid": oid, "doctor": {"snils": "11223344595"}, "startTime": at}
             for oid in ("1.2.643.5.1.13.13.12.2.77.1001",)
-            for at in ("2027-03-10T10:45:00+03:00", "2027-03-10T07:45:00Z", "2027-03-10T10:45:00+0300")
+            for at in (f"{DAY}T10:45:00+03:00", f"{DAY}T07:45:00Z", f"{DAY}T10:45:00+0300")
         ],
         "gosuslugi": [
             {
                 "Номер полиса": ANNA,
                 "OID организации": "1.2.643.5.1.13.13.12.2.77.1001",
                 "СНИЛС врача": "112-233-445 95",
-                "Начало приёма": "10.03.2027 10:45",
+                "Начало приёма": f"{DAY:%d.%m.%Y} 10:45",
             }
         ],
     }

@@ -59,13 +59,13 @@ async def test_clerk_books_reschedules_and_completes_a_visit(client: Client, vis
     await enter(visitor)
     page = await visitor.open(f"{PATIENT}/booking/e-schedules-0")
     result_page = await visitor.send(page, "/booking/", slot=(await slot(client, "10:00"))["id"])
-    assert (result_page.path, "Записан на 10.03.2027 10:00" in result_page.text) == (PATIENT, True)
+    assert (result_page.path, f"Записан на {DAY:%d.%m.%Y} 10:00" in result_page.text) == (PATIENT, True)
     visit = (await export_records(client, "visits"))[-1]
     assert (visit["status"], visit["source"], visit["doctorFio"]) == ("BOOKED", "REGISTRY", "Лекарева В.")
     assert (await slot(client, "10:00"))["status"] == "BUSY"
     page = await visitor.open(f"/registry/visits/{visit['id']}/move")
     result_page = await visitor.send(page, "/move", slot=(await slot(client, "10:15"))["id"])
-    assert "Перенесено на 10.03.2027 10:15" in result_page.text
+    assert f"Перенесено на {DAY:%d.%m.%Y} 10:15" in result_page.text
     new = next(
         record for record in await export_records(client, "visits") if record.get("movedFrom") == visit["id"]
     )

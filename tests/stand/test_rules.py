@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from stand.harness import Client, running_simulator
-from stand.tiny import ANNA, BORIS, CLINIC, emias_policy, emias_visit, gosuslugi_policy, gosuslugi_visit
+from stand.tiny import ANNA, BORIS, CLINIC, DAY, emias_policy, emias_visit, gosuslugi_policy, gosuslugi_visit
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
 VISIT = {"emias": emias_visit, "gosuslugi": gosuslugi_visit}
@@ -123,11 +123,11 @@ INVALID: dict[str, list[tuple[str, dict[str, Any], str]]] = {
         ("policies", emias_policy("7700000000000077", sex="X"), "sex"),
         ("policies", emias_policy("7700000000000077", lastName=" "), "lastName"),
         ("policies", emias_policy("7700000000000077", phone="9102206415"), "phone"),
-        ("visits", emias_visit(ANNA, "10:00", startTime="2027-03-10T10:00:00"), "startTime"),
+        ("visits", emias_visit(ANNA, "10:00", startTime=f"{DAY}T10:00:00"), "startTime"),
         ("visits", emias_visit(ANNA, "10:00", doctor={"snils": "112-233-445 95"}), "doctor.snils"),
         ("visits", emias_visit(ANNA, "10:00", doctor=None), "doctor.snils"),
         ("visits", emias_visit(ANNA, "10:00", status="MAYBE"), "status"),
-        ("slots", {"scheduleId": "1400001", "startTime": "2027-03-10T12:00:00+03:00", "status": 1}, "status"),
+        ("slots", {"scheduleId": "1400001", "startTime": f"{DAY}T12:00:00+03:00", "status": 1}, "status"),
         ("organizations", {"oid": "7.7", "nameFull": "Клиника", "latitude": "55,7"}, "latitude"),
         ("results", {"documentId": "d", "policyNumber": ANNA, "type": "LAB", "title": "Кровь"}, "status"),
     ],
@@ -142,7 +142,7 @@ INVALID: dict[str, list[tuple[str, dict[str, Any], str]]] = {
         ("policies", gosuslugi_policy("7700000000000077", СНИЛС="11223344595"), "СНИЛС"),
         ("policies", gosuslugi_policy("7700000000000077", Телефон="+79102206415"), "Телефон"),
         ("policies", gosuslugi_policy("7700000000000077", Фамилия=""), "Фамилия"),
-        ("visits", gosuslugi_visit(ANNA, "10:00", **{"Начало приёма": "2027-03-10T10:00"}), "Начало приёма"),
+        ("visits", gosuslugi_visit(ANNA, "10:00", **{"Начало приёма": f"{DAY}T10:00"}), "Начало приёма"),
         ("visits", gosuslugi_visit(ANNA, "10:00", **{"Статус записи": "BOOKED"}), "Статус записи"),
         ("organizations", {"OID": "7.7", "Полное наименование": "Клиника", "Широта": "55.7"}, "Широта"),
     ],
@@ -190,7 +190,7 @@ async def test_past_visit_needs_no_slot(emias: Client) -> None:
 
 
 async def test_day_outside_the_schedule_is_rejected(emias: Client) -> None:
-    body = emias_visit(ANNA, "10:00", startTime="2027-04-10T10:00:00+03:00")
+    body = emias_visit(ANNA, "10:00", startTime=f"{DAY.year}-04-10T10:00:00+03:00")
     assert "расписание" in assert_rejected(emias, await emias.create("visits", body), "reference")
     assert (await emias.create("visits", body | {"scheduleId": None})).status == 201
 
@@ -200,7 +200,7 @@ async def test_schedule_and_slot_need_valid_references_and_unique_keys(emias: Cl
     assert_rejected(
         emias, await emias.create("schedules", schedule | {"scheduleId": "2", "lpuOid": "9.9"}), "reference"
     )
-    slot = {"scheduleId": "77", "startTime": "2027-03-10T12:00:00+03:00", "status": "FREE"}
+    slot = {"scheduleId": "77", "startTime": f"{DAY}T12:00:00+03:00", "status": "FREE"}
     assert_rejected(emias, await emias.create("slots", slot), "reference")
     assert_rejected(emias, await emias.create("schedules", schedule), "duplicate")
     assert_rejected(
@@ -211,13 +211,13 @@ async def test_schedule_and_slot_need_valid_references_and_unique_keys(emias: Cl
 
 
 def at_ten() -> str:
-    return "2027-03-10T10:00:00+03:00"
+    return f"{DAY}T10:00:00+03:00"
 
 
 async def test_moved_visit_is_a_new_record(emias: Client) -> None:
     old = (await emias.create("visits", emias_visit(ANNA, "10:00"))).json
     response = await emias.call(
-        "POST", f"/api/v1/visits/{old['id']}:move", {"startTime": "2027-03-10T10:15:00+03:00"}
+        "POST", f"/api/v1/visits/{old['id']}:move", {"startTime": f"{DAY}T10:15:00+03:00"}
     )
     new = response.json
     original = (await emias.get("visits", old["id"])).json
@@ -240,10 +240,10 @@ async def test_visit_moves_only_to_a_free_slot(emias: Client) -> None:
     old = (await emias.create("visits", emias_visit(ANNA, "10:00"))).json
     await emias.create("visits", emias_visit(BORIS, "10:15"))
     path = f"/api/v1/visits/{old['id']}:move"
-    assert_rejected(emias, await emias.call("POST", path, {"startTime": "2027-03-10T10:15:00+03:00"}), "slot")
+    assert_rejected(emias, await emias.call("POST", path, {"startTime": f"{DAY}T10:15:00+03:00"}), "slot")
     assert (await emias.get("visits", old["id"])).json["version"] == 1
     await emias.as_user("DELETE", f"visits/{old['id']}")
-    assert (await emias.call("POST", path, {"startTime": "2027-03-10T10:30:00+03:00"})).status == 410
+    assert (await emias.call("POST", path, {"startTime": f"{DAY}T10:30:00+03:00"})).status == 410
 
 
 async def test_portal_enforces_slot_status_only_for_users() -> None:

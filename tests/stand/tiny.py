@@ -15,7 +15,7 @@ BRANCH = "1.2.643.5.1.13.13.12.2.77.1001.0.1"
 SNILS = "11223344595"
 RU_SNILS = "112-233-445 95"
 ORDER = 2301000001
-DAY = date(2027, 3, 10)
+DAY = date(datetime.now(UTC).year + 1, 3, 10)  # in the future, because the simulator uses the real clock
 LONG_AGO = datetime(2026, 1, 1, 9, tzinfo=UTC)
 
 
@@ -87,7 +87,7 @@ def _emias() -> dict[str, list[Body]]:
         "scheduleId": "1400001",
         "doctor": {"snils": SNILS, "lastName": "Лекарева", "firstName": "Вера"},
         "lpuOid": CLINIC,
-        "period": {"dateFrom": "2027-03-01", "dateTo": "2027-03-31"},
+        "period": {"dateFrom": f"{DAY.year}-03-01", "dateTo": f"{DAY.year}-03-31"},
         "selfBooking": True,
     }
     return {
@@ -113,8 +113,8 @@ def _gosuslugi() -> dict[str, list[Body]]:
         "Фамилия врача": "Лекарева",
         "Имя врача": "Вера",
         "OID организации": CLINIC,
-        "Период с": "01.03.2027",
-        "Период по": "31.03.2027",
+        "Период с": f"01.03.{DAY.year}",
+        "Период по": f"31.03.{DAY.year}",
     }
     row = {"id": ORDER * 10, "orderId": ORDER, "statusId": 17, "title": "Зарегистрировано на портале"}
     row |= {

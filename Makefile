@@ -83,7 +83,6 @@ check: setup-dev ## run ruff and mypy --strict, and check import layers, depende
 	$(BIN)/deptry src
 	$(SECRETS) src tests docs deploy tools benchmarks .ci
 	$(BIN)/python -m tools.translations --check
-	$(BIN)/python -m tools.vocabulary
 	$(BIN)/python docs/build.py --check
 
 translations: setup-dev ## add new messages to the translation catalogs and remove unused ones

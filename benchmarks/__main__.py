@@ -40,6 +40,8 @@ from benchmarks.worlds import worlds
 from medmost.bootstrap import tune_gc
 from medmost.logging import configure
 
+ALIASES = {"mapping.policy.glom": "mapping.policy.emias"}
+"""Previous row names that `--only` accepts."""
 BENCHES: Mapping[tuple[str, ...], Callable[[Size, Wanted], Iterator[Row]]] = {
     ("mapping",): mapping,
     ("merge",): merging,
@@ -110,6 +112,7 @@ def main() -> None:
 
 def run(only: str, size: Size) -> list[Row]:
     """Return the row named `only` and the rows under that prefix, or all rows if `only` is empty."""
+    only = ALIASES.get(only, only)
 
     def wanted(name: str) -> bool:
         return not only or name == only or name.startswith(only + ".")

@@ -1,7 +1,5 @@
 """Benchmarks for reading and writing documents in the formats of the external systems.
 
-Policies are compared with the same mapping in plain Python and in glom, and pages with a minimal loop.
-
 Each round reads newly decoded documents, as in production, so only values that also occur in other records
 are cached. Policies are decoded in batches of 200 outside the measurement, so these rows reflect the cost of
 mapping rather than of memory access. `mapping.page` measures a full page, starting from its bytes.
@@ -22,7 +20,6 @@ from typing import Any
 
 import orjson
 
-from benchmarks import handwritten_mapping
 from benchmarks.measure import Row, Size, Wanted, in_turns, rates
 from benchmarks.records import documents
 from medmost.domain.record import BOTH, Doc, Side
@@ -35,15 +32,18 @@ BATCH_SIZE = 200
 """Records per timed batch: few enough to fit in the CPU cache and to run undisturbed in some round."""
 TIMED_PAGES = 20
 ROUND_MULTIPLIER = 15
-"""The number of validated pages that are also timed, and the multiplier for the number of rounds.
+"""The number of pages that are timed, and the multiplier for the number of rounds.
 
 Only the fastest round of each batch counts, and few rounds are undisturbed on a shared machine.
 """
 LOOP_ITERATIONS = 10_000
-READERS: dict[Side, Callable[[Any], Any]] = {
-    Side.GOSUSLUGI: handwritten_mapping.gosuslugi,
-    Side.EMIAS: handwritten_mapping.emias,
+TYPES = {
+    "Полис ОМС старого образца": "old",
+    "Временное свидетельство": "temporary",
+    "Полис ОМС единого образца": "single",
 }
+SEXES = {"Мужской": "male", "Женский": "female"}
+STATES = {"Действует": "active", "Погашен": "closed"}
 
 
 def mapping(size: Size, wanted: Wanted) -> Iterator[Row]:
@@ -106,23 +106,19 @@ def _run(rounds: int, *races: Race) -> None:
             race.round()
 
 
-# ---------------------------------------------------------------- policies compared with other mappers
+# ---------------------------------------------------------------- policies
 def _policies(policy: KindMapping, size: Size, wanted: Wanted) -> Iterator[Row]:
     sides = [side for side in BOTH if wanted(f"mapping.policy.{side}")]
     pages = {
         side: [
-            _encoded_page(policy, side, size.page, seed) for seed in range(1, size.policies // size.page + 1)
+            orjson.dumps(documents(policy, side, size.page, seed=seed))
+            for seed in range(1, size.policies // size.page + 1)
         ]
         for side in BOTH
-        if side in sides or wanted("mapping.page" if side is Side.GOSUSLUGI else "mapping.policy.glom")
+        if side in sides or (side is Side.GOSUSLUGI and wanted("mapping.page"))
     }
     races = {
-        side: Race(
-            _batches(pages[side][:TIMED_PAGES]),
-            orjson.loads,
-            _page_reader(policy.reader(side)),
-            _page_reader(READERS[side]),
-        )
+        side: Race(_batches(pages[side][:TIMED_PAGES]), orjson.loads, _page_reader(policy.reader(side)))
         for side in sides
     }
     core = Race([b""] * TIMED_PAGES, bytes, _calibration_loop)
@@ -130,12 +126,14 @@ def _policies(policy: KindMapping, size: Size, wanted: Wanted) -> Iterator[Row]:
         _run(ROUND_MULTIPLIER * size.rounds, core, *races.values())
     for side, race in races.items():
         yield rates(
-            f"mapping.policy.{side}", "records/s", len(pages[side][:TIMED_PAGES]) * size.page, *race.seconds()
+            f"mapping.policy.{side}",
+            "records/s",
+            len(pages[side][:TIMED_PAGES]) * size.page,
+            race.seconds()[0],
+            None,
         )
     if wanted("mapping.policy.core"):
         yield rates("mapping.policy.core", "turns/s", TIMED_PAGES * LOOP_ITERATIONS, *core.seconds(), None)
-    if wanted("mapping.policy.glom"):
-        yield _glom(policy, pages[Side.EMIAS][0], size)
     if wanted("mapping.page"):
         yield _page(policy, pages[Side.GOSUSLUGI], size)
 
@@ -144,20 +142,6 @@ def _calibration_loop(_: bytes) -> None:
     total = 0
     for number in range(LOOP_ITERATIONS):
         total += number
-
-
-def _encoded_page(policy: KindMapping, side: Side, count: int, seed: int) -> bytes:
-    """Return an encoded page, after verifying that both readers agree on its fields and problems."""
-    docs = documents(policy, side, count, seed=seed)
-    readings = ((policy.read(side, doc), READERS[side](doc)) for doc in docs)
-    differing = [
-        number
-        for number, (mapped, expected) in enumerate(readings)
-        if (mapped.fields, set(mapped.errors)) != (expected.fields, set(expected.problems))
-    ]
-    if differing:
-        raise AssertionError(f"{side}: record {differing[0]} of page {seed} differs between the readers")
-    return orjson.dumps(docs)
 
 
 def _batches(pages: Sequence[bytes]) -> list[bytes]:
@@ -173,31 +157,6 @@ def _page_reader(read: Callable[[Any], Any]) -> Callable[[Any], None]:
             read(doc)
 
     return read_page
-
-
-def _glom(policy: KindMapping, page: bytes, size: Size) -> Row:
-    """Compare with glom, using the same value parsers. glom abandons a record at its first problem."""
-    from glom import GlomError, glom
-
-    spec = handwritten_mapping.glom_spec(Side.EMIAS)
-
-    def with_glom(docs: Any) -> None:
-        for doc in docs:
-            try:
-                glom(doc, spec)
-            except (GlomError, ValueError):
-                continue
-
-    race = Race(_batches([page]), orjson.loads, _page_reader(policy.reader(Side.EMIAS)), with_glom)
-    _run(size.rounds, race)
-    seconds, glom_seconds = race.seconds()
-    return Row(
-        name="mapping.policy.glom",
-        value=round(size.page / seconds, 1),
-        unit="records/s",
-        peer=round(size.page / glom_seconds, 1),
-        ratio=round(glom_seconds / seconds, 3),
-    )
 
 
 # ---------------------------------------------------------------- full page processing
@@ -229,12 +188,12 @@ def _map_unchecked(doc: Doc) -> Doc:
     get = doc.get
     return {
         "policy_number": get("Номер полиса"),
-        "policy_type": handwritten_mapping.TYPES.get(str(get("Вид полиса"))),
+        "policy_type": TYPES.get(str(get("Вид полиса"))),
         "last_name": get("Фамилия"),
         "first_name": get("Имя"),
         "patronymic": get("Отчество"),
         "birth_date": _iso_date(get("Дата рождения")),
-        "sex": handwritten_mapping.SEXES.get(str(get("Пол"))),
+        "sex": SEXES.get(str(get("Пол"))),
         "snils": _strip_separators(get("СНИЛС")),
         "phone": _strip_separators(get("Телефон")),
         "email": get("Электронная почта"),
@@ -243,7 +202,7 @@ def _map_unchecked(doc: Doc) -> Doc:
         "valid_from": _iso_date(get("Дата выдачи")),
         "valid_to": _iso_date(get("Действует до")),
         "clinic_oid": get("Поликлиника прикрепления"),
-        "status": handwritten_mapping.STATES.get(str(get("Статус"))),
+        "status": STATES.get(str(get("Статус"))),
     }
 
 

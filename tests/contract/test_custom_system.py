@@ -57,7 +57,8 @@ async def test_example_passes_system_trial(tmp_path: Path) -> None:
     async with clinic_server() as (clinic, address):
         system = connect(tmp_path, address)
         trial = SystemProbe(system, mapping)
-        await trial.run_all()
+        await trial.read_only()
+        await trial.check_writes()
         await system.close()
     assert [(step.en, step.why) for step in trial.steps if step.broken] == []
     assert len(trial.steps) == 17

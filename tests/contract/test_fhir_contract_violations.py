@@ -278,7 +278,8 @@ async def test_trial_reports_guarantee_that_server_ignores(
     server.ignores |= {ignored} if ignored else set()
     small = connect(server, PAGE_SIZE)
     trial = SystemProbe(connect(server), KINDS["policy"], file=FHIR, in_small_pages=small, now=now)
-    await trial.run_all()
+    await trial.read_only()
+    await trial.check_writes()
     assert next((step.en for step in trial.steps if step.broken), None) == expected_text
 
 

@@ -262,6 +262,7 @@ async def test_system_passes_trial(remote: AnyHarness) -> None:
     file = shipped("fhir-r4" if isinstance(remote, FhirHarness) else remote.side.value)
     small = remote.adapter(page_size=PAGE_SIZE, overlap=1)
     trial = SystemProbe(remote.adapter(), mappings["policy"], file=file, in_small_pages=small)
-    await trial.run_all()
+    await trial.read_only()
+    await trial.check_writes()
     assert [(step.en, step.why) for step in trial.steps if step.broken] == []
     assert len(trial.steps) == 18

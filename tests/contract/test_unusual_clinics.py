@@ -53,7 +53,8 @@ async def test_clinic_passes_system_trial(name: str, steps: int) -> None:
     async with serving(clinic) as address:
         system = connect(name, address)
         trial = SystemProbe(system, mappings["policy"], file=load_system(file))
-        await trial.run_all()
+        await trial.read_only()
+        await trial.check_writes()
         await system.close()
     assert [(step.en, step.why) for step in trial.steps if step.broken] == []
     assert len(trial.steps) == steps

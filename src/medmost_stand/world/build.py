@@ -286,7 +286,6 @@ SERIALIZERS: dict[str, dict[System, Callable[[Record], Body]]] = {
     "vaccinations": {"emias": wire.vaccinations_emias, "gosuslugi": wire.vaccinations_gosuslugi},
     "requests": {"emias": orders.emias, "gosuslugi": orders.gosuslugi},
 }
-SYSTEM_ONLY_FIELDS = {"emias": "ehrId", "gosuslugi": "Примечание портала"}
 LISTED_MARKS = ("conflict", "overruled", "invalid", "foreign", "rejected", "ambiguous", "respelt")
 """The marks for which `World.planted` lists record IDs. The other marks are only counted."""
 

@@ -27,7 +27,6 @@ ROWS = {f"mapping.read.{kind}" for kind in KINDS} | {
     "absorb.unchanged",
     "mapping.policy.gosuslugi",
     "mapping.policy.emias",
-    "mapping.policy.glom",
     "mapping.page",
     "mapping.policy.core",
     "mapping.write.new",

@@ -16,7 +16,6 @@ from medmost.sync.inbound.actions import CITIZEN_REQUEST
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.context import Context
 
-G: Final = Side.GOSUSLUGI
 VISIT: Final = "visit"
 
 
@@ -50,18 +49,18 @@ class CitizenVisits:
 
     def show(self, tx: Transaction, ref: str, fields: Fields) -> None:
         """Add a visit to the Gosuslugi side. `ref` is the booking ID that the hub uses."""
-        self._ingest(tx, ref, self._context.mappings[VISIT].write(G, fields, None), -1)
+        self._ingest(tx, ref, self._context.mappings[VISIT].write(Side.GOSUSLUGI, fields, None), -1)
 
     def change(self, tx: Transaction, row: PairRow, **changes: Any) -> None:
         """Update fields of a visit on the Gosuslugi side."""
         state = row.pair.gosuslugi
-        doc = self._context.mappings[VISIT].write(G, (state.current or {}) | changes, state.doc)
+        doc = self._context.mappings[VISIT].write(Side.GOSUSLUGI, (state.current or {}) | changes, state.doc)
         self._ingest(tx, state.ref or "", doc, state.version)
 
     def _ingest(self, tx: Transaction, ref: str, doc: Doc, version: int) -> None:
         now = self._context.clock.now()
         observation = Observation(
-            side=G,
+            side=Side.GOSUSLUGI,
             kind=VISIT,
             ref=ref,
             version=max(version + 1, int(now * 1e6)),

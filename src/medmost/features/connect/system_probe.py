@@ -177,11 +177,6 @@ class SystemProbe:
             return verbatim("{code}: {reason}").format(code=error.code, reason=_("access is denied"))
         return Message(error.text("ru"), error.text("en"))
 
-    async def run_all(self) -> None:
-        """Run all steps, using a test record that is deleted afterward."""
-        await self.read_only()
-        await self.check_writes()
-
     async def check_writes(self) -> None:
         """Create, update and delete a test record, unless an earlier step failed."""
         if any(step.broken for step in self.steps):

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
-from types import MappingProxyType
 from typing import Final
 
 import msgspec
@@ -70,7 +69,6 @@ class NotifyPreferences(msgspec.Struct, frozen=True, kw_only=True):
 
 
 NO_PREFERENCES: Final = NotifyPreferences()
-NO_CONTACTS: Final = MappingProxyType[int, Recipient]({})
 
 
 def read(tx: Transaction, cipher: Cipher) -> NotifyPreferences:

@@ -26,7 +26,6 @@ from medmost.systems.gosuslugi.smev3 import Smev3Response
 from medmost.translation import gettext as _
 
 log = structlog.get_logger()
-G: Final = Side.GOSUSLUGI
 KIND: Final = "request"
 POLL_SECONDS: Final = 30.0
 REJECTED_EVENTS: Final = "smev3"
@@ -93,8 +92,8 @@ def apply_reply(tx: Transaction, context: Context, response: Smev3Response) -> b
     changed = False
     for pair in pairs.ids_by_keys(tx, KIND, [key]).get(key, ()):
         row = pairs.by_ids(tx, context.cipher, [pair]).get(pair)
-        delivery = deliveries.of_pairs(tx, [pair]).get((pair, G.value))
-        sent = None if row is None else row.pair.side(G).sent
+        delivery = deliveries.of_pairs(tx, [pair]).get((pair, Side.GOSUSLUGI.value))
+        sent = None if row is None else row.pair.side(Side.GOSUSLUGI).sent
         if delivery is None or sent is None or delivery.state is not DeliveryState.AWAITING:
             continue  # the event is already in the history, or it is being resent
         delivery.state = DeliveryState.IN_FLIGHT
@@ -102,7 +101,7 @@ def apply_reply(tx: Transaction, context: Context, response: Smev3Response) -> b
         deliveries.save(tx, [delivery])
         request = OutboundRequest(
             pair=pair,
-            side=G,
+            side=Side.GOSUSLUGI,
             kind=KIND,
             token=delivery.token,
             lease_until=0.0,

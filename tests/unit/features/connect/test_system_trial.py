@@ -91,7 +91,8 @@ async def run_trial(
 ) -> tuple[SystemProbe, MemorySystem]:
     system = factory(Side.EMIAS, now, PAGE_SIZE)
     trial = SystemProbe(system, MAPPINGS[kind])
-    await trial.run_all()
+    await trial.read_only()
+    await trial.check_writes()
     return trial, system
 
 
@@ -137,7 +138,8 @@ async def test_broken_pagination_is_reported(factory: Callable[..., MemorySystem
     for number in range(PAGE_SIZE + 1):
         system.put("policy", {"policyNumber": str(number)})
     trial = SystemProbe(system, MAPPINGS["policy"], in_small_pages=in_small_pages)
-    await trial.run_all()
+    await trial.read_only()
+    await trial.check_writes()
     assert next(step.en for step in trial.steps if not step.kept) == failed_step
 
 
@@ -152,7 +154,8 @@ async def test_trial_stops_if_the_system_is_unreachable() -> None:
     system = MemorySystem(Side.EMIAS, now)
     system.start_outage()
     trial = SystemProbe(system, MAPPINGS["policy"])
-    await trial.run_all()
+    await trial.read_only()
+    await trial.check_writes()
     assert [step.kept for step in trial.steps] == [False]
 
 

@@ -48,7 +48,6 @@ _OPERATIONS: Final = (
     ("getDocumentFile", "getDocumentFileRequest", "getDocumentFileResponse"),
     ("sendRegisterDocumentResult", "registerDocumentResult", "sendRegisterDocumentResultResponse"),
 )
-G: Final = Side.GOSUSLUGI
 
 
 class RemdEndpoint:
@@ -196,8 +195,8 @@ def complete_write(
     If that write has finished or was superseded, the response only updates the known remote state.
     """
     row = pairs.by_ids(tx, context.cipher, [document.pair]).get(document.pair)
-    delivery = deliveries.of_pairs(tx, [document.pair]).get((document.pair, G.value))
-    sent = row.pair.side(G).sent if row is not None else None
+    delivery = deliveries.of_pairs(tx, [document.pair]).get((document.pair, Side.GOSUSLUGI.value))
+    sent = row.pair.side(Side.GOSUSLUGI).sent if row is not None else None
     if delivery is None or sent is None or sent.key != document.contents.key:
         delivery = sent = None
     elif delivery.state is not DeliveryState.IN_FLIGHT:
@@ -206,12 +205,14 @@ def complete_write(
         deliveries.save(tx, [delivery])
     request = OutboundRequest(
         pair=document.pair,
-        side=G,
+        side=Side.GOSUSLUGI,
         kind=document.kind,
         token=delivery.token if delivery else -1,
         lease_until=0.0,
         op=sent.op if sent else "put",
-        ref=row.pair.side(G).ref if row is not None and sent is not None and sent.op != "create" else None,
+        ref=row.pair.side(Side.GOSUSLUGI).ref
+        if row is not None and sent is not None and sent.op != "create"
+        else None,
         doc=None,
         base=None,
         expected=document.version - 1,
@@ -227,4 +228,4 @@ def complete_write(
     )
     unready = Unready(WaitReason.ORGANIZATION, FIRST_PROBE_SECONDS) if what is SendResult.UNREADY else None
     outcome = Outcome(request=request, result=what, observation=observation, error=error, unready=unready)
-    return G in apply_results(tx, context, [outcome])
+    return Side.GOSUSLUGI in apply_results(tx, context, [outcome])

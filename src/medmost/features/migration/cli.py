@@ -161,7 +161,7 @@ def print_period(result: ComparedPeriods) -> None:
 
 
 def _print_totals(result: AuditResult) -> None:
-    """Print a table in which each record is in exactly one column, followed by the counts that it omits."""
+    """Print a table in which each record is in sync, known or new, and then the counts that it omits."""
     totals = table(
         translate("Data type"),
         translate("Records", context="count"),
@@ -169,6 +169,9 @@ def _print_totals(result: AuditResult) -> None:
         localized(_("known differences")),
         localized(_("new")),
     )
+    has_others = any(row.get("other_findings") for row in result.totals)
+    if has_others:
+        totals.add_column(localized(_("Other findings")), style="bold red")
     overall = Counter[str]()
     for row in result.totals:
         counts = Counter({name: value for name, value in row.items() if isinstance(value, int)})
@@ -176,12 +179,12 @@ def _print_totals(result: AuditResult) -> None:
         records = counts["objects"] - counts["foreign"] - counts["moving"]
         differing = records - counts["level"]
         new = min(differing, counts["findings"] - counts["other_findings"])
-        totals.add_row(*map(str, (row["title"], records, counts["level"], differing - new, new)))
+        others = [counts["other_findings"]] if has_others else []
+        totals.add_row(*map(str, (row["title"], records, counts["level"], differing - new, new, *others)))
     out.print(totals)
     notes = {
         "foreign": EXCLUDED_STATES["foreign"],
         "moving": _("Records not counted because they changed during the audit: {count}"),
-        "other_findings": _("Additional findings about copies, references, documents or slots: {count}"),
     }
     for name, note in notes.items():
         if overall[name]:

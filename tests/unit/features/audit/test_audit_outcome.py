@@ -28,8 +28,10 @@ def english_without_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Classifier.confirm_copies, "__defaults__", ((0.0,),))
 
 
-async def audit(env: MemoryEnv, folder: Path, *, repair: bool) -> tuple[int, AuditResult, str]:
-    request = {"kind": "result", "repair": repair, "lang": "en"}
+async def audit(
+    env: MemoryEnv, folder: Path, *, repair: bool, kind: str = "result"
+) -> tuple[int, AuditResult, str]:
+    request = {"kind": kind, "repair": repair, "lang": "en"}
     code, fields = await operate(app_of(env, folder), "audit", request, lambda *_: None)
     result = msgspec.convert(fields, AuditResult)
     with out.capture() as printed:
@@ -55,6 +57,21 @@ async def test_repair_fails_if_it_is_not_delivered(
         assert (result.repaired.queued, result.repaired.left) == (1, [])
         assert ("not repaired: 1" in text) == bool(remaining)
         assert (await audit(env, tmp_path, repair=False))[0] == remaining
+
+
+@pytest.mark.parametrize(
+    ("kind", "stage"), [("result", "shadow"), ("result", "roll-out:1"), ("visit", "double-entry")]
+)
+async def test_withdrawal_during_a_trial_counts_as_repaired(tmp_path: Path, kind: str, stage: str) -> None:
+    async with started(tmp_path, ManualClock(), 30) as env:
+        ref = env.emias.put(kind, dated(kind, Side.EMIAS, 0))
+        await env.synchronize()
+        await env.database.write(lambda tx: stages.set_stage(tx, kind, stage))
+        env.emias.edit(kind, ref, confidentialityCode="R")
+        code, result, text = await audit(env, tmp_path, repair=True, kind=kind)
+        assert (code, len(result.findings), env.gosuslugi.refs(kind)) == (0, 1, [])
+        assert "writes are disabled" not in text
+        assert "Other findings" in text
 
 
 async def test_table_adds_up_without_foreign_records(tmp_path: Path) -> None:

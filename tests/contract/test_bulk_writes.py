@@ -105,6 +105,7 @@ async def test_writes_are_sent_individually_after_bulk_failure(remote: SystemHar
     await remote.faults({"path": BULK[remote.side], "effect": "status", "code": 500})
     lost = await together(system, creation(remote, policy, 501), creation(remote, policy, 502, key="c2"))
     assert all(isinstance(outcome, Transient) for outcome in lost)
+    assert not any(outcome.explanation for outcome in lost)  # it could quote the other patient's record
     created = await together(
         system, creation(remote, policy, 503, key="c3"), creation(remote, policy, 504, key="c4")
     )

@@ -11,7 +11,7 @@ import pytest
 from tools import certificates
 
 from support.e2e.assert_in_sync import sync_differences
-from support.e2e.processes import SYSTEMS, Systems, command, medmost, run_operation, simulator_process, until
+from support.e2e.processes import SYSTEMS, Systems, command, medmost, simulator_process, try_operation, until
 from support.e2e.production import link_and_migrate, own_server
 from support.e2e.user_actions import free_slots
 
@@ -83,8 +83,10 @@ async def test_client_certificate(tmp_path: Path) -> None:
             async with medmost(systems) as service:
 
                 async def is_announced() -> bool:
-                    incidents = await run_operation(systems, "notices.list")
-                    return "MM-NTF-CERTIFICATE" in str(incidents)
+                    _, incidents = await try_operation(systems, "notices.list")
+                    return {item["system"] for item in incidents if item["event"] == "certificate"} == set(
+                        SYSTEMS
+                    )
 
                 await until(is_announced, "the expiry warning")
                 status = await service.status()
@@ -113,7 +115,10 @@ async def test_gost_gateway(tmp_path: Path) -> None:
 async def test_production_rejects_the_simulator_on_a_loopback_address(tmp_path: Path) -> None:
     async with simulator_process(tmp_path, people=10) as systems:
         edit(systems, '"stand"', '"production"')
-        systems.environ = {"MEDMOST_ENVIRONMENT__NAME": "production"}
+        settings = systems.folder / "medmost.toml"
+        settings.write_text(settings.read_text().replace('"stand"', '"production"'))
+        await command(systems, "access", "--set", f"emias.base_url={systems.urls['emias']}")
+        assert '"stand"' not in settings.read_text()
         checked = await command(systems, "check", "--json")
         assert checked.code == 1
         assert "MM-SYS-ENVIRONMENT" in checked.out

@@ -57,7 +57,6 @@ from medmost.store.database import Work
 from medmost.store.history import counters, journal
 from medmost.store.records import deliveries, links, pairs
 from medmost.store.schema import upgrade
-from medmost.sync.drift import missing_fields
 from medmost.sync.drift.held_fields import restore_holds
 from medmost.sync.engine.engine import Engine, PollInterval
 from medmost.sync.inbound.webhooks import Receiver
@@ -213,7 +212,6 @@ class Process:
         """Restore the held and suspect fields, as every startup does."""
         work = UnitOfWork(tx, self.context, "drift.start")
         restore_holds(work)
-        missing_fields.restore(work)
 
     async def _main(self) -> None:
         simulation = self.simulation

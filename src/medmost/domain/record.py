@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from datetime import datetime
 from enum import Enum
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 
 from medmost.domain.safety_stops import FieldFlip
-from medmost.domain.states import FastStrEnum, Hold, Presence
+from medmost.domain.states import FastStrEnum, Hold, Missing, Presence
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -328,6 +328,22 @@ class Suspicion(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     is_listed: bool = False  # it has a task: it would undo one of medmost's writes, or the ID is unknown
 
 
+class FieldKey(NamedTuple):
+    """One field of a kind in one system."""
+
+    side: Side
+    kind: str
+    field: str
+
+
+class Retained(msgspec.Struct, frozen=True, array_like=True):
+    """A value that a record has lost but that its pair still has (rule: missing-is-suspected)."""
+
+    side: Side
+    field: str
+    status: Missing
+
+
 class Findings(msgspec.Struct, frozen=True, array_like=True):
     """The digests of a result's findings (`domain.findings`)."""
 
@@ -412,6 +428,7 @@ class Pair(msgspec.Struct, kw_only=True):
     unsent_deletion: bool = False
     # The held fields that may have changed at the clinic, because its record has changed during the hold.
     unread_fields: tuple[str, ...] = ()
+    retained: tuple[Retained, ...] = ()
 
     @property
     def is_policy(self) -> bool:
@@ -433,6 +450,12 @@ class Pair(msgspec.Struct, kw_only=True):
             if declined and (declined.ref, declined.version) == (portal.ref, portal.version)
             else None
         )
+
+    def retained_fields(self, side: Side) -> set[str]:
+        """Return the fields that keep their last value on a side until their loss is explained."""
+        return {
+            note.field for note in self.retained if note.side is side and note.status is not Missing.CLEARED
+        }
 
     def is_rejected_by(self, side: Side) -> bool:
         return self.rejection is not None and self.rejection.system == side

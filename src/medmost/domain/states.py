@@ -209,3 +209,18 @@ class SendResult(DescribedEnum):
         _("there is nothing to send yet: a signature is missing"),
     )
     OTHER = ("other", _("the response referred to another record"))
+
+
+class Missing(FastStrEnum):
+    """The status of a value that a known record has lost. The values are stored."""
+
+    AWAITS_SAMPLE = "sample"  # other records that had the field are read
+    AWAITS_RECORD = "record"  # the next records that arrive decide
+    MOVED = "moved"  # it is in another row of the same list, so the record is listed
+    CLEARED = "cleared"  # a user removed it, so the record is read again and applied
+    HELD = "held"  # the field is held
+    MAY_BE_BACK = "back"  # the field is held, but other records have it, so this one is read again
+
+
+ABSENT = (Missing.AWAITS_SAMPLE, Missing.AWAITS_RECORD)
+UNDECIDED = (*ABSENT, Missing.MOVED)

@@ -9,7 +9,7 @@ from typing import Any, Protocol
 
 from msgspec.structs import replace
 
-from medmost.domain.record import Doc, Reading, Side
+from medmost.domain.record import Doc, Fields, Reading, Side
 from medmost.mapping.clinical_parts import ADDED
 from medmost.mapping.language import KindRule, RowField
 
@@ -83,6 +83,11 @@ def with_restrictions(read: Callable[[Doc], Reading], rule: KindRule) -> Callabl
         return replace(reading, restricted=True) if restricted else reading
 
     return read_restriction
+
+
+def withholds(rule: KindRule, fields: Fields) -> bool:
+    """Return whether canonical values restrict a record, without regard to its document."""
+    return with_restrictions(lambda _: Reading(fields), rule)({}).restricted
 
 
 def _comparable(code: Any) -> str:

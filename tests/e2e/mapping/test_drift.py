@@ -23,6 +23,7 @@ from support.memory.drift import (
     end_holds,
     events,
     held_fields,
+    missing_fields,
     partner,
     policy_env,
     rename_field,
@@ -70,57 +71,6 @@ async def test_drift_clears_nothing_in_other_system(tmp_path: Path, variant: str
         assert [partner(env, ref)["Электронная почта"] for ref in refs] == before
         assert len(env.gosuslugi.written()) == sent
         assert await held_fields(env) == [(variant, "email", "contact" if variant == "renamed" else "")]
-
-
-async def test_one_cleared_field_is_not_drift(tmp_path: Path) -> None:
-    """The first cleared value waits for another record that has the field. Later ones do not wait."""
-    async with policy_env(tmp_path) as env:
-        refs = await create_policies(env)
-        reshape(env, lambda doc: doc.pop("email"), refs[:1])
-        await env.synchronize()
-        assert await held_fields(env) == []
-        assert partner(env, refs[0])["Электронная почта"]
-        reshape(env, lambda doc: doc.update(phone="+79990000001"), refs[1:2])
-        await env.synchronize()
-        assert not partner(env, refs[0])["Электронная почта"]
-        reshape(env, lambda doc: doc.pop("email"), refs[2:3])
-        await env.synchronize()
-        assert not partner(env, refs[2])["Электронная почта"]
-        assert await held_fields(env) == []
-        assert await env.states("policy") == {"level": COUNT}
-
-
-@pytest.mark.parametrize("restarts", [False, True])
-async def test_losses_in_single_records_clear_nothing(tmp_path: Path, restarts: bool) -> None:
-    """Drop the field from one record at a time, as with webhooks, optionally with a restart."""
-    async with policy_env(tmp_path) as env:
-        refs = await create_policies(env)
-        before = partner(env, refs[0])["Электронная почта"]
-        reshape(env, lambda doc: (doc.pop("email"), doc.update(phone="+79990000001")), refs[:1])
-        await env.synchronize()
-        assert partner(env, refs[0])["Телефон"] == "+7(999)0000001"
-        systems = env.systems
-        if not restarts:
-            await _lose_two_more(env, refs, before)
-    if restarts:
-        async with policy_env(tmp_path, systems=systems) as env:
-            await check_mapping_versions(env.context, env.database)
-            await _lose_two_more(env, refs, before)
-
-
-async def _lose_two_more(env: MemoryEnv, refs: list[str], before: str) -> None:
-    for ref in refs[1:3]:
-        assert await held_fields(env) == []
-        reshape(env, lambda doc: doc.pop("email"), [ref])
-        await env.synchronize()
-        assert [partner(env, policy_ref)["Электронная почта"] for policy_ref in refs[:3]] == [before] * 3
-    assert await held_fields(env) == [("lost", "email", "")]
-    assert [event for event in await events(env) if event[0] == "drift"] == [("drift", "MM-DRIFT-LOST")]
-    reshape(env, lambda doc: doc.update(email=doc.get("email", before)))
-    await env.synchronize()
-    assert await held_fields(env) == []
-    assert [partner(env, policy_ref)["Электронная почта"] for policy_ref in refs] == [before] * COUNT
-    assert await env.states("policy") == {"level": COUNT}
 
 
 async def test_field_cleared_by_medmost_is_not_suspect(tmp_path: Path) -> None:
@@ -420,20 +370,21 @@ async def test_read_that_does_not_end_hold_is_not_repeated(tmp_path: Path) -> No
         reshape(env, lambda doc: doc.update(phone="+79990000001"), refs[1:4])
         await env.synchronize()
         assert await held_fields(env) == [("renamed", "email", "contact")]
-        assert not env.context.schema_watch.has_due_sample(Side.EMIAS, env.context.clock.now() + 60)
+        reads = env.emias.calls["read"]
+        env.context.clock.skipped_seconds += 60
+        await env.engine.read_single_records()
+        assert env.emias.calls["read"] == reads > 0
 
 
-async def test_next_record_with_the_field_ends_the_suspicion_of_an_ended_hold(tmp_path: Path) -> None:
+async def test_ended_hold_leaves_no_suspicion(tmp_path: Path) -> None:
     async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, rename_field("email", "contact"), refs[:1])
         await env.synchronize()
-        watch = env.context.schema_watch
+        assert await missing_fields(env) == ["email"]
         await end_holds(env)
-        assert watch.retained_fields((Side.EMIAS, "policy"), refs[0]) == {"email"}
-        reshape(env, lambda doc: doc.update(phone="+79990000001"), refs[1:2])
-        await env.engine.pollers[Side.EMIAS].poll_once("policy")
-        assert not watch.retained_fields((Side.EMIAS, "policy"), refs[0])
+        await env.engine.read_single_records()
+        assert await missing_fields(env) == []
 
 
 async def test_operator_can_end_hold(tmp_path: Path) -> None:

@@ -105,7 +105,7 @@ async def test_value_dropped_before_hold_is_written_after_it(tmp_path: Path) -> 
                 env.emias.edit("policy", ref, email="anna@post.example")
                 await env.synchronize()
             env.emias._of("policy")[created_ref].doc.pop("phone")
-            reshape(env, hide_field("phone"), refs[:4])
+            reshape(env, hide_field("phone"), refs)
             await env.synchronize()
             assert ("lost", "phone", "") in await held_fields(env)
         await ended(env)
@@ -139,8 +139,9 @@ async def test_change_is_delivered_after_holds_on_both_systems_end(tmp_path: Pat
     """A user edits a field in Gosuslugi while it is held for EMIAS, and then Gosuslugi drops it too."""
     async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
-        reshape(env, hide_field("phone"), refs[1:4])
-        await env.synchronize()
+        with altered_responses(env.emias, hide_field("phone")):
+            reshape(env, hide_field("phone"), refs[1:4])
+            await env.synchronize()
         env.gosuslugi.edit("policy", gosuslugi_ref_for(env, refs[0]), Телефон="+7(999)0000001")
         await env.synchronize()
         for ref in refs[4:7]:

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-import msgspec
 import pytest
 
 from medmost.domain.errors import Transient, Unusable
 from medmost.domain.record import Side
-from medmost.store.controls import drift
 from medmost.sync.drift.held_fields import reload_holds
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
-from support.memory.drift import POLICY, held_fields, partner, policy_env, rename_field, reshape
+from support.memory.drift import (
+    POLICY,
+    held_fields,
+    missing_fields,
+    partner,
+    policy_env,
+    rename_field,
+    reshape,
+)
 
 EMAIL = "Электронная почта"
 NOTE = """
@@ -104,9 +110,10 @@ async def test_each_start_samples_other_records(tmp_path):
         reads = record_reads(env, failing=with_email[1:])
         reshape(env, remove_email, with_email[:1])
         await env.synchronize()
-    for _ in range(5):
+    for start in range(1, 6):
         async with policy_env(tmp_path, systems=env.systems) as restarted:
             await check_mapping_versions(restarted.context, restarted.database)
+            restarted.context.clock.skipped_seconds += 60 * start
             await restarted.synchronize()
     assert len(set(reads)) > 3
 
@@ -120,16 +127,13 @@ async def test_suspect_field_can_be_removed_from_the_mapping(tmp_path):
         record_reads(env, failing=with_note[1:])
         reshape(env, lambda doc: doc.pop("note"), with_note[:1])
         await env.synchronize()
-        assert await stored_suspects(env) == {"note": with_note[:1]}
+        assert await missing_fields(env) == ["note"]
     async with policy_env(tmp_path, systems=env.systems) as env:
         await check_mapping_versions(env.context, env.database)
         reshape(env, change_phone, others[:1])
         assert not any(result.error for result in (await env.engine.poll_once()).values())
-        assert await stored_suspects(env) == {}
-
-
-async def stored_suspects(env):
-    return await env.database.read(lambda tx: drift.unconfirmed_missing(tx, "emias", "policy"))
+        await read_for(env, minutes=1)
+        assert await missing_fields(env) == []
 
 
 async def test_other_worker_does_not_erase_a_suspect(tmp_path):
@@ -151,10 +155,14 @@ async def test_other_worker_does_not_erase_a_suspect(tmp_path):
         assert not partner(env, with_email[0]).get(EMAIL)
         reshape(env, change_phone, others[2:3])
         await env.synchronize()
-        assert await stored_suspects(env) == {}
+        assert await missing_fields(env) == []
 
 
-@pytest.mark.parametrize("change", [remove_email, rename_field("email", "contact")], ids=["lost", "renamed"])
+@pytest.mark.parametrize(
+    "change",
+    [lambda doc: doc.pop("secondName"), rename_field("secondName", "middleName")],
+    ids=["lost", "renamed"],
+)
 async def test_other_worker_does_not_end_the_hold_of_a_gradual_change(tmp_path, change):
     async with policy_env(tmp_path) as first:
         with_email, _ = await some_with_email(first, every=2)
@@ -165,24 +173,19 @@ async def test_other_worker_does_not_end_the_hold_of_a_gradual_change(tmp_path, 
             await second.database.write(lambda tx: reload_holds(tx, second.context))
             reshape(first, change_phone, with_email[20:23])
             await second.synchronize()
-            assert [field for _, field, _ in await held_fields(first)] == ["email"]
+            assert [field for _, field, _ in await held_fields(first)] == ["patronymic"]
 
 
-async def test_decided_field_is_removed_from_the_stored_profile(tmp_path):
+async def test_decided_field_is_no_longer_stored(tmp_path):
     async with policy_env(tmp_path) as env:
         with_email, _ = await some_with_email(env)
-
-        async def stored_state():
-            body = await env.database.read(lambda tx: drift.load_profile(tx, "emias", "policy"))
-            return await stored_suspects(env), msgspec.json.decode(body).get("asked", [])
-
         record_reads(env, failing=with_email[1:])
         reshape(env, remove_email, with_email[:1])
         await env.synchronize()
-        assert await stored_state() == ({"email": with_email[:1]}, ["email"])
+        assert await missing_fields(env) == ["email"]
         record_reads(env)
         await read_for(env, minutes=1)
-        assert await stored_state() == ({}, [])
+        assert await missing_fields(env) == []
 
 
 async def test_database_failure_during_a_sample_is_raised(tmp_path, monkeypatch):

@@ -71,6 +71,13 @@ async def held_fields(env: MemoryEnv) -> list[tuple[str, str, str]]:
     ]
 
 
+async def missing_fields(env: MemoryEnv) -> list[str]:
+    """Return the field of each stored missing value."""
+    return await env.database.read(
+        lambda tx: [row[0] for row in tx.execute("SELECT field FROM missing_value")]
+    )
+
+
 async def events(env: MemoryEnv) -> list[tuple[str, str]]:
     entries = await env.database.read(lambda tx: event_log.events_after(tx, 0))
     return [(event, code) for _, _, event, _, _, code in entries]

@@ -131,7 +131,7 @@ def _in_person_findings(tx: Transaction, app: App) -> list[CheckFinding]:
 
 
 def _mapping_findings(tx: Transaction, app: App) -> list[CheckFinding]:
-    """Return warnings for mapping changes that await approval and for fields held because of schema drift."""
+    """Return warnings for mapping changes that await approval and for fields affected by schema drift."""
     pending_mappings = [
         CheckFinding.create(
             code="MM-CHECK-MAPPING",
@@ -161,4 +161,18 @@ def _mapping_findings(tx: Transaction, app: App) -> list[CheckFinding]:
         for item in drift.active(tx)
         if item.risk == "breaking"
     ]
-    return pending_mappings + held_fields
+    cleared_fields = [
+        CheckFinding.create(
+            code="MM-DRIFT-EMPTY",
+            severity="warning",
+            system=item.system,
+            kind=item.kind,
+            message=_("{kind_name}: {title} is cleared more often than before, and the copies follow").format(
+                kind_name=kind_label(item.kind), title=app.context.kind(item.kind).field_title(item.field)
+            ),
+            todo=verbatim("medmost mapping drift"),
+        )
+        for item in drift.active(tx)
+        if item.what == "empty"
+    ]
+    return pending_mappings + held_fields + cleared_fields

@@ -24,7 +24,6 @@ from medmost.mapping.language import KindRule, RowField
 from medmost.store.controls import drift
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.drift import missing_fields
 from medmost.sync.drift.held_fields import release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
@@ -132,8 +131,6 @@ async def end_drift(app: App, request: EndDrift) -> dict[str, list[int]]:
                 )
         work = UnitOfWork(tx, app.context, "drift.end")
         release_fields(work, found, actor)
-        for finding in found:
-            missing_fields.accept_missing(work, (Side(finding.system), finding.kind), finding.field)
         finish(work, actor=actor)
 
     await app.database.write(close)

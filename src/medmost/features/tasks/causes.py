@@ -178,6 +178,16 @@ CAUSES: Final = {
         command="records release",
     ),
     **_review(
+        "moved_value",
+        "",
+        Label(
+            "If the system has changed its format, correct the mapping and check the record again. If staff "
+            "have corrected the value's type, release the record with the command to clear the value."
+        ),
+        hides=False,
+        command="records release",
+    ),
+    **_review(
         "unread_change",
         "",
         Label("Correct the mapping of the held field. These records are then read again."),

@@ -1894,6 +1894,13 @@ records:
       ru:
         - Система перестала возвращать поле.
         - См. [«Изменился формат записей»](troubleshooting.md#изменился-формат-записей).
+    MM-DRIFT-EMPTY:
+      en:
+        - The clinic clears a field more often than before. The field is not held.
+        - Ask whether staff have cleared the values, and then end the finding.
+      ru:
+        - Поликлиника очищает поле чаще, чем раньше. Передача поля не приостановлена.
+        - Уточните, удаляли ли значения сотрудники, затем закройте замечание.
     MM-DRIFT-RETYPED:
       en:
         - The type of a field's values has changed.

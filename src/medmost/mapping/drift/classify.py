@@ -6,7 +6,7 @@ field is considered renamed if a previously unseen path contains a value that is
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Iterable
 from difflib import SequenceMatcher
 from typing import Any, Literal
 
@@ -14,29 +14,20 @@ import msgspec
 
 from medmost.domain.record import Doc, Side
 from medmost.mapping.compiler import lens_of
-from medmost.mapping.drift.profile import NULL, LearnedSchema, SchemaLearner
+from medmost.mapping.drift.profile import NULL, LearnedSchema
 from medmost.mapping.formats import LENSES, Lens
 from medmost.mapping.language import FieldRule, KindRule, RowField
 from medmost.mapping.preview import wire_at
 from medmost.mapping.value_errors import BadValue
 
-What = Literal["new", "null", "retyped", "renamed", "lost", "format", "code"]
+What = Literal["new", "null", "empty", "retyped", "renamed", "lost", "format", "code"]
 Risk = Literal["safe", "risky", "breaking"]
 LEARNED = 50
 """The number of records to learn from before any change is reported."""
 EXPECTED = 0.5
 """A field is expected if more than this fraction of the records contain it."""
-MAX_SHARE = 0.98
-SIGNIFICANCE = 1e-3
-"""The cap on a field's estimated frequency, and the probability below which a run is significant."""
-RARE = 0.1
-"""An alternative path used by less than this fraction of records does not replace the primary path."""
 MIN_RUN = 3
 """The minimum run of distinct records before a field is considered lost or unreadable."""
-ALWAYS = 0.995
-LONG_RUN = 8
-STRICT_SIGNIFICANCE = 1e-6
-"""A field with a frequency below `ALWAYS` is sometimes omitted, so it needs a longer, less likely run."""
 MIN_SIMILARITY = 0.55
 """The minimum similarity at which two names are considered a rename."""
 _LOOSE = frozenset({"text", "name", "code"})
@@ -234,41 +225,6 @@ def formats_for(field: RowField, side: Side, wire: Any) -> tuple[str, ...]:
     if lens is None or field.codes:
         return ()
     return tuple(name for name, other in LENSES.items() if other.canon == lens.canon and reads(other, wire))
-
-
-def find_missing_fields(
-    rule: KindRule, side: Side, profile: SchemaLearner, signature: Hashable
-) -> frozenset[str]:
-    """Return the expected fields that a signature is missing, once enough records are learned."""
-    if signature not in profile.missing_fields:
-        schema = profile.schema
-        present = set(profile.known[signature])
-        profile.missing_fields[signature] = frozenset(
-            field.name
-            for field in (rule.fields if schema.records >= LEARNED else ())
-            if not field.rows and (at := source_paths(field, side)) and _is_missing(schema, at, present)
-        )
-    return profile.missing_fields[signature]
-
-
-def _is_missing(schema: LearnedSchema, at: tuple[str, ...], present: set[str]) -> bool:
-    """Return whether an expected field is missing or is present only at a rarely used alternative path."""
-    if at[0] in present or schema.share(at) <= EXPECTED:
-        return False
-    return all(other not in present or schema.share((other,)) < RARE for other in at[1:])
-
-
-def is_lost(share: float, run: int, *, always: bool = False) -> bool:
-    """Return whether a run of distinct records without a field is too long to be a coincidence.
-
-    `always` means that every record before this run contained the field.
-    """
-    # A user who enters several records in a row tends to omit the same fields.
-    sometimes_omitted = share < ALWAYS and not always
-    if share <= EXPECTED or run < (LONG_RUN if sometimes_omitted else MIN_RUN):
-        return False
-    probability: float = (1 - min(share, MAX_SHARE)) ** run
-    return probability < (STRICT_SIGNIFICANCE if sometimes_omitted else SIGNIFICANCE)
 
 
 def source_paths(field: RowField, side: Side) -> tuple[str, ...]:

@@ -11,7 +11,7 @@ from difflib import SequenceMatcher
 from typing import Any, NamedTuple
 
 from medmost.domain.record import Doc, Fields, Side
-from medmost.domain.values import paths
+from medmost.domain.values import path_writer, paths
 from medmost.mapping.compiler import lens_of
 from medmost.mapping.drift.classify import MIN_SIMILARITY, names_read, reads, relocation_score
 from medmost.mapping.drift.profile import NULL, typed_paths
@@ -27,12 +27,14 @@ class Loss(NamedTuple):
 
     `at` is its previous path (``list[].key`` for a row member). `to` is the suspected new path, or an empty
     string. `emptied` means that the path still exists but is empty, as it is after a user clears the field.
+    `is_moved` means that the value's row no longer matches the path's selector.
     """
 
     field: FieldRule
     at: str
     to: str
     emptied: bool
+    is_moved: bool = False
 
 
 def lost_member(known: Any, current: Any) -> str | None:
@@ -100,6 +102,8 @@ def losses(
                 at,
                 to,
                 emptied=not to and any(_is_present_but_empty(doc, path) for path in field_paths),
+                is_moved=not (to or member)
+                and _is_moved(field, side, at, known[field.name], (previous_doc, doc)),
             )
         )
     return result
@@ -149,6 +153,28 @@ def _is_present_but_empty(doc: Any, at: str) -> bool:
         if step.name:
             doc = paths.pick(doc, step.name, step.value)
     return True
+
+
+def _is_moved(field: FieldRule, side: Side, at: str, value: Any, docs: tuple[Doc | None, Doc]) -> bool:
+    """Return whether no row matches a selector, and the value's row still exists with another one."""
+    steps = paths.parse(at) or ()
+    lens = lens_of(field, side)
+
+    def below(node: Any, path: paths.Path) -> Any:
+        return path_writer.value_at(node, path_writer.keys_of(path))
+
+    def count_rows(doc: Doc | None, index: int) -> int:
+        rows = below(doc, (*steps[:index], paths.PathStep(steps[index].key)))
+        wires = [below(row, steps[index + 1 :]) for row in rows] if isinstance(rows, list) else []
+        return sum(lens is not None and _reads_as(lens, wire, value, lens.canon) for wire in wires)
+
+    previous_doc, doc = docs
+    return any(
+        step.name
+        and not below(doc, steps[: index + 1])
+        and count_rows(doc, index) >= max(1, count_rows(previous_doc, index))
+        for index, step in enumerate(steps)
+    )
 
 
 def _new_path(

@@ -41,9 +41,6 @@ class LearnedSchema(msgspec.Struct):
 
     records: int = 0
     leaves: dict[str, Leaf] = {}
-    # Field -> references of records without it, while it is still unknown whether the field was lost.
-    doubts: dict[str, list[str]] = {}
-    asked: list[str] = []  # suspect fields for which other records are read, as some never had them
     emptyings: dict[str, ClearedCounts] = {}  # field -> how often updates have cleared it
 
     def share(self, paths: tuple[str, ...]) -> float:
@@ -57,6 +54,11 @@ class LearnedSchema(msgspec.Struct):
                 sampled = sum(leaf.types.values())
                 with_value += leaf.seen * (1 - leaf.types.get(NULL, 0) / sampled if sampled else 1.0)
         return min(1.0, with_value / self.records)
+
+    def always_had_value(self, paths: tuple[str, ...]) -> bool:
+        """Return whether every record had a value at one of these paths."""
+        leaves = [self.leaves[path] for path in paths if path in self.leaves]
+        return any(leaf.seen >= self.records and NULL not in leaf.types for leaf in leaves)
 
     def add(self, paths: dict[str, str], times: int) -> None:
         """Count `times` records that have the same signature."""
@@ -107,7 +109,6 @@ class SchemaLearner:
         self.schema = schema or LearnedSchema(0, {})
         self.fresh: Counter[Hashable] = Counter()
         self.known: dict[Hashable, dict[str, str]] = {}
-        self.missing_fields: dict[Hashable, frozenset[str]] = {}  # expected fields, by signature
         self._turn = 0
         self._sampled: list[dict[str, str]] = []
 
@@ -144,4 +145,3 @@ class SchemaLearner:
             self.schema.sample(sampled)
         self.fresh.clear()
         self._sampled.clear()
-        self.missing_fields.clear()  # the set of expected fields may have changed

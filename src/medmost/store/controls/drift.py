@@ -47,19 +47,6 @@ def load_profile(tx: Transaction, system: str, kind: str) -> bytes | None:
     return None if row is None else bytes(row[0])
 
 
-class _Doubts(msgspec.Struct):
-    doubts: dict[str, list[str]] = {}
-
-
-def unconfirmed_missing(tx: Transaction, system: str, kind: str) -> dict[str, list[str]]:
-    """Return the refs of the records in which a field is suspected to be missing, by field.
-
-    Only this part of the stored schema profile is decoded.
-    """
-    body = load_profile(tx, system, kind)
-    return {} if body is None else msgspec.json.decode(body, type=_Doubts).doubts
-
-
 def save_profile(tx: Transaction, system: str, kind: str, body: bytes) -> None:
     put(tx, "shape", "system, kind", system=system, kind=kind, body=body)
 

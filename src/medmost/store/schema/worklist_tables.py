@@ -118,3 +118,17 @@ task_note_patient = Table(
     PrimaryKeyConstraint("patient_index", "note"),
     Index("task_note_patient_note", "note"),
 )
+
+missing_value = Table(
+    "missing_value",  # see `store.records.missing_values.MissingValue`
+    metadata,
+    Column("pair", INT64, primary_key=True, autoincrement=False),
+    Column("side", String, primary_key=True),
+    Column("field", String, primary_key=True),
+    Column("kind", String, nullable=False),
+    Column("path", String, nullable=False),
+    Column("status", String, nullable=False),
+    Column("is_unedited", INT64, nullable=False),
+    Column("due_at", Float, nullable=False),
+    Index("missing_value_status", "side", "status", "kind", "field", "pair"),
+)

@@ -11,20 +11,20 @@ from collections.abc import Sequence
 
 import msgspec
 
+from medmost.domain.merge import PlannedWrite
 from medmost.domain.reasons import Reason
-from medmost.domain.record import Fields, Side
-from medmost.domain.states import PairState
+from medmost.domain.record import FieldKey, Fields, Sent, Side
+from medmost.domain.states import Missing, PairState
 from medmost.domain.summaries import can_mislead
-from medmost.mapping.drift.classify import SchemaChange
+from medmost.mapping.drift.classify import SchemaChange, What
 from medmost.mapping.language import FieldRule, RowField
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
-from medmost.store.records import pairs, rechecks
+from medmost.store.records import missing_values, pairs, rechecks
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.drift import held_releases, missing_fields
-from medmost.sync.drift.learned_schemas import forget_suspects
+from medmost.sync.drift import held_releases
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.schema_profiles import SideKind
@@ -38,10 +38,7 @@ def record_finding(work: UnitOfWork, side_kind: SideKind, found: SchemaChange) -
     """
     side, kind = side_kind
     breaking = found.risk == "breaking"
-    held = found.field in work.context.schema_watch.held.get(side_kind, frozenset())
-    if breaking and held and drift.is_field_held(work.tx, side.value, kind, found.field):
-        # The database is checked too, because the transaction that held the field may have been rolled
-        # back. In that case, the finding must be recorded again.
+    if breaking and is_held(work, FieldKey(side, kind, found.field)):
         return
     drifted = DriftRow(
         id=0,
@@ -65,6 +62,27 @@ def record_finding(work: UnitOfWork, side_kind: SideKind, found: SchemaChange) -
         work.context.schema_watch.hold(side_kind, found.field)
         work.emit_event("drift", side.value, kind, found.code)
         _remap_invalid_records(work, side_kind)
+
+
+def is_held(work: UnitOfWork, key: FieldKey) -> bool:
+    """Return whether a field is held. The transaction that held it in memory may have been rolled back."""
+    return key.field in work.context.schema_watch.held.get(key[:2], ()) and drift.is_field_held(work.tx, *key)
+
+
+def hold_field(work: UnitOfWork, key: FieldKey, path: str, new_path: str = "") -> None:
+    """Hold a field that is lost or renamed, and end the milder findings about it."""
+    what: What = "renamed" if new_path else "lost"
+    record_finding(
+        work, key[:2], SchemaChange(what=what, risk="breaking", field=key.field, at=path, to=new_path)
+    )
+    milder = {(*key[:2], "new", new_path.removesuffix("[]")), (*key[:2], "empty", path)}
+    ids = [row.id for row in drift.active(work.tx) if (row.system, row.kind, row.what, row.at) in milder]
+    drift.end(work.tx, ids, what, work.now)
+    work.context.schema_watch.to_read.add(key.side)
+
+
+def warn_of_cleared_field(work: UnitOfWork, key: FieldKey, path: str) -> None:
+    record_finding(work, key[:2], SchemaChange(what="empty", risk="risky", field=key.field, at=path))
 
 
 def mapping_signature(context: Context, kind: str, side: Side, field: str) -> str:
@@ -111,6 +129,7 @@ def apply_field_holds(context: Context, mapped: MappedObservation, row: PairRow)
     kind = context.declared_kind(observation.kind)
     adjusted = context.with_held_values(observation, reading, row)
     if adjusted is not reading:
+        mapped.original = mapped.original or reading
         mapped.reading = adjusted
         mapped.key_index = context.key_index(kind, adjusted.fields)
         mapped.patient_index = context.patient_index(kind, adjusted.fields) or row.patient_index
@@ -135,7 +154,7 @@ def omitted_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:
     state = row.pair.side(side)
     watch = work.context.schema_watch
     held = watch.held.get(side_kind, frozenset())
-    names = set(watch.retained_fields(side_kind, state.ref)) - held
+    names = row.pair.retained_fields(side) - held
     if held:
         names |= {
             finding.field
@@ -146,24 +165,26 @@ def omitted_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:
     return {name: last_known[name] for name in names if last_known.get(name) is not None}
 
 
-def must_wait(context: Context, kind: str, side: Side, op: str) -> bool:
+def must_wait(context: Context, kind: str, side: Side, write: PlannedWrite | Sent) -> bool:
     """Return whether a write must wait because of a held field.
 
-    A create would be incomplete. If the patient field is held, the patient cannot be verified for any write.
+    A create would be incomplete if the field is required or has a value. If the patient field is held, the
+    patient cannot be verified for any write.
     """
     held = context.schema_watch.held.get((side, kind))
-    return held is not None and (op == "create" or context.declared_kind(kind).patient in held)
+    if held is None:
+        return False
+    rules = (rule for rule in context.mappings[kind].rule.fields if rule.name in held)
+    is_incomplete = any(rule.required or write.fields.get(rule.name) not in (None, "", []) for rule in rules)
+    return (write.op == "create" and is_incomplete) or context.declared_kind(kind).patient in held
 
 
 def release_fields(work: UnitOfWork, findings: Sequence[DriftRow], by: str) -> None:
     """End these findings, resume propagating their fields and reprocess the affected records."""
     drift.end(work.tx, [finding.id for finding in findings], by, work.now)
     for finding in findings:
-        side_kind = Side(finding.system), finding.kind
         if finding.risk == "breaking":
-            work.context.schema_watch.release(side_kind, finding.field)
-            work.context.schema_watch.returned_refs.pop((*side_kind, finding.field), None)
-            forget_suspects(work, side_kind, finding.field)
+            _end_hold(work, finding)
             code = f"MM-DRIFT-{finding.what.upper()}"
             if finding.found_at == work.now:  # one outlier in an otherwise valid page does not need an alert
                 work.drop_event("drift", finding.system, finding.kind, code)
@@ -177,6 +198,13 @@ def release_fields(work: UnitOfWork, findings: Sequence[DriftRow], by: str) -> N
         if finding.risk == "breaking":
             since = work.now if finding.found_at == work.now else drift.missing_since(work.tx, finding)
             held_releases.start_release(work, Side(finding.system), finding.kind, finding.field, since)
+
+
+def _end_hold(work: UnitOfWork, finding: DriftRow) -> None:
+    key = FieldKey(Side(finding.system), finding.kind, finding.field)
+    work.context.schema_watch.release(key[:2], key.field)
+    missing_values.advance(work.tx, key, [*Missing], Missing.CLEARED)
+    work.context.schema_watch.to_read.add(key.side)
 
 
 def _replan_unread(work: UnitOfWork, findings: Sequence[DriftRow]) -> None:
@@ -211,9 +239,8 @@ def restore_holds(work: UnitOfWork) -> None:
     drift.end(work.tx, [finding.id for finding in resolved], "mapping", work.now)
     for finding in resolved:
         if finding.risk == "breaking":
-            work.context.schema_watch.release((Side(finding.system), finding.kind), finding.field)
+            _end_hold(work, finding)
             work.emit_event("drift-ok", finding.system, finding.kind, f"MM-DRIFT-{finding.what.upper()}")
-            missing_fields.accept_missing(work, (Side(finding.system), finding.kind), finding.field)
     if resolved:
         _replan_unread(work, resolved)
         finish(work, ended=[f"{finding.system} {finding.kind} {finding.field}" for finding in resolved])

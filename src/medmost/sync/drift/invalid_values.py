@@ -1,26 +1,32 @@
-"""Count the consecutive records with an invalid value, and hold the field after enough of them."""
+"""Count the consecutive records with an invalid or missing required value, and hold the field after a run."""
 
 from __future__ import annotations
 
 import re
 
-from medmost.domain.record import Problem
+from medmost.domain.record import FieldKey, Problem
 from medmost.mapping.drift.classify import (
+    LEARNED,
+    MIN_RUN,
     SchemaChange,
     formats_for,
     source_paths,
 )
+from medmost.mapping.drift.profile import LearnedSchema
 from medmost.mapping.language import FieldRule, KindRule
 from medmost.mapping.preview import wire_at
 from medmost.store.controls import drift
-from medmost.sync.drift.held_fields import record_finding
+from medmost.sync.drift.held_fields import hold_field, is_held, record_finding
 from medmost.sync.drift.lost_values import field_rule, previous_state
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.schema_profiles import SideKind
+from medmost.sync.pairs.schema_profiles import Evidence, SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 INVALID_STREAK_THRESHOLD = 5
 """Number of consecutive distinct records with an invalid value that indicates schema drift."""
+MIN_USUAL_SHARE = 0.75
+OMISSION_SIGNIFICANCE = 1e-6
+"""The probability below which a run of records without a required field indicates schema drift."""
 _ROW = re.compile(r"(\w+)\[(\d+)\]\.(\w+)")
 
 
@@ -42,8 +48,7 @@ def count_invalid(
     work: UnitOfWork, side_kind: SideKind, rule: KindRule, page: list[MappedObservation]
 ) -> None:
     watch = work.context.schema_watch
-    (side, kind) = side_kind
-    tracking = any(key[:2] == side_kind for key in watch.invalid_refs)
+    tracking = any(key[:2] == side_kind and item.runs for key, item in watch.evidence.items())
     if not tracking and not any(invalid_values(work, mapped) for mapped in page):
         return
     for mapped in page:
@@ -53,18 +58,42 @@ def count_invalid(
         invalid = {
             problem.field: problem for problem in problems if problem.reason not in ("missing", "unmapped")
         }
-        for key in [key for key in watch.invalid_refs if key[:2] == side_kind and key[2] not in invalid]:
-            del watch.invalid_refs[key]
+        for key, evidence in watch.evidence.items():
+            if key[:2] == side_kind and key.field not in invalid:
+                evidence.interrupt(Evidence.INVALID)
         for field, problem in invalid.items():
             if problem.reason == "unknown_code":
                 _record_unknown_code(work, side_kind, mapped, field)
-            streak = watch.invalid_refs.setdefault((side, kind, field), set())
-            streak.add(mapped.observation.ref)
+            streak = watch.evidence[FieldKey(*side_kind, field)].extend(
+                Evidence.INVALID, mapped.observation.ref
+            )
             tracking = True
             if len(streak) >= INVALID_STREAK_THRESHOLD and field not in watch.held.get(
                 side_kind, frozenset()
             ):
                 _report_invalid(work, side_kind, rule, mapped, problem)
+
+
+def count_omitted(
+    work: UnitOfWork, schema: LearnedSchema, page: list[MappedObservation], present: set[str]
+) -> None:
+    """Hold a required field that has left its path. `present` contains the paths of the page's records.
+
+    An alternative path counts as a rename, because medmost would still write to the main one.
+    """
+    first = page[0].observation
+    for rule in work.context.mappings[first.kind].rule.fields:
+        if not rule.required or rule.rows or not (paths := source_paths(rule, first.side)):
+            continue
+        key = FieldKey(first.side, first.kind, rule.name)
+        evidence = work.context.schema_watch.evidence[key]
+        share = schema.share(paths[:1]) if schema.records >= LEARNED else 0.0
+        if paths[0] in present or share <= MIN_USUAL_SHARE or is_held(work, key):
+            evidence.interrupt(Evidence.OMITTED)
+            continue
+        run = len(evidence.extend(Evidence.OMITTED, *(mapped.observation.ref for mapped in page)))
+        if run >= MIN_RUN and (1 - share) ** run < OMISSION_SIGNIFICANCE:
+            hold_field(work, key, paths[0], next((path for path in paths if path in present), ""))
 
 
 def _was_counted(work: UnitOfWork, mapped: MappedObservation) -> bool:

@@ -28,43 +28,20 @@ def save_profile(work: UnitOfWork, side_kind: SideKind, profile: SchemaLearner) 
     unsaved_count = profile.fresh.total()
     watch = work.context.schema_watch
     is_new = profile.schema.records < SAVE_AFTER_RECORDS
-    suspects = {
-        key[2]: set(refs) for key, refs in watch.suspect_refs.items() if key[:2] == side_kind and refs
-    }
-    saved = watch.saved_suspects.get(side_kind, {})
     due = (
         is_new
         or unsaved_count >= SAVE_AFTER_RECORDS
         or work.now - watch.saved_at[side_kind] >= SAVE_AFTER_SECONDS
     )
-    if not due and suspects == saved:
-        return
-    profile.flush()
-    watch.saved_at[side_kind] = work.now
-    watch.saved_suspects[side_kind] = suspects
-    body = drift.load_profile(work.tx, side_kind[0].value, side_kind[1])
-    stored = LearnedSchema() if body is None else _decode(body)
-    schema = _merged(profile.schema, stored, saved=saved, suspects=suspects)
-    drift.save_profile(work.tx, side_kind[0].value, side_kind[1], msgspec.json.encode(schema))
+    if due:
+        profile.flush()
+        watch.saved_at[side_kind] = work.now
+        drift.save_profile(work.tx, side_kind[0].value, side_kind[1], msgspec.json.encode(profile.schema))
 
 
-def forget_suspects(work: UnitOfWork, side_kind: SideKind, field: str) -> None:
-    """Delete the stored suspects of a field whose hold has ended, so that no later hold depends on them."""
-    body = drift.load_profile(work.tx, side_kind[0].value, side_kind[1])
-    stored = LearnedSchema() if body is None else _decode(body)
-    if stored.doubts.pop(field, None):
-        stored.asked = [name for name in stored.asked if name != field]
+def take_legacy_suspects(work: UnitOfWork, side_kind: SideKind) -> tuple[dict[str, list[str]], list[str]]:
+    """Remove and return the IDs by missing field that an earlier release stored, and the sampled fields."""
+    stored = msgspec.json.decode(drift.load_profile(work.tx, side_kind[0].value, side_kind[1]) or b"{}")
+    if refs := stored.pop("doubts", {}):
         drift.save_profile(work.tx, side_kind[0].value, side_kind[1], msgspec.json.encode(stored))
-
-
-def _merged(
-    own: LearnedSchema, stored: LearnedSchema, *, saved: dict[str, set[str]], suspects: dict[str, set[str]]
-) -> LearnedSchema:
-    """Return the schema to store. It keeps the suspects of other processes, which only they may know."""
-    doubts = {}
-    for field in sorted(stored.doubts.keys() | suspects.keys()):
-        others = set(stored.doubts.get(field, ())) - saved.get(field, set())
-        if refs := others | suspects.get(field, set()):
-            doubts[field] = sorted(refs)
-    asked = sorted({*own.asked, *stored.asked} & doubts.keys())
-    return msgspec.structs.replace(own, doubts=doubts, asked=asked)
+    return refs, stored.get("asked", [])

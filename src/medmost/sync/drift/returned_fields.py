@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from medmost.domain.record import Side
+from medmost.domain.record import FieldKey, Side
+from medmost.domain.states import Missing
 from medmost.mapping.drift.lost_values import ROWS, lost_member, value_at
 from medmost.mapping.language import FieldRule
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
-from medmost.sync.drift import missing_fields
+from medmost.store.records import missing_values
 from medmost.sync.drift.held_fields import release_fields
 from medmost.sync.drift.lost_values import field_rule, previous_state
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.schema_profiles import SideKind
+from medmost.sync.pairs.schema_profiles import Evidence, SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 RELEASE_STREAK_THRESHOLD = 3
@@ -27,17 +28,15 @@ def release_returned_fields(work: UnitOfWork, side_kind: SideKind, page: list[Ma
     """
     (side, kind) = side_kind
     watch = work.context.schema_watch
-    stored_suspects = drift.unconfirmed_missing(work.tx, side.value, kind)
     for name in sorted(watch.held.get(side_kind, ())):
         rule = field_rule(work, kind, name)
-        streak = watch.returned_refs.setdefault((side, kind, name), set())
+        key = FieldKey(side, kind, name)
+        evidence = watch.evidence[key]
         findings = [finding for finding in drift.active(work.tx) if _is_for_field(finding, side_kind, name)]
         path = next((finding.at for finding in findings if ROWS in finding.at), None) or _main_path(
             rule, side
         )
-        if stored := stored_suspects.get(name):  # another process may have started the hold
-            watch.suspect_refs.setdefault((side, kind, name), set()).update(stored)
-        lost = watch.suspect_refs.get((side, kind, name), set())
+        lost = set(missing_values.refs(work.tx, key))
         still_missing = False
         for mapped in page:
             invalid = {problem.field for problem in mapped.reading.problems} if mapped.reading else {name}
@@ -45,20 +44,21 @@ def release_returned_fields(work: UnitOfWork, side_kind: SideKind, page: list[Ma
             ref = mapped.observation.ref
             is_absent = value is None or value_at(mapped.observation.doc, path) in EMPTY
             if name not in invalid and not is_absent:
-                streak.add(ref)
+                evidence.extend(Evidence.RETURNED, ref)
             elif name in invalid or ref in lost or not _never_had_value(work, mapped, name, findings):
-                streak.clear()
+                evidence.interrupt(Evidence.RETURNED)
                 still_missing = still_missing or ref in lost
         if still_missing:
-            streak.clear()
-            watch.sample_requests.pop((side, kind, name), None)
+            evidence.interrupt(Evidence.RETURNED)
+            missing_values.advance(work.tx, key, [Missing.MAY_BE_BACK], Missing.HELD)
+        streak = evidence.extend(Evidence.RETURNED)
         if len(streak) < RELEASE_STREAK_THRESHOLD:
             continue
         if lost and not lost & streak and any(finding.what in ("renamed", "lost") for finding in findings):
-            watch.request_sample(side_kind, name, frozenset(lost), work.now)
+            missing_values.advance(work.tx, key, [Missing.HELD], Missing.MAY_BE_BACK)
+            watch.to_read.add(side)
             continue
         release_fields(work, findings, "returned")
-        missing_fields.accept_missing(work, side_kind, name)
 
 
 def _never_had_value(

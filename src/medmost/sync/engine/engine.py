@@ -327,8 +327,7 @@ class Engine:
         while not stop.is_set():
             await self._clock_monitor.check()
             await self.outage_monitor.check(side)
-            has_due_sample = self.context.schema_watch.has_due_sample(side, self.context.clock.now())
-            if (side in self.pending_reads or has_due_sample) and self.reachable[side]:
+            if side in self.pending_reads and self.reachable[side]:
                 await self._read_pending_records(side)
             await self.wakeup.wait(f"watch.{side}", WATCH_SECONDS)
 

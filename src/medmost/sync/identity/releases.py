@@ -8,13 +8,14 @@ from medmost.domain.errors import Fatal
 from medmost.domain.pairing import confirm_delete
 from medmost.domain.reasons import Reason, review_reason
 from medmost.domain.record import BOTH, Pair, Rejection, Side
-from medmost.domain.states import Hold, Presence
+from medmost.domain.states import Hold, Missing, Presence
 from medmost.store.channels import citizen_reports
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.identity import decisions
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.retained_values import release
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
 
@@ -44,6 +45,11 @@ def end_first_reason(
     elif reason is Reason.WRITE_NOT_SHOWN and accept:
         pair.written_at = 0.0  # the next read confirms the clinic's state
         pair.suspicion = pair.suspicion and replace(pair.suspicion, is_accepted=True)
+    elif reason is Reason.MOVED_VALUE and accept:
+        for note in [note for note in pair.retained if note.status is Missing.MOVED]:
+            release(work, pair, note.side, note.field)
+            pair.side(note.side).doc = None  # the same version is applied again
+            pair.side(note.side).current = None
     elif reason is Reason.QUARANTINED and (accept or _was_read_again(pair, records)):
         end_quarantine(pair)  # ingesting the records restores it if they are not accepted
     elif reason in (Reason.IDENTITY, Reason.MISPLACED) and accept:

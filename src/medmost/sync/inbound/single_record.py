@@ -41,6 +41,7 @@ from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.result_marks import accept_wording
+from medmost.sync.pairs.retained_values import release_explained
 from medmost.sync.pairs.rewording import edits_by_clinic, is_rewording
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -114,6 +115,8 @@ def _ingest_current(work: UnitOfWork, row: PairRow, record: MappedObservation, v
     """Ingest a read of a pair's current record, unless it is known or names another patient."""
     observation = record.observation
     state = row.pair.side(observation.side)
+    if release_explained(work, row.pair, record):
+        replan(work, row)
     # Fields that the system has stopped returning retain their stored values.
     schema_drift.check_schema_after_write(work, row, record)
     unread_fields = apply_field_holds(work.context, record, row)

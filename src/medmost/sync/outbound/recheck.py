@@ -108,4 +108,4 @@ def _record_allows(work: WorkingSet, row: PairRow, request: OutboundRequest) -> 
     if request.unconfirmed:  # a create is resent unchanged
         return True
     is_suspected_copy = request.op == "create" and request.side is Side.GOSUSLUGI and bool(pair.suspicion)
-    return not is_suspected_copy and not must_wait(work.context, pair.kind, request.side, request.op)
+    return not is_suspected_copy and not must_wait(work.context, pair.kind, request.side, sent)

@@ -184,10 +184,11 @@ def _prepare_late_request(claim: Claim, merged: MergeResult) -> OutboundRequest 
 
 def _defers_write(claim: Claim, plan: Plan, polls: FirstPolls) -> bool:
     """Return a planned write to the outbox if it must wait, and return whether it does."""
-    op = plan.merged.writes[claim.side].op
+    write = plan.merged.writes[claim.side]
+    op = write.op
     if op == "delete" and _revoke_exemption(claim):
         return True
-    if not plan.retracts and must_wait(claim.work.context, claim.row.pair.kind, claim.side, op):
+    if not plan.retracts and must_wait(claim.work.context, claim.row.pair.kind, claim.side, write):
         claim.postpone(STAGE_RECHECK_SECONDS, WaitReason.HELD_FIELD)
         return True
     if polls.may_miss_counterpart(claim.row, op):

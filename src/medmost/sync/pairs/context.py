@@ -24,6 +24,7 @@ from medmost.domain.rereads import StatedTimes
 from medmost.domain.rollout.double_entry import shared_fields
 from medmost.domain.values.maintenance_windows import Window
 from medmost.mapping.compiler import KindMapping, Reader
+from medmost.mapping.restrictions import withholds
 from medmost.store.clock import StoreClock
 from medmost.store.page_lock import PageLock
 from medmost.store.records import pairs
@@ -57,6 +58,7 @@ class MappedObservation(msgspec.Struct):
     moved_to: str | None = None  # ref of the record that replaces this record
     # An operator confirmed that this policy record is the same patient's, although much of it changed.
     identity_confirmed: bool = False
+    original: Reading | None = None  # the reading before held and retained values were restored in it
     requested: bool = False  # the citizen requested this specific record, so no link is required
     correlation: str = ""  # correlation ID of the webhook, if each observation came in a separate webhook
     key_version: int = 0  # version of the keys used to compute the indexes
@@ -222,8 +224,7 @@ class Context:
         """Return the marks of a kind. With `pair`, the fields that only its record retains count as held."""
         held = self.schema_watch.held.get((Side.EMIAS, kind), frozenset())
         if pair is not None:
-            retained = self.schema_watch.retained_fields((Side.EMIAS, kind), pair.emias.ref)
-            held |= retained.difference(pair.emias.omitted_fields)
+            held |= pair.retained_fields(Side.EMIAS).difference(pair.emias.omitted_fields)
         return ResultMarks(self.mappings[kind], is_normalized=kind in self.normalized_kinds, held=held)
 
     def stored_form(self, pair: Pair, side: Side, reading: Reading) -> Reading:
@@ -231,14 +232,25 @@ class Context:
         is_marked = side is Side.EMIAS and pair.correction is not None
         return self.marks(pair.kind, pair).rendered(pair, reading) if is_marked else reading
 
+    def stated_fields(self, observation: Observation, reading: Reading) -> Fields:
+        """Return the fields of a read. A conclusion with only medmost's own lines is missing."""
+        if observation.side is not Side.EMIAS:
+            return reading.fields
+        return self.marks(observation.kind).without_own_lines(reading.fields, observation.doc)
+
     def with_held_values(self, observation: Observation, reading: Reading, row: PairRow) -> Reading:
-        """Restore the held values of a read. A conclusion with only medmost's own lines is missing."""
+        """Restore the held and retained values of a read, and the restriction that follows from them."""
         side_kind = (observation.side, observation.kind)
-        watch = self.schema_watch
-        stated = None
-        if observation.side is Side.EMIAS and (watch.held.get(side_kind) or watch.suspect_refs):
-            stated = self.marks(observation.kind).without_own_lines(reading.fields, observation.doc)
-        return watch.with_held_values(side_kind, reading, row, stated)
+        if not (self.schema_watch.held.get(side_kind) or row.pair.retained):
+            return reading
+        stated = self.stated_fields(observation, reading)
+        adjusted = self.schema_watch.with_held_values(side_kind, reading, row, stated)
+        stays_restricted = row.pair.side(observation.side).restricted and withholds(
+            self.mappings[observation.kind].rule, adjusted.fields
+        )
+        if stays_restricted and not adjusted.restricted:
+            return msgspec.structs.replace(adjusted, restricted=True)
+        return adjusted
 
     def is_past(self, kind: str, fields: Fields, now: float) -> bool:
         """Return whether a record has expired, as a past slot has, or has passed the history horizon."""

@@ -22,6 +22,7 @@ from medmost.domain.marks import with_correction
 from medmost.domain.record import BOTH, Fields, Pair, Problem, Reading, Side, SideState
 from medmost.domain.states import PairState, Presence
 from medmost.mapping.compiler import KindMapping
+from medmost.mapping.restrictions import withholds
 from medmost.store.controls import drift, mapping_versions
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -161,7 +162,8 @@ def _remap_side(state: SideState, side: Side, mapping: KindMapping, apply_holds:
         return _stored(state)
     reading = apply_holds(side, mapping.read(side, doc))
     fields = None if reading.problems else reading.fields
-    return _Mapped(fields, reading.problems, reading.gaps, reading.restricted)
+    has_retained_label = state.restricted and withholds(mapping.rule, reading.fields)
+    return _Mapped(fields, reading.problems, reading.gaps, reading.restricted or has_retained_label)
 
 
 def _marked(pair: Pair, fields: Fields, marks: ResultMarks | None, now: float) -> Fields:

@@ -2,20 +2,45 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from enum import Enum, auto
+
 import msgspec
 
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Fields, Reading, Side
+from medmost.domain.record import FieldKey, Fields, Reading, Side
 from medmost.mapping.drift.classify import sections_of
-from medmost.mapping.drift.lost_values import ROWS, lost_member
+from medmost.mapping.drift.lost_values import lost_member
 from medmost.mapping.drift.profile import SchemaLearner
 from medmost.mapping.language import KindRule
 from medmost.store.records.pairs import PairRow
 
 SideKind = tuple[Side, str]
 """A system and the name of a kind."""
-SAMPLE_INTERVAL_SECONDS = 30.0
-"""Minimum interval in seconds between two samples of the same field."""
+
+
+class Evidence(Enum):
+    """What consecutive records can show about a field."""
+
+    INVALID = auto()
+    OMITTED = auto()  # although it is required
+    RETURNED = auto()  # while it is held
+
+
+class FieldEvidence:
+    """The current runs of distinct records that show the same about one field."""
+
+    def __init__(self) -> None:
+        self.runs: dict[Evidence, set[str]] = {}
+
+    def extend(self, evidence: Evidence, *refs: str) -> set[str]:
+        """Add records to a run, and return all of its records."""
+        run = self.runs.setdefault(evidence, set())
+        run.update(refs)
+        return run
+
+    def interrupt(self, evidence: Evidence) -> None:
+        self.runs.pop(evidence, None)
 
 
 class SchemaWatch:
@@ -25,81 +50,22 @@ class SchemaWatch:
         self.profiles: dict[SideKind, SchemaLearner] = {}
         self.saved_at: dict[SideKind, float] = {}
         self.held: dict[SideKind, frozenset[str]] = {}
-        self.missing_refs: dict[tuple[Side, str, str], set[str]] = {}  # consecutive refs without the field
-        # Refs that retain the last value of a field that was never missing before.
-        self.suspect_refs: dict[tuple[Side, str, str], set[str]] = {}
-        # The suspect refs by field, as this process last saved or restored them.
-        self.saved_suspects: dict[SideKind, dict[str, set[str]]] = {}
-        # The path that those records lost without a new version. It can name a member of a row.
-        self.unedited_paths: dict[tuple[Side, str, str], str] = {}
-        # Consecutive refs with an invalid value.
-        self.invalid_refs: dict[tuple[Side, str, str], set[str]] = {}
-        # consecutive refs in which a held field is back
-        self.returned_refs: dict[tuple[Side, str, str], set[str]] = {}
-        # Refs to read in order to check a field, until it is decided (`sync.rereads.field_probes`).
-        self.sample_requests: dict[tuple[Side, str, str], frozenset[str]] = {}
-        self.sampled_at: dict[tuple[Side, str, str], float] = {}
+        self.evidence: defaultdict[FieldKey, FieldEvidence] = defaultdict(FieldEvidence)
         self.to_read: set[Side] = set()  # systems with pending reads of individual records
         self._sections: dict[SideKind, tuple[str, ...]] = {}
         self._kinds: dict[tuple[str, frozenset[str], frozenset[str]], Kind] = {}
 
     def is_stable(self, side_kind: SideKind) -> bool:
-        """Return whether no field of this kind and system is held, missing or being sampled.
-
-        Invalid values are ignored. They do not justify checking every record, because a sample reveals
-        whether they are common.
-        """
-        trackers = (self.missing_refs, self.suspect_refs, self.returned_refs, self.sample_requests)
-        return not self.held.get(side_kind) and not any(
-            key[:2] == side_kind for tracker in trackers for key in tracker
-        )
+        """Return whether a sample of the unchanged records is enough, because no field is held."""
+        return not self.held.get(side_kind)
 
     def hold(self, side_kind: SideKind, field: str) -> None:
         """Mark a field as held."""
         self.held[side_kind] = self.held.get(side_kind, frozenset()) | {field}
 
-    def retained_fields(self, side_kind: SideKind, ref: str | None) -> frozenset[str]:
-        """Return the fields that retain their last value in this record until their absence is explained."""
-        if not self.suspect_refs or ref is None:
-            return frozenset()
-        return frozenset(
-            key[2] for key, refs in self.suspect_refs.items() if key[:2] == side_kind and ref in refs
-        )
-
-    def lost_row_member(self, key: tuple[Side, str, str]) -> str | None:
-        """Return the path of the row member that is in question, or None if it is the entire field."""
-        path = self.unedited_paths.get(key, "")
-        return path if ROWS in path else None
-
-    def request_sample(self, side_kind: SideKind, field: str, refs: frozenset[str], now: float) -> None:
-        """Schedule reads to determine what happened to a field.
-
-        The records in `refs` are read. If `refs` is empty, any records that had the field are sampled.
-        """
-        key: tuple[Side, str, str] = (*side_kind, field)
-        self.sample_requests[key] = refs
-        if self.is_sample_due(key, now):
-            self.to_read.add(side_kind[0])
-
-    def is_sample_due(self, key: tuple[Side, str, str], now: float) -> bool:
-        """Return whether the field may be sampled again. A clock that was set back does not delay it."""
-        return not 0 <= now - self.sampled_at.get(key, 0.0) < SAMPLE_INTERVAL_SECONDS
-
-    def has_due_sample(self, side: Side, now: float) -> bool:
-        return any(key[0] is side and self.is_sample_due(key, now) for key in self.sample_requests)
-
-    def needs_sample(self, key: tuple[Side, str, str]) -> bool:
-        """Return whether a request is still open.
-
-        Named records are read to end a hold. Other records are sampled to decide whether to start one.
-        """
-        is_held = key[2] in self.held.get(key[:2], ())
-        if self.sample_requests.get(key):
-            return is_held
-        return key in self.sample_requests and bool(self.suspect_refs.get(key)) and not is_held
-
     def release(self, side_kind: SideKind, field: str) -> None:
         """Release the hold on a field."""
+        self.evidence.pop(FieldKey(*side_kind, field), None)
         remaining = self.held.get(side_kind, frozenset()) - {field}
         self.held.pop(side_kind, None)
         if remaining:
@@ -138,7 +104,7 @@ class SchemaWatch:
         held = self.held.get(side_kind, frozenset())
         state = row.pair.side(side_kind[0])
         # For fields in `omitted_fields`, accept the new reading even if it has no value.
-        retained = self.retained_fields(side_kind, state.ref) - set(state.omitted_fields)
+        retained = row.pair.retained_fields(side_kind[0]) - set(state.omitted_fields)
         if state.sent is not None:
             retained -= state.sent.fields.keys()  # medmost's own write may have cleared these fields
         if not held and not retained:

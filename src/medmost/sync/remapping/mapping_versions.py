@@ -13,8 +13,9 @@ from medmost.store.controls.mapping_versions import MappingVersion
 from medmost.store.database import Database
 from medmost.store.history import events, journal
 from medmost.store.transaction import Transaction
-from medmost.sync.drift import missing_fields
-from medmost.sync.drift.held_fields import restore_holds
+from medmost.sync.commit import finish
+from medmost.sync.drift.held_fields import reload_holds, restore_holds
+from medmost.sync.drift.missing_values import adopt_legacy_suspects
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.remapping import remap
@@ -23,8 +24,10 @@ CODE = "MM-BRAKE-MAPPING"
 
 
 def _restore_drift_state(work: UnitOfWork) -> None:
-    missing_fields.restore(work)
-    restore_holds(work)
+    reload_holds(work.tx, work.context)
+    adopt_legacy_suspects(work)
+    finish(work)
+    restore_holds(UnitOfWork(work.tx, work.context, work.action))
 
 
 async def check_mapping_versions(context: Context, database: Database, *, reads: bool = True) -> list[str]:

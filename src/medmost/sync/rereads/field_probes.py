@@ -1,4 +1,4 @@
-"""Read sample records to check whether a system still returns a field."""
+"""Read the records that decide about missing values, and apply the decisions to the pairs."""
 
 from __future__ import annotations
 
@@ -8,113 +8,134 @@ from random import Random
 import structlog
 
 from medmost.domain.errors import MedmostError, Unusable
-from medmost.domain.record import Side
-from medmost.domain.states import PairState
-from medmost.mapping.drift.classify import MIN_RUN, SchemaChange
+from medmost.domain.record import FieldKey, Side
+from medmost.domain.states import ABSENT, UNDECIDED, Missing, PairState
+from medmost.domain.summaries import can_mislead
+from medmost.mapping.drift.classify import MIN_RUN
+from medmost.store.controls import drift
 from medmost.store.database import Database
-from medmost.store.records import pairs
+from medmost.store.records import missing_values, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.drift import missing_fields
-from medmost.sync.drift.held_fields import record_finding
+from medmost.sync.drift.held_fields import hold_field
 from medmost.sync.drift.lost_values import shows_field
+from medmost.sync.drift.missing_values import MAX_TRACKED_RECORDS, accept_loss
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.retained_values import retain
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 PROBE_COUNT = 3
 """The number of records read per probe. Some of them may have been updated or deleted since the last read."""
+PROBE_INTERVAL_SECONDS = 30.0
 MIN_CANDIDATES = 12
 """The number of records from which a sample is chosen, if that many have the field."""
 PROBE_SCAN_BATCH_SIZE = 200
 MAX_PROBE_SCAN_PAIRS = 10_000
 """The batch size and the maximum number of pairs to scan for records that have a field."""
-CANDIDATE_STATES = (PairState.IN_SYNC, PairState.BEHIND)
+CANDIDATE_STATES = (PairState.IN_SYNC, PairState.BEHIND, PairState.WITHHELD)
 """A record is behind while it is suspected to be missing, for example after a loss of permissions."""
-
-FieldProbe = tuple[Side, str, str]
 log = structlog.get_logger()
 
 
 async def read_probe_records(context: Context, database: Database, poller: Poller) -> int:
-    """Read probe records to check whether a system still returns a field, and return their number.
-
-    If a field disappears from a record, either a user cleared it or the system no longer returns it. Reading
-    other records that had the field distinguishes the two cases. The responses are checked like any other
-    page (`sync.drift.schema_drift`).
-    """
-    watch = context.schema_watch
+    """Read the probes that are due, and return their number. The responses are checked like any page."""
+    statuses = (*UNDECIDED, Missing.CLEARED, Missing.MAY_BE_BACK)
+    fields = await database.read(partial(missing_values.fields, side=poller.side, statuses=statuses))
     count = 0
-    for probe in [probe for probe in watch.sample_requests if probe[0] is poller.side]:
-        if watch.needs_sample(probe) and watch.is_sample_due(probe, context.clock.now()):
-            count += await _read_sample(context, database, poller, probe)
-        if not watch.needs_sample(probe):
-            watch.sample_requests.pop(probe, None)
+    for key in (key for key in fields if key.kind in context.mappings):
+        if (refs := await database.read(partial(_due_probe, context=context, key=key))) is not None:
+            try:
+                await poller.read_records([(key.kind, ref) for ref in refs])
+            except Unusable:
+                raise
+            except MedmostError as error:  # the other pending reads must continue
+                log.warning("reading a sample failed, will retry", system=poller.side.value, code=error.code)
+            await database.write(partial(_conclude_probe, context=context, key=key, refs=refs))
+            count += 1
+        while await database.write(partial(_apply_next_batch, context=context, key=key)):
+            continue
     return count
 
 
-async def _read_sample(context: Context, database: Database, poller: Poller, probe: FieldProbe) -> int:
-    """Read the records for a request, or decide it if no other record has the field.
+def _due_probe(tx: Transaction, context: Context, key: FieldKey) -> list[str] | None:
+    """Return the records to read, or None if no probe is due. A clock that was set back delays none."""
+    is_held = drift.is_field_held(tx, *key)
+    values = missing_values.of_field(tx, key, [Missing.MAY_BE_BACK if is_held else Missing.AWAITS_SAMPLE])
+    now = context.clock.now()
+    if all(now < value.due_at <= now + PROBE_INTERVAL_SECONDS for value in values):
+        return None
+    if is_held:
+        return missing_values.refs(tx, key)[:MAX_TRACKED_RECORDS]
+    return _refs_with_field(tx, context, key, max(value.path for value in values))
 
-    A record that cannot be read decides nothing, so the request stays open.
+
+def _refs_with_field(tx: Transaction, context: Context, key: FieldKey, path: str) -> list[str]:
+    """Return the IDs of a few records that had the field and have not lost it themselves.
+
+    The choice varies with the time, so that unreadable records cannot make up every sample. It prefers
+    different values, because one edit of a doctor removes the same value from all of their records.
     """
-    watch = context.schema_watch
-    watch.sampled_at[probe] = context.clock.now()
-    named = watch.sample_requests[probe]
-    refs = named or await database.read(partial(find_refs_with_field, context=context, probe=probe))
-    if not refs:
-        await database.write(partial(_decide_without_sample, context=context, probe=probe))
-        return 0
-    try:
-        await poller.read_records([(probe[1], ref) for ref in sorted(refs)])
-    except Unusable:
-        raise
-    except MedmostError as error:  # the other pending reads must continue
-        log.warning("reading a sample failed, will retry", system=poller.side.value, code=error.code)
-    else:
-        if named:
-            watch.sample_requests.pop(probe, None)
-    if probe in watch.sampled_at:  # otherwise, the sample has lost the field too, and the next one is due
-        watch.sampled_at[probe] = context.clock.now()
-    return len(refs)
-
-
-def find_refs_with_field(tx: Transaction, context: Context, probe: FieldProbe) -> frozenset[str]:
-    """Return the IDs of a few records that had the field and are not suspect themselves.
-
-    The choice varies with the time, so that unreadable records cannot make up every sample.
-    """
-    side, kind, field = probe
-    suspect_refs = context.schema_watch.suspect_refs.get(probe, set())
-    refs = set[str]()
+    values: dict[str, str] = {}
     after = 0
     for _ in range(MAX_PROBE_SCAN_PAIRS // PROBE_SCAN_BATCH_SIZE):
-        ids = pairs.ids_in_states(tx, [kind], CANDIDATE_STATES, PROBE_SCAN_BATCH_SIZE, after=after)
+        ids = pairs.ids_in_states(tx, [key.kind], CANDIDATE_STATES, PROBE_SCAN_BATCH_SIZE, after=after)
         for row in pairs.by_ids(tx, context.cipher, ids).values():
-            state = row.pair.side(side)
-            # Only a record that would decide the question if it is unchanged is a candidate.
-            is_shown = state.doc is None or shows_field(context, probe, state.doc)
-            had_field = is_shown and (state.current or {}).get(field) is not None
-            if state.ref and state.ref not in suspect_refs and had_field:
-                refs.add(state.ref)
-        if len(refs) >= MIN_CANDIDATES or len(ids) < PROBE_SCAN_BATCH_SIZE:
+            state = row.pair.side(key.side)
+            value = (state.current or {}).get(key.field)
+            is_own = value is not None and key.field not in row.pair.retained_fields(key.side)
+            if state.ref and is_own and shows_field(context, key, path, state.doc):
+                values[state.ref] = repr(value)
+        if len(values) >= MIN_CANDIDATES or len(ids) < PROBE_SCAN_BATCH_SIZE:
             break
         after = ids[-1]
     chance = Random(context.clock.now())  # noqa: S311  # not for security
-    return frozenset(chance.sample(sorted(refs), min(PROBE_COUNT, len(refs))))
+    refs = chance.sample(sorted(values), len(values))
+    distinct = {values[ref]: ref for ref in refs}
+    return sorted([*dict.fromkeys([*distinct.values(), *refs])][:PROBE_COUNT])
 
 
-def _decide_without_sample(tx: Transaction, context: Context, probe: FieldProbe) -> None:
-    """Decide on a field that no other record has. Unless several lost it unedited, a user cleared it."""
-    side, kind, field = probe
-    watch = context.schema_watch
-    if not watch.needs_sample(probe):  # a page has decided it meanwhile
-        return
+def _conclude_probe(tx: Transaction, context: Context, key: FieldKey, refs: list[str]) -> None:
+    """Decide about the values that no probe has explained. An unreadable record decides nothing."""
     work = UnitOfWork(tx, context, "drift.believed")
-    path = watch.unedited_paths.get(probe)
-    if path and len(watch.suspect_refs.get(probe, ())) >= MIN_RUN:
-        record_finding(work, (side, kind), SchemaChange(what="lost", risk="breaking", field=field, at=path))
-    else:
-        watch.missing_refs.pop(probe, None)
-        missing_fields.accept_missing(work, (side, kind), field)
+    missing_values.postpone(tx, key, [Missing.MAY_BE_BACK, Missing.HELD], work.now + PROBE_INTERVAL_SECONDS)
+    missing_values.advance(tx, key, [Missing.MAY_BE_BACK], Missing.HELD)
+    if drift.is_field_held(tx, *key) or not (values := missing_values.of_field(tx, key, ABSENT)):
+        return
+    rows = work.open_pairs({work.alias(key.kind, key.side, ref)[0] or 0 for ref in refs})
+    lost_too = {row.pair.id for row in rows if key.field in row.pair.retained_fields(key.side)}
+    is_unedited = any(value.is_unedited for value in values if value.pair in lost_too)
+    if refs and not lost_too:
+        missing_values.postpone(tx, key, ABSENT, work.now + PROBE_INTERVAL_SECONDS)
+    elif len(values) >= MIN_RUN or is_unedited:
+        hold_field(work, key, values[0].path)
+    elif not refs:
+        missing_values.advance(tx, key, ABSENT, Missing.CLEARED)
     finish(work)
+
+
+def _apply_next_batch(tx: Transaction, context: Context, key: FieldKey) -> bool:
+    """Apply a hold or an accepted loss to the pairs that retain a value. Return False if none is left."""
+    is_held = drift.is_field_held(tx, *key)
+    if not (values := missing_values.of_field(tx, key, [Missing.CLEARED, *(UNDECIDED if is_held else ())])):
+        return False
+    if is_held:
+        context.schema_watch.hold(key[:2], key.field)  # another process may have just started the hold
+    work = UnitOfWork(tx, context, "drift.believed")
+    rows = {row.pair.id: row for row in work.open_pairs([value.pair for value in values])}
+    kind = context.declared_kind(key.kind)
+    for value in values:
+        if (row := rows.get(value.pair)) is None:
+            missing_values.delete(tx, value.pair, key.side, key.field)
+            continue
+        if is_held:
+            retain(work, row.pair, key, value._replace(status=Missing.HELD.value))
+            is_edited = key.side is Side.EMIAS and not value.is_unedited
+            if is_edited and kind.personal and can_mislead(kind, key.field):
+                row.pair.unread_fields = tuple(sorted({*row.pair.unread_fields, key.field}))
+        else:
+            accept_loss(work, key, row, is_unedited=bool(value.is_unedited))
+        replan(work, row)
+    finish(work)
+    return True

@@ -124,7 +124,7 @@ async def read_pending_records(
     """Read a batch of record bodies that may be stored but are missing.
 
     Probes for missing fields run first (`read_probe_records`). A body is missing if the read that follows a
-    new link was interrupted, or if the record must be checked again (`sync.drift.missing_fields`,
+    new link was interrupted, or if the record must be checked again (`sync.drift.missing_values`,
     `sync.drift.held_fields`). `requested` contains the kinds and IDs that were already read, and is updated
     in place.
 

@@ -10,12 +10,16 @@ from typing import Any
 import msgspec
 import pytest
 
-from medmost.domain.record import Observation, Problem, Reading, Sent, Side
+from medmost.domain.merge import PlannedWrite
+from medmost.domain.record import FieldKey, Observation, Problem, Reading, Sent, Side
+from medmost.domain.states import Missing
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
 from medmost.store.history import events as event_log
 from medmost.store.history import journal
+from medmost.store.records import missing_values
+from medmost.store.records.missing_values import MissingValue
 from medmost.store.transaction import Transaction
 from medmost.sync.drift import held_releases
 from medmost.sync.drift.held_fields import (
@@ -29,6 +33,8 @@ from medmost.sync.drift.held_fields import (
     restore_holds,
 )
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.retained_values import retain
+from medmost.sync.pairs.schema_profiles import Evidence
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.engine.bench import Bench
 from support.stepped.systems import Behavior
@@ -185,6 +191,17 @@ def read(bench: Bench, *problems: str, **fields: Any) -> Reading:
     return Reading({**stored_fields(bench), **fields}, found)
 
 
+def retain_value(bench: Bench, field: str) -> None:
+    def note(work: UnitOfWork) -> None:
+        (row,) = work.open_pairs([1])
+        retain(
+            work, row.pair, FieldKey(*POLICY, field), MissingValue(1, field, Missing.AWAITS_SAMPLE.value, 0)
+        )
+        work.dirty.add(1)
+
+    in_unit_of_work(bench, note)
+
+
 def apply_holds(bench: Bench, reading: Reading) -> Reading:
     return bench.context.schema_watch.with_held_values(POLICY, reading, bench.row)
 
@@ -235,7 +252,7 @@ def test_held_list_retains_its_rows(bench: Bench) -> None:
 def test_suspect_field_is_retained_for_one_record(bench: Bench) -> None:
     """The value is not retained if it is invalid, a reread omitted it again, or medmost cleared it."""
     _, e = bench.synced_policy()
-    bench.context.schema_watch.suspect_refs = {(*POLICY, "phone"): {e}}
+    retain_value(bench, "phone")
     before = stored_fields(bench)
     emptied = read(bench, phone=None)
     row = bench.row
@@ -301,7 +318,7 @@ def test_deleted_record_has_no_held_values(bench: Bench) -> None:
 # ---------------------------------------------------------------- writes during a hold
 def test_write_includes_values_omitted_by_system(bench: Bench) -> None:
     """Renamed fields are excluded because they are already in the system's own document."""
-    _, e = bench.synced_policy()
+    bench.synced_policy()
 
     def sent() -> dict[str, Any]:
         return dict(
@@ -312,7 +329,7 @@ def test_write_includes_values_omitted_by_system(bench: Bench) -> None:
 
     remote = stored_fields(bench)
     assert sent() == {}
-    bench.context.schema_watch.suspect_refs = {(*POLICY, "email"): {e}}
+    retain_value(bench, "email")
     assert sent() == {"email": remote["email"]}
     record_findings(bench, LOST, msgspec.structs.replace(LOST, what="renamed", field="email", to="mail"))
     assert sent() == {"phone": remote["phone"]}
@@ -333,16 +350,19 @@ def test_unread_record_has_no_omitted_values(bench: Bench) -> None:
     ("field", "op", "waits"),
     [
         (None, "create", False),
-        ("phone", "put", False),
-        ("phone", "create", True),
+        ("comment", "put", False),
+        ("comment", "create", True),
+        ("room", "create", False),
+        ("starts_at", "create", True),
         ("policy_number", "put", True),
     ],
 )
 def test_only_incomplete_writes_wait(bench: Bench, field: str | None, op: str, waits: bool) -> None:
     if field is not None:
         bench.context.schema_watch.hold((Side.EMIAS, "visit"), field)
-    assert must_wait(bench.context, "visit", Side.EMIAS, op) is waits
-    assert not must_wait(bench.context, "visit", Side.GOSUSLUGI, op)
+    write = PlannedWrite(op, {"comment": "натощак", "room": None})
+    assert must_wait(bench.context, "visit", Side.EMIAS, write) is waits
+    assert not must_wait(bench.context, "visit", Side.GOSUSLUGI, write)
 
 
 # ---------------------------------------------------------------- ending a hold
@@ -362,7 +382,7 @@ def test_release_is_reported_and_records_are_merged_again(
     bench: Bench, started_runs: list[tuple[Any, ...]]
 ) -> None:
     record_findings(bench, LOST, NEW)
-    bench.context.schema_watch.returned_refs[*POLICY, "phone"] = {"ref"}
+    bench.context.schema_watch.evidence[FieldKey(*POLICY, "phone")].extend(Evidence.RETURNED, "ref")
     found_at = bench.clock.at
     bench.clock.at += 60.0
     release_all(bench)
@@ -370,7 +390,7 @@ def test_release_is_reported_and_records_are_merged_again(
     assert (
         open_findings(bench),
         bench.context.schema_watch.held,
-        bench.context.schema_watch.returned_refs,
+        bench.context.schema_watch.evidence,
     ) == ([], {}, {})
     assert events(bench) == [("drift", "MM-DRIFT-LOST"), ("drift-ok", "MM-DRIFT-LOST")]
     assert started_runs == [(Side.EMIAS, "policy", "phone", found_at - drift.DETECTION_DELAY_SECONDS)]
@@ -427,30 +447,21 @@ def test_holds_are_loaded_from_database(bench: Bench, learn: Callable[..., None]
 
 def test_changed_mapping_ends_hold_at_startup(bench: Bench) -> None:
     """Holds of kinds that are no longer synchronized end too. A record with a held value is read again."""
-    _, e = bench.synced_policy()
+    bench.synced_policy()
     store_finding(bench, "phone", place="another place")
     store_finding(bench, "email", risk="safe", place="another place")
     store_finding(bench, "phone", kind="unknown")
     store_finding(bench, "last_name")
-    doc = {name: value for name, value in bench.remote_doc(Side.EMIAS).items() if name != "phone"}
-    bench.context.schema_watch.suspect_refs = {(*POLICY, "phone"): {e}, (*POLICY, "email"): {e}}
-
-    def start(tx: Transaction) -> None:
-        work = UnitOfWork(tx, bench.context, "start")
-        work.load([1])
-        work.rows[1].pair.emias.doc = doc
-        restore_holds(work)
-
-    bench.database.write_sync(start)
+    retain_value(bench, "phone")
+    retain_value(bench, "email")
+    bench.database.write_sync(lambda tx: restore_holds(UnitOfWork(tx, bench.context, "start")))
     assert ([item.field for item in open_findings(bench)], bench.context.schema_watch.held) == (
         ["last_name"],
         {POLICY: {"last_name"}},
     )
     assert events(bench) == [("drift-ok", "MM-DRIFT-LOST")] * 2
-    assert (bench.row.pair.emias.current, bench.context.schema_watch.suspect_refs) == (
-        None,
-        {(*POLICY, "email"): {e}},
-    )
+    to_read = bench.database.write_sync(lambda tx: missing_values.fields(tx, Side.EMIAS, [Missing.CLEARED]))
+    assert [key.field for key in to_read] == ["phone"]
 
 
 def test_startup_without_changes_writes_nothing(bench: Bench) -> None:

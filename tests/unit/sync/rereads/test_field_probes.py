@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 
 from medmost.domain.record import Side
-from medmost.sync.drift import missing_fields
-from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.features.pairs.release_service import release_pair
+from medmost.features.pairs.schemas import ListPairs, ReleasePair
+from medmost.features.pairs.service import list_pairs
 from support.memory import fhir_clinic as fhir
 from support.memory.drift import held_fields
 from support.memory.unannounced_clinic import synchronized
@@ -74,12 +76,12 @@ async def test_the_running_engine_repeats_a_sample_that_decided_nothing(tmp_path
         world.env.context.clock.skipped_seconds += seconds
         stop = asyncio.Event()
 
-        async def stop_waiting(_topic, _timeout):
+        async def stop_waiting(_stop, _seconds):
             stop.set()
 
-        monkeypatch.setattr(engine.wakeup, "wait", stop_waiting)
+        monkeypatch.setattr("medmost.sync.engine.engine.sleep_unless_stopped", stop_waiting)
         assert not engine.pending_reads
-        await engine._watch_loop(Side.EMIAS, stop)
+        await engine._housekeeping_loop(stop, may_lead=True)
         assert "/results/1" in world.clinic.calls
 
 
@@ -116,7 +118,6 @@ async def test_sampling_resumes_after_a_restart(tmp_path):
         await read_by_id(world, "0")
         context = world.env.context
         context.schema_watch.__init__()
-        await world.env.database.write(lambda tx: missing_fields.restore(UnitOfWork(tx, context, "start")))
         await world.env.engine.read_single_records()
         await read_by_id(world, "0")
         await world.env.engine.read_single_records()
@@ -155,17 +156,54 @@ async def test_a_value_at_a_path_with_a_selector_is_cleared_after_one_sample(tmp
     clinic = fhir.Clinic(*organizations, per_minute=6_000_000)
     async with clinic.synchronized(tmp_path) as env:
         assert count_at_portal(env, "Телефон") == 1 + others
-        clinic.put(organization(0, telecom=[phone | {"system": telecom}]) if telecom else organization(0))
+        clinic.put(
+            organization(0, telecom=[{"system": telecom, "value": "+74956120001"}])
+            if telecom
+            else organization(0)
+        )
         await env.synchronize()
         await env.synchronize()
         assert (count_at_portal(env, "Телефон"), await held_fields(env)) == (others, [])
 
 
-async def test_one_identifier_with_a_corrected_system_holds_no_field(tmp_path):
-    kpp = {"system": "urn:medmost:kpp", "value": "773601001"}
-    clinic = fhir.Clinic(*(organization(number, kpp) for number in range(5)), per_minute=6_000_000)
+KPP = {"system": "urn:medmost:kpp", "value": "773601001"}
+RETYPED = KPP | {"system": "urn:clinic:number"}
+
+
+@pytest.mark.parametrize(("ending", "kept"), [("released", 4), ("removed", 4), ("reverted", 5)])
+async def test_one_identifier_with_another_system_is_kept_and_listed(tmp_path, ending, kept):
+    clinic = fhir.Clinic(*(organization(number, KPP) for number in range(5)), per_minute=6_000_000)
     async with clinic.synchronized(tmp_path) as env:
-        clinic.put(organization(0, kpp | {"system": "urn:clinic:number"}))
+        app = SimpleNamespace(**vars(env), wakeup=env.engine.wakeup)
+        for name in ("ГП 1", "ГП 2"):
+            clinic.put(organization(0, RETYPED, name=name), organization(1, KPP, name=name))
+            await env.synchronize()
+        (listed,) = await list_pairs(app, ListPairs())
+        await release_pair(app, ReleasePair(pair=listed.pair, check_only=True))
+        assert (count_at_portal(env, "КПП"), await held_fields(env), listed.hold) == (5, [], "moved_value")
+        if ending == "released":
+            await release_pair(app, ReleasePair(pair=listed.pair))
+        else:
+            clinic.put(organization(0, KPP) if ending == "reverted" else organization(0))
         await env.synchronize()
+        assert (count_at_portal(env, "КПП"), await env.states("organization")) == (kept, {"level": 5})
+
+
+async def test_third_identifier_with_another_system_holds_the_field(tmp_path):
+    clinic = fhir.Clinic(*(organization(number, KPP) for number in range(5)), per_minute=6_000_000)
+    async with clinic.synchronized(tmp_path) as env:
+        for number in range(5):
+            clinic.put(organization(number, RETYPED))
+            await env.synchronize()
+            assert await held_fields(env) == ([("lost", "kpp", "")] if number >= 2 else [])
+        assert count_at_portal(env, "КПП") == 5
+
+
+async def test_value_that_another_row_has_always_had_is_not_taken_for_moved(tmp_path):
+    phone = {"system": "phone", "value": "+74956120000"}
+    fax = phone | {"system": "fax"}
+    clinic = fhir.Clinic(*(organization(n, telecom=[phone, fax]) for n in range(3)), per_minute=6_000_000)
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(organization(0, telecom=[fax]))
         await env.synchronize()
-        assert (count_at_portal(env, "КПП"), await held_fields(env)) == (4, [])
+        assert count_at_portal(env, "Телефон") == 2

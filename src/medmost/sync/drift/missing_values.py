@@ -1,0 +1,174 @@
+"""Decide about the values that known records have lost (rule: missing-is-suspected).
+
+A record retains such a value until another record shows that the system still returns the field.
+`sync.rereads.field_probes` reads those records, and applies the decisions to the pairs.
+"""
+
+from __future__ import annotations
+
+from itertools import product
+from typing import Final
+
+from medmost.domain.identity import ATTRIBUTES
+from medmost.domain.record import BOTH, FieldKey, Retained, Side
+from medmost.domain.states import ABSENT, Missing
+from medmost.mapping.drift.classify import EXPECTED, LEARNED, MIN_RUN, source_paths
+from medmost.mapping.drift.lost_values import ROWS, Loss, lost_member, mapped_paths, value_at
+from medmost.store.records import missing_values
+from medmost.store.records.missing_values import MissingValue
+from medmost.store.records.pairs import PairRow
+from medmost.sync.drift.held_fields import hold_field, is_held, warn_of_cleared_field
+from medmost.sync.drift.learned_schemas import load_profile, take_legacy_suspects
+from medmost.sync.drift.lost_values import LostValue, any_has_value
+from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.retained_values import release, retain
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+MAX_TRACKED_RECORDS: Final = 20
+"""The number of records that are read again to check whether a held field has returned."""
+
+
+def check_losses(work: UnitOfWork, page: list[MappedObservation], lost: list[LostValue]) -> None:
+    """Judge the losses of a page, and the earlier losses of the fields that it contains."""
+    side = page[0].observation.side
+    kind = page[0].observation.kind
+    by_path: dict[tuple[str, str], list[LostValue]] = {}
+    for item in lost:
+        by_path.setdefault((item.loss.field.name, item.loss.at), []).append(item)
+    for (name, path), items in by_path.items():
+        key = FieldKey(side, kind, name)
+        _check_field(work, key, items, is_witnessed=any_has_value(work, page, key, path))
+    for key, path in missing_values.fields(work.tx, side, ABSENT).items():
+        if key.kind == kind and not is_held(work, key) and any_has_value(work, page, key, path):
+            missing_values.advance(work.tx, key, ABSENT, Missing.CLEARED, path)
+            work.context.schema_watch.to_read.add(side)
+
+
+def _check_field(work: UnitOfWork, key: FieldKey, items: list[LostValue], *, is_witnessed: bool) -> None:
+    """Judge the losses at one path. `is_witnessed` means that the page still has a value there."""
+    loss = items[0].loss
+    rate = load_profile(work, key[:2]).schema.emptyings.get(key.field)
+    is_unusual = rate is not None and rate.by_system()
+    is_strict = key.side is Side.GOSUSLUGI or _identifies_patient(work, key)
+    is_protected = is_strict or _decides_withholding(key.side, loss)
+    for new_path in dict.fromkeys(item.loss.to for item in items if item.loss.to):
+        hold_field(work, key, loss.at, new_path)
+    if _is_dropped_by_portal(work, key, items) or (is_unusual and is_protected):
+        hold_field(work, key, loss.at)
+    if is_held(work, key):
+        track_held(work, key, items)
+        return
+    if is_unusual:
+        warn_of_cleared_field(work, key, loss.at)
+    for item in items:
+        pair = item.row.pair
+        notes = pair.retained
+        # Empty keys are suspected only in unusual numbers, because all records may have lost the field.
+        if item.loss.is_moved or not (is_witnessed or (item.loss.emptied and not is_unusual)):
+            suspect(work, key, item, is_strict=is_strict)
+        elif key.field in pair.retained_fields(key.side):
+            accept_loss(work, key, item.row, is_unedited=item.is_unedited)
+        if pair.retained != notes:
+            replan(work, item.row)
+
+
+def _is_dropped_by_portal(work: UnitOfWork, key: FieldKey, items: list[LostValue]) -> bool:
+    """Return whether a second record has lost a field without the version that Gosuslugi gives each edit."""
+    ids = {item.row.pair.id for item in items if item.is_unedited and key.side is Side.GOSUSLUGI}
+    return (
+        bool(ids) and len(ids | {value.pair for value in missing_values.of_field(work.tx, key, ABSENT)}) > 1
+    )
+
+
+def _identifies_patient(work: UnitOfWork, key: FieldKey) -> bool:
+    kind = work.context.declared_kind(key.kind)
+    return key.field == work.context.patient_field(kind) or (kind.is_policy and key.field in ATTRIBUTES)
+
+
+def _decides_withholding(side: Side, loss: Loss) -> bool:
+    paths = [
+        path for row in loss.field.rows if row.withhold for path in mapped_paths(loss.field, side, row.name)
+    ]
+    return loss.at in paths if ROWS in loss.at else bool(loss.field.withhold or paths)
+
+
+def track_held(work: UnitOfWork, key: FieldKey, items: list[LostValue]) -> None:
+    """Store a few records that lack a held field. One of them must have it again before the hold ends."""
+    tracked = {value.pair for value in missing_values.of_field(work.tx, key, [*Missing])}
+    for item in items[: max(0, MAX_TRACKED_RECORDS - len(tracked))]:
+        if item.row.pair.id not in tracked:
+            missing_values.save(work.tx, key, item.as_missing(Missing.HELD))
+
+
+def suspect(work: UnitOfWork, key: FieldKey, item: LostValue, *, is_strict: bool) -> None:
+    """Retain a lost value in its record, and hold the field if the record completes a run.
+
+    `is_strict` means that the field must also survive a system that drops it from each record that it saves.
+    Unsaved records prove nothing about that, so they are not sampled if every record has had the field.
+    """
+    pair = item.row.pair
+    notes = [note.status for note in pair.retained if (note.side, note.field) == (key.side, key.field)]
+    if notes and (notes[0] is Missing.MOVED) == item.loss.is_moved:
+        return
+    schema = load_profile(work, key[:2]).schema
+    paths = source_paths(item.loss.field, key.side)
+    status = Missing.MOVED if item.loss.is_moved else Missing.AWAITS_SAMPLE
+    run = missing_values.of_field(work.tx, key, [status]) if item.loss.is_moved else []
+    is_silent_edit = item.is_unedited and key.side is Side.EMIAS
+    if is_strict and not (item.loss.is_moved or is_silent_edit):
+        earlier = missing_values.of_field(work.tx, key, ABSENT)
+        is_own_loss = key.field in pair.side(key.side).dropped_fields
+        run = earlier if is_own_loss or schema.share(paths) > EXPECTED else []
+        is_trusted = schema.records >= LEARNED or pair.side(key.side).sent is not None
+        if earlier and not item.is_unedited:
+            status = Missing(earlier[0].status)
+        elif is_trusted and not item.is_unedited and schema.always_had_value(paths):
+            status = Missing.AWAITS_RECORD
+    retain(work, pair, key, item.as_missing(status))
+    work.context.schema_watch.to_read.add(key.side)
+    if len(run) + 1 >= MIN_RUN:
+        hold_field(work, key, item.loss.at)
+
+
+def accept_loss(work: UnitOfWork, key: FieldKey, row: PairRow, *, is_unedited: bool) -> None:
+    """Accept that a value was cleared, and read its record again. The caller replans the pair."""
+    pair = row.pair
+    state = pair.side(key.side)
+    was_retained = key.field in pair.retained_fields(key.side)
+    release(work, pair, key.side, key.field)
+    if (doc := state.doc) is None or state.current is None or state.ref is None:
+        return
+    stated = work.context.mappings[key.kind].read(key.side, doc).fields
+    if key.side is Side.EMIAS:
+        stated = work.context.marks(key.kind).without_own_lines(stated, doc)
+    value = stated.get(key.field)
+    # A loss without a new version leaves the earlier document stored.
+    if not is_unedited and value is not None and lost_member(state.current.get(key.field), value) is None:
+        return  # the value is under a name that has since been added to the mapping
+    work.request_read(key.kind, key.side, state.ref)
+    if state.sent is not None:
+        return  # the write contains the value
+    if key.field in state.dropped_fields:  # medmost's write lost the value; no user cleared it
+        state.omitted_fields = (*state.omitted_fields, key.field)
+    elif was_retained:
+        pair.retained += (Retained(key.side, key.field, Missing.CLEARED),)
+    state.doc = None  # a document without the field is unsafe as the basis of an update
+    state.current = None
+
+
+def adopt_legacy_suspects(work: UnitOfWork) -> None:
+    """Take over the missing values that releases up to 0.6.0 stored in the learned schemas."""
+    for (kind, mapping), side in product(work.context.mappings.items(), BOTH):
+        refs, sampled = take_legacy_suspects(work, (side, kind))
+        for rule in (rule for rule in mapping.rule.fields if rule.name in refs and rule.location(side)):
+            key = FieldKey(side, kind, rule.name)
+            is_strict = side is Side.GOSUSLUGI or _identifies_patient(work, key)
+            status = (
+                Missing.AWAITS_RECORD if is_strict and rule.name not in sampled else Missing.AWAITS_SAMPLE
+            )
+            for row in work.open_pairs({work.alias(kind, side, ref)[0] or 0 for ref in refs[rule.name]}):
+                path = mapped_paths(rule, side)[0]
+                is_unedited = value_at(row.pair.side(side).doc, path) is not None
+                retain(work, row.pair, key, MissingValue(row.pair.id, path, status.value, int(is_unedited)))
+                replan(work, row)

@@ -17,6 +17,7 @@ from random import Random
 from benchmarks.measure import Row, Size, Wanted, in_turns_async, rates
 from benchmarks.records import policies
 from benchmarks.simulator import RawClient, Simulator, bare, run_simulator
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.app import App
 from medmost.bootstrap import open_app
 from medmost.domain.record import BOTH, Doc, Observation, Side
@@ -151,7 +152,7 @@ def changed(doc: Doc, round_number: int) -> Observation:
 async def delivered(app: App, changes: Sequence[Observation]) -> float:
     """Ingest and deliver the changes. Return the seconds spent on delivery, up to the last commit."""
     mapped = [app.context.map_observation(change) for change in changes]
-    await app.database.write(lambda tx: ingest_mapped(tx, app.context, mapped, action="bench"))
+    await app.database.write(lambda tx: ingest_mapped(tx, app.context, mapped, purpose=ReadPurpose("bench")))
     started = time.perf_counter()
     await app.engine.deliverers[Side.EMIAS].run_until_idle()
     elapsed = time.perf_counter() - started

@@ -28,6 +28,7 @@ from benchmarks.ingest import changed_at_emias
 from benchmarks.measure import Row, Size, Wanted, in_turns_async, rates
 from benchmarks.queueing import addresses
 from benchmarks.records import observations, policies
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.app import App
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import BOTH, Doc, Observation, Side
@@ -88,7 +89,7 @@ async def _measure_ingest(url: str, size: Size) -> list[Row]:
                 context.map_observation(observation)
                 for observation in observations(context.mappings["policy"], side, batch)
             ]
-            await database.write(lambda tx, mapped=mapped: ingest_mapped(tx, context, mapped, action="bench"))  # type: ignore[misc]  # untyped lambda default
+            await database.write(lambda tx, mapped=mapped: ingest_mapped(tx, context, mapped, purpose=ReadPurpose("bench")))  # type: ignore[misc]  # untyped lambda default
     bare.fill()
     ids = dict(await database.read(lambda tx: tx.execute("SELECT e_ref, id FROM pair").fetchall()))
     rng = Random(1)
@@ -101,7 +102,7 @@ async def _measure_ingest(url: str, size: Size) -> list[Row]:
         changes = page()
         started = time.perf_counter()
         mapped = [context.map_observation(observation) for observation in changes]
-        await database.write(lambda tx: ingest_mapped(tx, context, mapped, action="bench"))
+        await database.write(lambda tx: ingest_mapped(tx, context, mapped, purpose=ReadPurpose("bench")))
         return time.perf_counter() - started
 
     async def minimal() -> float:
@@ -225,7 +226,7 @@ async def _change_all(app: App, docs: Sequence[Doc], round_number: int, page_siz
     mapped = [app.context.map_observation(changed(doc, round_number)) for doc in docs]
     pages = [mapped[start : start + page_size] for start in range(0, len(mapped), page_size)]
     await app.database.write(
-        lambda tx: [ingest_mapped(tx, app.context, batch, action="bench") for batch in pages]
+        lambda tx: [ingest_mapped(tx, app.context, batch, purpose=ReadPurpose("bench")) for batch in pages]
     )
 
 

@@ -12,6 +12,7 @@ import psycopg
 import pytest
 
 from medmost.domain.errors import Fatal
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Observation, Pair, Side
 from medmost.features.keys import rotation
 from medmost.store import rollback
@@ -21,7 +22,6 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction, creates_by_key, lock_exclusive
 from medmost.sync.drift import schema_drift
-from medmost.sync.inbound.actions import WEBHOOK
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.databases import FreshDatabase
@@ -65,7 +65,7 @@ def ingest(
         record = worker.context.map_observation(
             Observation(side=side, kind=kind, ref=ref, version=1, doc=doc)
         )
-        ingest_mapped(tx, worker.context, [record], action=WEBHOOK)
+        ingest_mapped(tx, worker.context, [record], purpose=WEBHOOK)
         return creates_by_key(tx)
 
     return work

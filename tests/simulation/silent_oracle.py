@@ -48,8 +48,7 @@ class SilentLog(EffectLog):
     requests: dict[Key, set[str]] = field(default_factory=lambda: defaultdict(set))  # by the citizen
     last_requests: dict[Key, str] = field(default_factory=dict)  # those that no staff member has overridden
     bulk: set[Key] = field(default_factory=set)  # the deleted records whose stop nobody has released
-    passed_over: set[Key] = field(default_factory=set)  # those of them that a running pass had already read
-    bulk_deletes: Counter[bool] = field(default_factory=Counter)  # by membership in `passed_over`
+    bulk_deletes: int = 0
     created: set[Key] = field(default_factory=set)
     hours: dict[str, set[Key]] = field(default_factory=lambda: defaultdict(set))  # of each clinic visit
     stamps: dict[str, float] = field(default_factory=dict)  # of each record's latest version
@@ -61,7 +60,7 @@ class SilentLog(EffectLog):
     def safety_stops_released(self, collections: set[str]) -> None:
         if {"", "results"} & collections:
             self.bulk.clear()
-            self.bulk_deletes.clear()
+            self.bulk_deletes = 0
 
     # ------------------------------------------------------------ checks of single writes
     def record_effect(self, system: SystemModel, effect: Effect, stored: StoredRecord) -> None:
@@ -136,10 +135,9 @@ class SilentLog(EffectLog):
             return
         key = keys[0]
         if key in self.bulk:
-            # To its readers, a deletion between two pages of a pass looks like one before each of two passes.
-            self.bulk_deletes[key in self.passed_over] += 1
-            if (count := self.bulk_deletes[key in self.passed_over]) > MAX_DELETES:
-                self.problems.append(f"deletes: {count} copies were deleted without a review")
+            self.bulk_deletes += 1
+            if self.bulk_deletes > MAX_DELETES:
+                self.problems.append(f"deletes: {self.bulk_deletes} copies were deleted without a review")
         is_settled = effect.at - self.changed_at.get(key, 0.0) > IN_FLIGHT_SECONDS
         was_correct = (key, self._as_shown(effect.collection, effect.before)) in self._entered()
         if self.has_only_short_faults and is_settled and was_correct:

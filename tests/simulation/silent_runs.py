@@ -17,11 +17,12 @@ from typing import Any, get_args
 
 from medmost.config.settings import AuditSettings
 from medmost.domain.record import Side
+from medmost.domain.rereads import Group
 from medmost.mapping.load import load_mappings
 from medmost.sync.commit import finish
 from medmost.sync.identity import releases
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.rereads.promises import Group, stated_times
+from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification
 from medmost.systems.adapter.definition.load import load_system
 from simulation.documents import DOCTORS, STATUS, new_document, slot_fields
@@ -47,45 +48,26 @@ FIRST_DAY = 1
 class SilentProcess(Process):
     mappings = load_mappings(FILES / "kinds")
     files = {Side.EMIAS: SYSTEM}  # noqa: RUF012  # never modified
+    audit = AUDIT
+    job_seconds = 10.0
     stated_times = stated_times(("policy", "visit", "result"), SYSTEM, AUDIT)
 
     async def _run_engine(self) -> None:
         """Run the verification jobs beside the engine, as the server does."""
         assert self.engine is not None
         poller = self.engine.pollers[Side.EMIAS]
-        verification = Verification(poller, SYSTEM, self.emias_settings, AUDIT, AdapterClock(self.simulation))
-        self._record_passes(verification)
+        verification = Verification(
+            poller, SYSTEM, self.emias_settings, self.audit, AdapterClock(self.simulation)
+        )
         steps = [verification.confirm_due, *(partial(verification.run_due, name) for name in get_args(Group))]
         jobs = [asyncio.create_task(self._repeat(step)) for step in steps]
         for job in jobs:
             job.add_done_callback(self._on_task_done, context=self.simulation.loop.environment)
         await super()._run_engine()
 
-    def _record_passes(self, verification: Any) -> None:
-        """Keep track of the records that each running pass has received from its list."""
-        simulation: Any = self.simulation
-        read = verification._read
-
-        async def read_and_record(part: Any, passes: Any, records: Any, **options: Any) -> Any:
-            add = records.add
-            refs = simulation.running_passes[records] = set()
-
-            async def add_and_record(observations: Any, requested_at: float) -> None:
-                refs.update(observation.ref for observation in observations)
-                await add(observations, requested_at)
-
-            records.add = add_and_record
-            try:
-                return await read(part, passes, records, **options)
-            finally:
-                records.add = add
-                del simulation.running_passes[records]
-
-        verification._read = read_and_record
-
     async def _repeat(self, step: Callable[[], Any]) -> None:
         while True:
-            await asyncio.sleep(10.0)
+            await asyncio.sleep(self.job_seconds)
             await step()
 
     async def _subscribe(self, system: Any) -> None:
@@ -159,7 +141,6 @@ class SilentSimulation(Simulation):
         self.old: set[Key] = set()
         self.calm_since = 0.0  # the end of the last fault or safety stop
         self.has_deleted_in_bulk = False
-        self.running_passes: dict[Any, set[str]] = {}  # with the records that they have read
         self.overridden: set[str] = set()  # the visits that the staff have changed
         self.moves: dict[str, set[Key]] = {}  # the hours that each booking at the portal has had
 
@@ -272,8 +253,6 @@ class SilentSimulation(Simulation):
             self.record_fault("mass deletion", "emias", "results", "", None)
             wrong = self.log.differences()  # an earlier pass may remove these copies for their own reasons
             for ref in [ref for ref in refs if keys[ref] not in self.old][:36]:
-                if any(ref in reads for reads in self.running_passes.values()):
-                    self.log.passed_over.add(keys[ref])
                 self.clinic.user_delete("results", ref)
                 self.log.bulk |= {keys[ref]} - wrong.keys()
 

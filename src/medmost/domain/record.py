@@ -322,8 +322,8 @@ class Suspicion(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     due_at: float  # when the record is read again
     opened_at: float  # since when the record has been in doubt, possibly because of another read
     stated_seconds: float
-    pass_started_at: float  # identifies the count for the safety stops
-    is_counted: bool = False  # as an older version
+    pass_started_at: float  # only a worker of release 0.6.0 reads it
+    is_counted: bool = False  # the safety stop for older versions has already counted this record
     is_accepted: bool = False  # an operator has accepted that it undoes a citizen's request
     is_listed: bool = False  # it has a task: it would undo one of medmost's writes, or the ID is unknown
 
@@ -409,7 +409,7 @@ class Pair(msgspec.Struct, kw_only=True):
     note: str | None = None  # the explanation to add to an appointment's copy when it is created again
     # The values of the rejected record that replaces a blocked booking (`domain.appointments.notices`).
     notice: Fields | None = None
-    has_notice: bool = False  # the booking has been deleted, so any ended record at the portal is that one
+    has_notice: bool = False  # medmost has replaced the booking, so an ended record is not the citizen's
     is_new_booking: bool = False  # the citizen booked it while medmost was in use, so it is not history
     may_follow: int | None = None  # a linked policy that may be the same patient's, pending review
     requested: bool = False  # the citizen requested this record, so it is synchronized without a link

@@ -16,9 +16,9 @@ from typing import Any
 import pytest
 
 from medmost.crypto.cipher import Cipher
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Side
 from medmost.store.backends.postgresql import PostgresqlDatabase
-from medmost.sync.inbound.actions import WEBHOOK
 from medmost.sync.inbound.ingest import ingest_mapped
 from support import query_plans
 from support.console.server import Client, ConsoleEnv, console_env
@@ -47,7 +47,7 @@ async def receive(env: ConsoleEnv, kind: str, docs: list[dict[str, Any]], refs: 
             for index in range(start, min(len(docs), start + 500))
         ]
         await env.backend.database.write(
-            lambda tx, records=records: ingest_mapped(tx, context, records, action=WEBHOOK)
+            lambda tx, records=records: ingest_mapped(tx, context, records, purpose=WEBHOOK)
         )
 
 

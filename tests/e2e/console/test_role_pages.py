@@ -10,11 +10,11 @@ import zipfile
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.features.citizen import reports_service
 from medmost.features.notifications.state import Event
 from medmost.i18n.journal_entries import record_history
 from medmost.store.channels.citizen_reports import Topic
-from medmost.sync.inbound.actions import WEBHOOK
 from medmost.sync.inbound.ingest import ingest_mapped
 from support.console.server import Client, console_env, policy
 from support.console.users import PASSWORD
@@ -86,8 +86,8 @@ async def test_history_names_the_system_and_fields_of_a_webhook(tmp_path: Path) 
         await env.backend.synchronize()
         emias.put("policy", policy(1) | {"lastName": "Стрижова"}, ref)
         record = context.map_observation(await emias.read("policy", ref))
-        await env.backend.database.write(lambda tx: ingest_mapped(tx, context, [record], action=WEBHOOK))
-        (entry,) = (await env.operate("journal.page", act=WEBHOOK))[1]["rows"]
+        await env.backend.database.write(lambda tx: ingest_mapped(tx, context, [record], purpose=WEBHOOK))
+        (entry,) = (await env.operate("journal.page", act=WEBHOOK.action))[1]["rows"]
     (step,) = record_history([entry], int(next(iter(entry["pairs"]))), "en")
     assert {text for _, text in step.more} == {"EMIAS", "last_name"}
 

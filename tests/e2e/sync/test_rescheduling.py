@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Side
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.webhooks import Receiver
@@ -210,7 +211,7 @@ async def test_move_received_out_of_order_loses_nothing(tmp_path: Path) -> None:
         first = await env.emias.read("visit", "moved-1")
         assert first is not None
         observations = [env.context.map_observation(first)]
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, observations, action="webhook"))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, observations, purpose=WEBHOOK))
         await env.synchronize()
         portal_visits = _on_that_day(env, number)
         assert [(record["Начало приёма"], record["Статус записи"]) for record in portal_visits] == [
@@ -242,7 +243,7 @@ async def test_chain_of_moves_received_out_of_order_is_one_pair(tmp_path: Path) 
             observations = [env.context.map_observation(record)]
             await env.database.write(
                 lambda tx, observations=observations: ingest_mapped(
-                    tx, env.context, observations, action="webhook"
+                    tx, env.context, observations, purpose=WEBHOOK
                 )
             )
         await env.synchronize()

@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.mapping.compiler import KindMapping
 from medmost.store.records import pairs
@@ -59,7 +60,7 @@ class Bench(World):
         """Ingest a single observation, regardless of its age."""
         self.database.write_sync(
             lambda tx: ingest_mapped(
-                tx, self.context, [self.context.map_observation(observation)], action="test"
+                tx, self.context, [self.context.map_observation(observation)], purpose=ReadPurpose("test")
             )
         )
 

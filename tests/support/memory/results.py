@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from medmost.domain.read_purposes import REPAIR
 from medmost.domain.record import Side
 from medmost.features.audit.compare import audit
-from medmost.sync.inbound.actions import REPAIR
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.rereads.patient_links import close_link
 from support.stored_links import all_links
@@ -17,7 +17,7 @@ async def differences(env):
 
 async def repair(env, id_, kind="result"):
     record = env.context.map_observation(await env.systems[Side.EMIAS].read(kind, id_))
-    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], action=REPAIR))
+    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], purpose=REPAIR))
 
 
 async def withdraw_consent(env):

@@ -21,6 +21,7 @@ from typing import Any
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError
+from medmost.domain.read_purposes import READ
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.conflicts.schemas import ResolveConflict
@@ -101,7 +102,7 @@ class SteppedPoller(Poller):
         read = [await self.system.read(kind, ref) for kind, ref in refs]
         observations = [self.context.map_observation(record) for record in read if record is not None]
         return (
-            await self.database.write(lambda tx: ingest_mapped(tx, self.context, observations, action="read"))
+            await self.database.write(lambda tx: ingest_mapped(tx, self.context, observations, purpose=READ))
         ).new_count
 
 

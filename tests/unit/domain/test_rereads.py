@@ -113,11 +113,8 @@ def test_the_stated_time_is_that_of_the_narrowest_group():
     assert [confirmation_wait(seconds) for seconds in (900, DAY)] == [112.5, 300]
 
 
-def test_the_interval_between_passes_is_half_of_the_shortest_stated_time():
-    kinds = [mappings()[name].kind for name in ("visit", "result", "policy")]
-    times = StatedTimes(kinds=frozenset(kind.name for kind in kinds))
-    assert [times.pass_interval(kind) for kind in kinds] == [450, 1800, DAY / 2]
-    assert StatedTimes().pass_interval(kinds[0]) == 0
+def test_no_group_has_more_time_than_all_records():
+    assert StatedTimes(any_record=1000).by_group() == {"upcoming": 900, "recent": 1000, "all": 1000}
 
 
 def test_only_the_status_the_patient_and_clinical_content_can_mislead():

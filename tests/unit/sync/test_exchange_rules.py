@@ -15,6 +15,7 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Refused, Transient
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Side
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -226,7 +227,7 @@ def test_moved_visit_is_found_by_previous_record_on_same_page(bench: Bench) -> N
         bench.context.map_observation(bench.systems[Side.EMIAS].observation("visit", ref))
         for ref in (previous, later)
     ]
-    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, action="poll"))
+    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, purpose=ReadPurpose("poll")))
     assert bench.row.pair.emias.ref == later
 
 

@@ -7,12 +7,12 @@ from typing import Any, Final
 
 import msgspec
 
+from medmost.domain.read_purposes import CITIZEN_REQUEST
 from medmost.domain.record import Doc, Fields, Observation, Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store.channels import availability
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.actions import CITIZEN_REQUEST
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.context import Context
 
@@ -72,6 +72,6 @@ class CitizenVisits:
             tx,
             self._context,
             [mapped],
-            action=CITIZEN_REQUEST,
+            purpose=CITIZEN_REQUEST,
             correlation=self._context.new_correlation_id(),
         )

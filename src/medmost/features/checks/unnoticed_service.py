@@ -8,13 +8,14 @@ from functools import partial
 from typing import Final, get_args
 
 from medmost.app import App
+from medmost.domain.rereads import Group
 from medmost.features.checks.findings import FindingsBuilder
 from medmost.features.checks.schemas import ShowUnverified, Unverified, UnverifiedGroup
 from medmost.i18n.names import duration, kind_label
 from medmost.mapping.language import KindRule
 from medmost.store.transaction import Transaction
 from medmost.sync.rereads.pass_costs import CostEstimate
-from medmost.sync.rereads.promises import Age, Group, Promise, time_for_reading
+from medmost.sync.rereads.promises import Age, Promise, time_for_reading
 from medmost.systems.adapter.definition.capabilities import announces_everything, reports_deletes
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.id_lookups import CACHE_SECONDS

@@ -29,7 +29,7 @@ made, the value matches the baseline or the unconfirmed write, and it is not sen
 
 Read `poll`, `webhooks` and `ingest` first. `medmost.sync.matching` finds the pair of a record.
 
-- `single_record` has the rules that `ingest` applies to each record, and `actions` names what read it.
+- `single_record` has the rules that `ingest` applies to each record.
 - `failed_records` holds a record that causes an unexpected exception, so that the others continue.
 - `new_records` is the fast path for previously unknown records.
 - `ranges` and `linked_patients` serve lists that are read in parts or per patient.

@@ -11,6 +11,7 @@ import msgspec
 
 from medmost import failures
 from medmost.domain.errors import MedmostError, Transient, Unusable
+from medmost.domain.read_purposes import READ
 from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.queue.embedded import Wakeup
@@ -21,7 +22,6 @@ from medmost.store.records import cursors, pairs, unknown_keys, wakeups
 from medmost.store.records import refs as record_refs
 from medmost.store.records.pair_queries import count_at_side
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.actions import READ
 from medmost.sync.inbound.failed_records import IsolatedIngest
 from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_list_page, ingest_mapped, sample
 from medmost.sync.matching.patient import quarantine_ref
@@ -334,7 +334,7 @@ class Poller:
             if record.observation.may_be_revised or record.observation.inferred:
                 record.requested_at = requested_at
         return await self.database.write(
-            partial(ingest_mapped, context=self.context, records=records, action=READ)
+            partial(ingest_mapped, context=self.context, records=records, purpose=READ)
         )
 
     async def _read(self, kind: str, ref: str, semaphore: asyncio.Semaphore) -> Observation | None:

@@ -22,7 +22,6 @@ from medmost.sync.drift import schema_drift
 from medmost.sync.drift.held_fields import apply_field_holds
 from medmost.sync.identity.filing import file_record
 from medmost.sync.inbound import suspicions
-from medmost.sync.inbound.actions import FOUND_AGAIN, READ, REPAIR
 from medmost.sync.inbound.repair import reset_if_content_changed
 from medmost.sync.inbound.revisions import is_renumbered
 from medmost.sync.inbound.unstored_versions import lacks_summary, update_summary
@@ -77,7 +76,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     """Ingest one observed record, and return whether it contained new data."""
     observation = record.observation
     work.count(observation.side, observation.kind, "detected")
-    verdict = suspicions.admit(work, record, is_repair=work.action == REPAIR)
+    verdict = suspicions.admit(work, record)
     is_idle_read = observation.inferred and observation.side is Side.EMIAS and verdict is Verdict.UNCHANGED
     if verdict is Verdict.SUSPECTED or is_idle_read:
         return _skip(work, observation)
@@ -93,7 +92,7 @@ def _skip(work: UnitOfWork, observation: Observation) -> Literal[False]:
 def _ingest_admitted(work: UnitOfWork, record: MappedObservation, verdict: Verdict) -> bool:
     """Ingest a read that is not in doubt, if it is the current record of a pair."""
     observation = record.observation
-    reconcile_history(work, record, repairing=work.action in (REPAIR, FOUND_AGAIN))
+    reconcile_history(work, record, repairing=work.purpose.may_rewind)
     # No pair was found or created. The record is an outdated version of a deleted record, a duplicate that
     # needs manual review, or a record of an erased patient.
     if (row := find_or_create_pair(work, record)) is None:
@@ -124,11 +123,11 @@ def _ingest_current(work: UnitOfWork, row: PairRow, record: MappedObservation, v
     readable = consent_of(work, record.patient_index or row.patient_index, row.pair) is Consent.GIVEN
     is_newer = observation.version > state.version
     rewording = _prepare_for_new_content(work, row, record)
-    if work.action == REPAIR:
+    if work.purpose.is_repair:
         reset_if_content_changed(work.context, row.pair, record)
     other_patient = patient.refers_to_other_patient(work, row, record)
     if Hold.QUARANTINED in row.pair.holds and work.context.kind(observation.kind).personal:
-        patient.record_reread(work, row, record, is_direct=work.action in (READ, REPAIR))
+        patient.record_reread(work, row, record, is_direct=work.purpose.is_by_id)
     news = _news_in(work, row, record, verdict, is_newer=is_newer, other_patient=other_patient)
     if not any(news) and not _needs_reprocessing(state, record.reading, readable):
         _count_older_version(work, row, observation)
@@ -163,7 +162,7 @@ def _news_in(
     state = row.pair.side(record.observation.side)
     is_stored_version = record.observation.version == state.version
     has_other_content = verdict is not Verdict.UNCHANGED and bool(record.requested_at)
-    is_repaired = work.action == REPAIR and was_synchronized(row.pair)
+    is_repaired = work.purpose.is_repair and was_synchronized(row.pair)
     return _News(
         is_newer=is_newer,
         is_revised=is_stored_version and state.presence == Presence.HERE and has_other_content,
@@ -175,7 +174,7 @@ def _news_in(
 def _quarantine(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
     """Treat a change of patient as an incident, and store none of its data (rule: patient-stays)."""
     work.count(record.observation.side, record.observation.kind, "quarantined")
-    retracted = verify_mismatch(work, row, record, is_reread=work.action in (READ, REPAIR))
+    retracted = verify_mismatch(work, row, record, is_reread=work.purpose.is_by_id)
     return patient.quarantine_observed(work, row, record) or retracted
 
 
@@ -200,7 +199,7 @@ def _move_to_correct_patient(
     correct_row = reassign_record(work, row, record)
     if correct_row is not None:
         correct_row.pair.replaced = row.pair.replaced
-        if verdict is Verdict.CONFIRMED and work.action != REPAIR:
+        if verdict is Verdict.CONFIRMED and not work.purpose.is_repair:
             suspicions.await_second_read(work, correct_row, record)
     return correct_row
 
@@ -332,8 +331,8 @@ def _marked_reading(work: UnitOfWork, row: PairRow, record: MappedObservation) -
 def _count_older_version(work: UnitOfWork, row: PairRow, observation: Observation) -> None:
     """Count a listed version that is older than the one stored before the cycle, as after a rollback."""
     is_older = observation.version < row.pair.side(observation.side).version
-    if is_older and not work.may_be_outdated and _observed_before_cycle(work, row, observation):
-        work.older_versions[observation.side, observation.kind] += 1
+    if is_older and not work.purpose.may_be_outdated and _observed_before_cycle(work, row, observation):
+        work.older_versions.append(observation)
 
 
 def _observed_before_cycle(work: UnitOfWork, row: PairRow, observation: Observation) -> bool:

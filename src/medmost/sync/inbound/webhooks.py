@@ -20,13 +20,13 @@ import structlog
 from standardwebhooks import Webhook, WebhookVerificationError
 
 from medmost import failures
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Observation
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
 from medmost.store.records import inbox
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.actions import WEBHOOK
 from medmost.sync.inbound.failed_records import IsolatedIngest
 from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_mapped
 from medmost.sync.matching.patient import quarantine_ref
@@ -182,7 +182,7 @@ class Receiver:
         async def ingest(observations: Sequence[Observation]) -> IngestResult:
             records = [self.context.map_observation(observation) for observation in observations]
             return await self.database.write(
-                lambda tx: ingest_mapped(tx, self.context, records, action=WEBHOOK)
+                lambda tx: ingest_mapped(tx, self.context, records, purpose=WEBHOOK)
             )
 
         isolated = IsolatedIngest(ingest)
@@ -223,7 +223,7 @@ class Receiver:
             for observation in observations
             if observation is not None
         ]
-        ingested = ingest_mapped(tx, self.context, page, action=WEBHOOK) if page else IngestResult(0)
+        ingested = ingest_mapped(tx, self.context, page, purpose=WEBHOOK) if page else IngestResult(0)
         return [
             ("accepted" if webhook.id in new_ids else "duplicate") if webhook else None for webhook in ready
         ], ingested

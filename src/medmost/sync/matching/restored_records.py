@@ -76,7 +76,7 @@ def _compare_history(work: UnitOfWork, row: PairRow, record: MappedObservation) 
     is_deleted = state.presence == Presence.GONE
     if observation.version > state.version or (observation.gone and is_deleted):
         return _History.REPLACED if _would_replace_copy(work, row, record) else _History.CONSISTENT
-    if is_deleted and work.may_be_outdated and not _is_current(work, row, record):
+    if is_deleted and work.purpose.may_be_outdated and not _is_current(work, row, record):
         return _History.UNCONFIRMED
     order = compare_times(state.modified_ms, observation.modified_ms)
     if order > 0 and _is_different_record(work, row, record):
@@ -185,7 +185,7 @@ def _follows_tombstone(
     A repair has just read the record. Any other response may be outdated, so it needs a later time.
     """
     observation = record.observation
-    if observation.gone or observation.version > gone_version or work.may_be_outdated:
+    if observation.gone or observation.version > gone_version or work.purpose.may_be_outdated:
         return False
     deleted_ms = work.tombstone_time(observation.kind, observation.side, observation.ref)
     return repairing or compare_times(deleted_ms, observation.modified_ms) > 0
@@ -198,9 +198,9 @@ def _diverges(work: UnitOfWork, row: PairRow, record: MappedObservation, order: 
     stored_at = row.observed_at.get(observation.side.value, work.now)
     current = record.read_at >= stored_at
     if observation.version == state.version:
-        is_trusted = order > 0 or (order < 0 and (current or not work.may_be_outdated))
+        is_trusted = order > 0 or (order < 0 and (current or not work.purpose.may_be_outdated))
         return is_trusted and not _has_same_content(work, row, record)
-    listed = not work.may_be_outdated and stored_at < work.cycle_started_at(
+    listed = not work.purpose.may_be_outdated and stored_at < work.cycle_started_at(
         observation.side, observation.kind
     )
     return current or (order > 0 and listed)
@@ -256,7 +256,7 @@ def _reuses_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservatio
     successor, unless it is a duplicate that medmost created.
     """
     observation = record.observation
-    if observation.gone or work.may_be_outdated or record.moved_to is not None:
+    if observation.gone or work.purpose.may_be_outdated or record.moved_to is not None:
         return False
     deleted_ms = work.tombstone_time(observation.kind, observation.side, observation.ref)
     if compare_times(deleted_ms or row.pair.side(observation.side).modified_ms, observation.modified_ms) <= 0:
@@ -278,7 +278,7 @@ def _is_current(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bo
     """Return whether the record was read after the pair's record on that side was last stored."""
     observation = record.observation
     stored_at = row.observed_at.get(observation.side.value, work.now)
-    listed = not work.may_be_outdated and stored_at < work.cycle_started_at(
+    listed = not work.purpose.may_be_outdated and stored_at < work.cycle_started_at(
         observation.side, observation.kind
     )
     return listed or record.read_at >= stored_at
@@ -332,7 +332,7 @@ def _refresh_time(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
     if state.modified_ms == observation.modified_ms:
         if row.state == PairState.IN_SYNC:
             refs.backfill_modified(work.tx, row.pair.id, observation.side.value, state.modified_ms)
-    elif not work.may_be_outdated:
+    elif not work.purpose.may_be_outdated:
         state.stamp = observation.stamp
         state.skew_ms = observation.skew_ms
         work.dirty.add(row.pair.id)
@@ -344,8 +344,7 @@ def _report(work: UnitOfWork, record: MappedObservation) -> None:
     Records that the restore only reverted have old modification times, so an ordinary poll never lists them.
     """
     side = record.observation.side
-    kind = record.observation.kind
-    work.older_versions[side, kind] += 1
+    work.older_versions.append(record.observation)
     work.add_journal_note("incident", f"{RESTORED} {side.value}")
     if not recently_restored(work, side):
         settings.set_setting(work.tx, rescan_setting(side), str(work.now))

@@ -9,12 +9,12 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from medmost.domain.pairing import has_become_valid
+from medmost.domain.read_purposes import READ
 from medmost.domain.record import Observation
 from medmost.domain.states import PairState
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.inbound.actions import READ
 from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_mapped
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -55,7 +55,7 @@ class HeldRereads:
         return ids[-1] if len(ids) == BATCH_SIZE else 0, held
 
     def _ingest_valid(self, tx: Transaction, held: Held, observations: Sequence[Observation]) -> IngestResult:
-        work = UnitOfWork(tx, self._context, READ)
+        work = UnitOfWork(tx, self._context, READ.action)
         valid = []
         work.load([pair for pair, __ in held.values()])
         for observation in observations:
@@ -73,4 +73,4 @@ class HeldRereads:
         if not valid:
             return IngestResult(0)
         finish(work)
-        return ingest_mapped(tx, self._context, valid, action=READ)
+        return ingest_mapped(tx, self._context, valid, purpose=READ)

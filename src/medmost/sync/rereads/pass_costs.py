@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.record import Side
 from medmost.store.records import pair_queries, pairs, upcoming
+from medmost.store.records.passes import load_passes
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.rereads import promises
 from medmost.sync.rereads.promises import Promise
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.paths import path_reader
@@ -74,7 +74,7 @@ class CostEstimate:
         """Return the number of pages, at the size that the last full pass has seen."""
         if self._definitions[kind].list.pages.by == "whole":
             return 1
-        return math.ceil(count / (promises.load(tx, kind, "all").rows_per_page or self._page_size))
+        return math.ceil(count / (load_passes(tx, kind, "all").rows_per_page or self._page_size))
 
     def _reference_reads(self, tx: Transaction, kind: str, count: int) -> float:
         """Return the requests for the records that `count` records refer to. Patients stay cached."""

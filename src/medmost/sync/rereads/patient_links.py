@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from medmost.domain.read_purposes import READ
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.store.controls import comparisons
@@ -18,7 +19,6 @@ from medmost.store.records.patients import group
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import compare_policies, finish
 from medmost.sync.drift import held_releases
-from medmost.sync.inbound.actions import READ
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.matching import previous_pairs
 from medmost.sync.matching.link_checks import review_next_batch
@@ -110,7 +110,7 @@ async def _read_queued(
 
 def _finish_reads(tx: Transaction, context: Context, side: Side, refs: list[tuple[str, str]]) -> None:
     pending_reads.finish(tx, side.value, refs)
-    work = UnitOfWork(tx, context, READ)
+    work = UnitOfWork(tx, context, READ.action)
     previous_pairs.drop_missing(work, side, refs)
     finish(work)
 

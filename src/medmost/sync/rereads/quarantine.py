@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from medmost.domain.read_purposes import READ, REPAIR
 from medmost.domain.reassignment import end_quarantine
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Hold, PairState, Presence
@@ -19,7 +20,6 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.inbound.actions import READ, REPAIR
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.matching.patient import refers_to_other_patient
@@ -115,7 +115,7 @@ async def read_legacy_quarantined(context: Context, database: Database, poller: 
 
 def _release_deleted(tx: Transaction, context: Context, ids: Sequence[int]) -> None:
     """Release pairs whose record was deleted while a previous release had them in quarantine."""
-    work = UnitOfWork(tx, context, READ)
+    work = UnitOfWork(tx, context, READ.action)
     work.load(ids)
     for row in list(work.rows.values()):
         for side in BOTH:
@@ -138,8 +138,8 @@ def release_corrected(
     A corrected record moves to the correct patient. A pair is released if all its records have the expected
     patient again. Only an operator can decide who holds a policy (`medmost records release`).
     """
-    ingest_mapped(tx, context, records, action=REPAIR, correlation=correlation)
-    work = UnitOfWork(tx, context, REPAIR, correlation)
+    ingest_mapped(tx, context, records, purpose=REPAIR, correlation=correlation)
+    work = UnitOfWork(tx, context, REPAIR.action, correlation)
     work.load(ids)
     by_key = {
         (record.observation.side, record.observation.kind, record.observation.ref): record

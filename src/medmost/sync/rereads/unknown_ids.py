@@ -10,13 +10,13 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from medmost.domain import rereads
+from medmost.domain.read_purposes import VERIFY
 from medmost.domain.record import Side
 from medmost.domain.rereads import UNKNOWN, Reread
 from medmost.domain.states import Presence
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.inbound.actions import VERIFY
 from medmost.sync.inbound.suspicions import end_suspicion, suspect
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
@@ -27,7 +27,7 @@ def record_unknown_ids(
     tx: Transaction, context: Context, kind: str, requested_at: Mapping[str, float]
 ) -> None:
     """Suspect the records with these IDs, and list those that an earlier read did not find either."""
-    work = UnitOfWork(tx, context, VERIFY)
+    work = UnitOfWork(tx, context, VERIFY.action)
     work.preload_refs(kind, Side.EMIAS, list(requested_at))
     for ref, at in requested_at.items():
         pair_id, _ = work.alias(kind, Side.EMIAS, ref)

@@ -19,6 +19,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.crypto.master_key import LocalKey
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Side
 from medmost.features.database.restore import restore_state
 from medmost.features.documents.signing_queue import document_uid
@@ -316,7 +317,7 @@ async def test_page_read_before_rotation_finds_its_pairs(tmp_path: Path) -> None
         ]
         await operate(make_app(env, tmp_path), "key.rotate", {})
         ingested = await env.database.write(
-            lambda tx: ingest_mapped(tx, env.context, observations, action="poll.everything")
+            lambda tx: ingest_mapped(tx, env.context, observations, purpose=ReadPurpose("poll.everything"))
         )
         assert ingested.new_count == 0
         assert await env.states("result") == {"level": 2}

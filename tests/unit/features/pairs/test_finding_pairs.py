@@ -12,6 +12,7 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.merge import merge
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.reassignment import detach_record
 from medmost.domain.record import BOTH, Observation, Pair, Reading, Side
 from medmost.store import rollback, settings
@@ -504,7 +505,9 @@ def test_surviving_policy_of_a_merged_patient_is_no_longer_a_duplicate(bench: Be
     assert bench.rows()[1].pair.hold == "duplicate"
     record = bench.context.map_observation(msgspec.structs.replace(replaced, version=2))
     record.moved_to = "survivor"
-    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, [record], action="poll"))
+    bench.database.write_sync(
+        lambda tx: ingest_mapped(tx, bench.context, [record], purpose=ReadPurpose("poll"))
+    )
     assert (refs(bench), bench.row.pair.hold) == ([(g, "survivor")], None)
 
 

@@ -12,6 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal
+from medmost.domain.read_purposes import READ, WEBHOOK, ReadPurpose
 from medmost.domain.record import Side
 from medmost.domain.safety_stops import Limit
 from medmost.features.status.collect import status
@@ -21,7 +22,6 @@ from medmost.store.controls import safety_stops
 from medmost.store.controls import stages as kind_stages
 from medmost.store.history import events as event_log
 from medmost.store.records import cursors
-from medmost.sync.inbound.actions import READ, WEBHOOK
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.context import Limits
@@ -109,7 +109,7 @@ async def test_deletes_add_up_across_an_interrupted_polling_cycle(tmp_path: Path
             ]
             await env.database.write(lambda tx: cursors.start_cycle(tx, "emias", "policy", at))
             await env.database.write(
-                lambda tx: ingest_mapped(tx, env.context, observations, action="poll.changes")
+                lambda tx: ingest_mapped(tx, env.context, observations, purpose=ReadPurpose("poll.changes"))
             )
 
         now = env.context.clock.now()
@@ -171,7 +171,7 @@ async def test_repeated_tombstone_is_counted_once(tmp_path: Path) -> None:
             ]
             await env.database.write(
                 lambda tx, observations=observations: ingest_mapped(
-                    tx, env.context, observations, action="poll.changes"
+                    tx, env.context, observations, purpose=ReadPurpose("poll.changes")
                 )
             )
             for ref in refs[:15]:
@@ -188,7 +188,7 @@ async def test_deletes_from_individual_webhooks_add_up(tmp_path: Path) -> None:
             observations = [env.context.map_observation(env.emias.observation("policy", ref))]
             await env.database.write(
                 lambda tx, observations=observations: ingest_mapped(
-                    tx, env.context, observations, action="webhook"
+                    tx, env.context, observations, purpose=WEBHOOK
                 )
             )
         assert [stop[0] for stop in await active_stops(env)] == ["MM-BRAKE-DELETES"]
@@ -217,7 +217,7 @@ async def test_repeated_edits_of_one_record_count_as_one_change(tmp_path: Path) 
             observations = [env.context.map_observation(env.emias.observation("policy", refs[0]))]
             await env.database.write(
                 lambda tx, observations=observations: ingest_mapped(
-                    tx, env.context, observations, action="webhook"
+                    tx, env.context, observations, purpose=WEBHOOK
                 )
             )
         assert await active_stops(env) == []
@@ -288,9 +288,11 @@ async def test_late_webhooks_and_reads_are_not_version_regressions(tmp_path: Pat
         await env.database.write(
             lambda tx: cursors.start_cycle(tx, "emias", "policy", env.context.clock.now() + 1)
         )
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, late, action=action))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, late, purpose=action))
         assert await active_stops(env) == []
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, late, action="poll.changes"))
+        await env.database.write(
+            lambda tx: ingest_mapped(tx, env.context, late, purpose=ReadPurpose("poll.changes"))
+        )
         assert await active_stops(env) == [("MM-BRAKE-VERSIONS", "emias", "policy", "versions:25/20")]
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from medmost.domain.read_purposes import READ
 from medmost.domain.record import Side
 from medmost.store.controls import drift
 from medmost.store.records import pairs
@@ -160,7 +161,7 @@ async def test_loss_is_found_again_if_its_transaction_is_retried(tmp_path):
         page = [env.context.map_observation(await env.emias.read("policy", refs[0]))]
 
         def ingest(tx, *, fails=False):
-            ingest_mapped(tx, env.context, page, action="read")
+            ingest_mapped(tx, env.context, page, purpose=READ)
             if fails:
                 raise RuntimeError("deadlock")
 

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import BOTH, Observation, Side
 from medmost.features.conflicts.schemas import ResolveConflict, ShowConflict
 from medmost.features.conflicts.service import resolve_conflict, show_conflict
@@ -22,7 +23,6 @@ from medmost.store import erasure
 from medmost.store.records import links
 from medmost.store.recovery_files import RecoveryFiles, WithdrawalEntry
 from medmost.sync.engine.recovery import check_for_rollback, recover, withdraw_durably
-from medmost.sync.inbound.actions import WEBHOOK
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -196,7 +196,7 @@ async def back_up_with_a_visit(machine: Machine) -> str:
 
 async def ingest(env: MemoryEnv, observations: list[Observation]) -> None:
     records = [env.context.map_observation(observation) for observation in observations]
-    await env.database.write(lambda tx: ingest_mapped(tx, env.context, records, action=WEBHOOK))
+    await env.database.write(lambda tx: ingest_mapped(tx, env.context, records, purpose=WEBHOOK))
 
 
 def mark_for_recreation(tx, env: MemoryEnv, copy: str) -> None:

@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Refused, Transient
+from medmost.domain.read_purposes import CITIZEN_REQUEST, REPAIR, WEBHOOK, ReadPurpose
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, SendResult
 from medmost.domain.wait_reasons import WaitReason
@@ -19,7 +20,6 @@ from medmost.store.history import journal
 from medmost.store.records import cursors, unknown_keys
 from medmost.store.records.cursors import CycleCounters
 from medmost.store.records.links import patient_index
-from medmost.sync.inbound.actions import CITIZEN_REQUEST, REPAIR, WEBHOOK
 from medmost.sync.inbound.ingest import IngestResult, _mark_unknown_keys, ingest_list_page, ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
@@ -38,11 +38,16 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
     item.close()
 
 
-def ingest_record(bench: Bench, observation: Observation, action: str, *, requested: bool = False) -> int:
+POLL = ReadPurpose("poll")
+
+
+def ingest_record(
+    bench: Bench, observation: Observation, action: ReadPurpose, *, requested: bool = False
+) -> int:
     mapped_record = bench.context.map_observation(observation)
     mapped_record.requested = requested
     return bench.database.write_sync(
-        lambda tx: ingest_mapped(tx, bench.context, [mapped_record], action=action)
+        lambda tx: ingest_mapped(tx, bench.context, [mapped_record], purpose=action)
     ).new_count
 
 
@@ -96,7 +101,7 @@ def test_delivery_uses_correlation_id_of_record_or_page(bench: Bench) -> None:
         observation.correlation = own
         bench.database.write_sync(
             lambda tx, observation=observation: ingest_mapped(
-                tx, bench.context, [observation], action="poll", correlation="page"
+                tx, bench.context, [observation], purpose=ReadPurpose("poll"), correlation="page"
             )
         )
         query = "SELECT correlation FROM delivery ORDER BY pair DESC"
@@ -134,7 +139,9 @@ def test_only_a_sample_of_unchanged_records_is_mapped(bench: Bench, case: str, m
         observation = [
             bench.context.map_observation(item) for item in (*page[known_ones], *copies[known_ones])
         ]
-        bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, observation, action="poll"))
+        bench.database.write_sync(
+            lambda tx: ingest_mapped(tx, bench.context, observation, purpose=ReadPurpose("poll"))
+        )
     if case == "a record maps differently":
         page[0] = msgspec.structs.replace(page[0], doc=docs[0] | {"Дата рождения": "вчера"})
     elif case == "a field is held":
@@ -157,7 +164,7 @@ def test_silent_change_is_ingested_only_during_repair(bench: Bench, state: str) 
     silent = msgspec.structs.replace(
         observation, doc={**(observation.doc or {}), "Телефон": "+7(910)7777777"}
     )
-    assert (ingest_record(bench, silent, "poll"), bench.row.state) == (0, state)
+    assert (ingest_record(bench, silent, POLL), bench.row.state) == (0, state)
     assert (bench.row.pair.gosuslugi.current or {})["phone"] != "+79107777777"
     assert ingest_record(bench, silent, REPAIR) == 1
     assert (bench.row.pair.gosuslugi.current or {})["phone"] == "+79107777777"
@@ -178,7 +185,7 @@ def test_mix_up_is_reported_once(bench: Bench) -> None:
     """Every polling cycle returns the record again until an operator reviews it."""
     bench.receive(visit(bench, Side.EMIAS, "1"))
     other = msgspec.structs.replace(visit(bench, Side.EMIAS, "1", "7756410834100001"), version=2)
-    assert [ingest_record(bench, other, "poll") for _ in range(2)] == [1, 0]
+    assert [ingest_record(bench, other, POLL) for _ in range(2)] == [1, 0]
     assert (bench.row.state, bench.row.pair.emias.version) == ("quarantined", 1)  # not stored
 
 
@@ -455,10 +462,10 @@ def start_cycle(bench: Bench, side: Side = Side.GOSUSLUGI) -> None:
 
 @pytest.mark.parametrize(
     ("action", "version", "later_pass", "older"),
-    [("poll", 1, True, 1), ("poll", 1, False, 0), ("poll", 2, True, 0), (WEBHOOK, 1, True, 0)],
+    [(POLL, 1, True, 1), (POLL, 1, False, 0), (POLL, 2, True, 0), (WEBHOOK, 1, True, 0)],
 )
 def test_only_reverted_system_counts_as_restored(
-    bench: Bench, action: str, version: int, later_pass: bool, older: int
+    bench: Bench, action: ReadPurpose, version: int, later_pass: bool, older: int
 ) -> None:
     """An older version within the same polling cycle does not indicate a restore.
 
@@ -500,7 +507,7 @@ def test_only_changes_to_synchronized_records_are_counted(
     for edit in edits:
         start_cycle(bench)
         bench.systems[Side.GOSUSLUGI].edit("policy", g, **edit)
-        ingest_record(bench, bench.systems[Side.GOSUSLUGI].observation("policy", g), "poll")
+        ingest_record(bench, bench.systems[Side.GOSUSLUGI].observation("policy", g), POLL)
     assert cycle_counters(bench).changes == changes
 
 
@@ -512,10 +519,10 @@ def test_own_writes_are_not_counted(bench: Bench) -> None:
     task = bench.start_delivery(Side.EMIAS)
     bench.to(task, "write", before=False)
     start_cycle(bench, Side.EMIAS)
-    ingest_record(bench, bench.systems[Side.EMIAS].observation("policy", e), "poll")
+    ingest_record(bench, bench.systems[Side.EMIAS].observation("policy", e), POLL)
     assert cycle_counters(bench, Side.EMIAS) == CycleCounters(0, 0, 0)
     bench.systems[Side.EMIAS].remove("policy", e)
-    ingest_record(bench, bench.systems[Side.EMIAS].observation("policy", e), "poll")
+    ingest_record(bench, bench.systems[Side.EMIAS].observation("policy", e), POLL)
     assert cycle_counters(bench, Side.EMIAS).deletes == 1
 
 
@@ -536,7 +543,7 @@ def test_only_external_deletes_are_counted_once(
     ] == ([own_operation] if own_operation else [])
     for version in (5, 6):
         ingest_record(
-            bench, Observation(side=Side.EMIAS, kind="policy", ref=e, version=version, doc=None), "poll"
+            bench, Observation(side=Side.EMIAS, kind="policy", ref=e, version=version, doc=None), POLL
         )
     assert cycle_counters(bench, Side.EMIAS).deletes == deletes
 

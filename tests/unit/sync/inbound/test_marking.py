@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from medmost.domain.read_purposes import READ, REPAIR
 from medmost.domain.record import Side
 from medmost.features.audit.marked_results import has_signed_wording
 from medmost.features.citizen.history import describe
@@ -18,7 +19,6 @@ from medmost.mapping.drift.classify import LEARNED
 from medmost.store.controls import stages
 from medmost.store.records import pairs
 from medmost.sync.commit import finish
-from medmost.sync.inbound.actions import REPAIR
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import replan
@@ -272,7 +272,7 @@ async def test_signed_document_gets_a_flag_that_was_added_without_a_version(tmp_
         record = env.context.map_observation(edited)
         row = await pair_of(env)
         assert not has_signed_wording(env.context.kind("result"), row, {Side.EMIAS: record.reading.fields})
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], action=REPAIR))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], purpose=REPAIR))
         assert re.fullmatch(CORRECTED, (await copy_of(env))["Заключение"])
 
 
@@ -294,7 +294,7 @@ async def deliver_in_earlier_wording(clinic: Clinic, env: MemoryEnv) -> None:
     old = await clinic.record("result", "r")
     del old.doc["medmost"], old.doc["conclusion"], old.doc["specimen"]
     record = env.context.map_observation(old)
-    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], action="read"))
+    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], purpose=READ))
     assert (await copy_of(env)).get("Заключение") is None
 
 
@@ -362,7 +362,7 @@ async def deliver_as_released(clinic: Clinic, env: MemoryEnv, reword=lambda _: N
     old.doc["medmost"] = {"findings": "digest"}
     reword(old.doc)
     record = env.context.map_observation(replace(old, version=old.own_version or old.version))
-    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], action="read"))
+    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], purpose=READ))
     await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
 
 

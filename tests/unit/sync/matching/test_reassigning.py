@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from medmost.dispatch import operate
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.features.audit.repair import release_quarantined
 from medmost.mapping import load_mappings
@@ -470,7 +471,9 @@ async def test_older_version_does_not_change_patient(tmp_path: Path) -> None:
         env.emias.edit("result", ref, policyNumber=BORIS)
         await env.synchronize()
         assert patients(env, Side.GOSUSLUGI, "result") == []
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, [previous], action="test"))
+        await env.database.write(
+            lambda tx: ingest_mapped(tx, env.context, [previous], purpose=ReadPurpose("test"))
+        )
         assert await env.states("result") == {"no_consent": 1}
 
 
@@ -483,7 +486,7 @@ async def test_edit_and_correction_on_same_page_are_both_applied(tmp_path: Path)
         for change in ({"conclusion": "Норма"}, {"policyNumber": BORIS}):
             env.emias.edit("result", ref, **change)
             page.append(env.context.map_observation(env.emias.observation("result", ref)))
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, page, action="test"))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, page, purpose=ReadPurpose("test")))
         await env.synchronize()
         assert patients(env, Side.GOSUSLUGI, "result") == [BORIS]
 
@@ -551,7 +554,9 @@ async def test_delete_is_not_attributed_to_visit_retained_by_operator(tmp_path: 
         assert (await operate(app, "conflicts.resolve", {"id": conflict.id, "take": "gosuslugi"}))[0] == 0  # type: ignore[arg-type]
         await env.synchronize()
         ended = env.context.map_observation(env.emias.observation("visit", ref))
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, [ended], action="test"))
+        await env.database.write(
+            lambda tx: ingest_mapped(tx, env.context, [ended], purpose=ReadPurpose("test"))
+        )
         await env.synchronize()
         assert patients(env, Side.GOSUSLUGI, "visit") == [ANNA]
         assert [status for _, _, status in visits(env, Side.GOSUSLUGI)] == ["rejected"]

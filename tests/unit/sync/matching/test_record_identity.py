@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Doc, Side
 from medmost.features.pairs.release_service import release_pair
 from medmost.features.pairs.schemas import ReleasePair
 from medmost.store import erasure
 from medmost.store.records import links, pairs
-from medmost.sync.inbound.actions import WEBHOOK
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.matching.link_extension import record_holder_decision
 from support.memory.app import ManualClock, MemoryEnv, memory_env
@@ -197,7 +197,7 @@ async def test_distrusted_move_removes_the_copy_only_if_a_read_confirms_it(
     if confirmed:
         env.emias.put("vaccination", vaccination(BORIS, 2), ref)
     page = [env.context.map_observation(response)]
-    await env.database.write(partial(ingest_mapped, context=env.context, records=page, action=WEBHOOK))
+    await env.database.write(partial(ingest_mapped, context=env.context, records=page, purpose=WEBHOOK))
     await env.synchronize()
     assert shown_vaccinations(env) == ([] if confirmed else [(ANNA, 1)])
     assert await env.states("vaccination") == {"quarantined": 1}

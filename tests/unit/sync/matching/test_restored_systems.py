@@ -10,12 +10,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import BOTH, ListedVersions, Side
 from medmost.features.audit.compare import audit
 from medmost.features.audit.repair import repair
 from medmost.store.controls import drift
 from medmost.store.records import refs
-from medmost.sync.inbound.actions import WEBHOOK
 from medmost.sync.inbound.ingest import ingest_list_page, ingest_mapped
 from medmost.sync.inbound.repair import RepairTask, repair_pairs
 from medmost.sync.pairs.replan import replan
@@ -186,7 +186,7 @@ async def test_delayed_response_from_before_restore_is_ignored(env: MemoryEnv) -
     restore()
     env.emias.put("result", result(ANNA, "lab", conclusion="после"))
     await env.synchronize()
-    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [delayed], action=WEBHOOK))
+    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [delayed], purpose=WEBHOOK))
     await env.synchronize()
     assert [
         without_correction_mark(fields["conclusion"]) for fields in records(env, Side.GOSUSLUGI, "result")
@@ -355,7 +355,7 @@ async def test_one_faulty_response_does_not_revive_a_deleted_record(env: MemoryE
     tombstone = env.emias.observation("result", ref)
     faulty = msgspec.structs.replace(tombstone, doc=other.doc, stamp=tombstone.stamp + timedelta(seconds=5))
     await env.database.write(
-        lambda tx: ingest_mapped(tx, env.context, [env.context.map_observation(faulty)], action=WEBHOOK)
+        lambda tx: ingest_mapped(tx, env.context, [env.context.map_observation(faulty)], purpose=WEBHOOK)
     )
     await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
     assert results(env, Side.GOSUSLUGI) == []

@@ -12,6 +12,7 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Refused, Transient
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.reassignment import detach_record
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, Hold, Presence, SendResult
@@ -1058,7 +1059,9 @@ def test_child_is_due_as_soon_as_parent_exists(bench: Bench) -> None:
     bench.database.write_sync(lambda tx: tx.execute(child))
     page = [bench.context.map_observation(response(bench, request))]
     owed = [
-        bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, action="poll")).due_sides
+        bench.database.write_sync(
+            lambda tx: ingest_mapped(tx, bench.context, page, purpose=ReadPurpose("poll"))
+        ).due_sides
         for _ in range(2)
     ]
     assert owed == [{Side.EMIAS}, set()]

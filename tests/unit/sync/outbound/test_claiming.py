@@ -11,6 +11,7 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Transient
+from medmost.domain.read_purposes import CITIZEN_REQUEST
 from medmost.domain.reassignment import detach_record
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.states import Hold, SendResult
@@ -26,7 +27,6 @@ from medmost.store.records import cursors
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
 from medmost.sync.drift.held_releases import TASKS_SETTING, Task
-from medmost.sync.inbound.actions import CITIZEN_REQUEST
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
@@ -139,7 +139,7 @@ def test_visit_requested_by_patient_is_sent_without_link(bench: Bench) -> None:
         Observation(side=Side.GOSUSLUGI, kind="visit", ref="a", version=1, doc=doc)
     )
     record.requested = True
-    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, [record], action=CITIZEN_REQUEST))
+    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, [record], purpose=CITIZEN_REQUEST))
     assert [claimed.op for claimed in claims(bench)] == ["create"]
 
 

@@ -9,8 +9,8 @@ from typing import Any
 import msgspec
 import pytest
 
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Observation, Side
-from medmost.sync.inbound.actions import WEBHOOK
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.systems.contract import Write
 from medmost.systems.error_mapping import lost_response_error
@@ -50,7 +50,7 @@ def statuses(env: MemoryEnv, side: Side) -> list[str]:
 async def receive_webhook(env: MemoryEnv, observation: Observation) -> None:
     """Ingest an observation as if it came from a webhook."""
     await env.database.write(
-        lambda tx: ingest_mapped(tx, env.context, [env.context.map_observation(observation)], action=WEBHOOK)
+        lambda tx: ingest_mapped(tx, env.context, [env.context.map_observation(observation)], purpose=WEBHOOK)
     )
 
 

@@ -7,9 +7,9 @@ from functools import partial
 
 import pytest
 
+from medmost.domain.read_purposes import REPAIR
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.sync.inbound.actions import REPAIR
 from medmost.sync.inbound.ingest import ingest_mapped
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.patients import document, result, visit, visits
@@ -99,7 +99,7 @@ async def test_faulty_cache_does_not_make_records_doubtful(clinic: Clinic, card:
     env = clinic.env
     env.emias.return_wrong_record("policy", card, await clinic.register(SECOND, ZOYA))
     page = [env.context.map_observation(env.emias.observation("policy", card))]
-    await env.database.write(partial(ingest_mapped, context=env.context, records=page, action=REPAIR))
+    await env.database.write(partial(ingest_mapped, context=env.context, records=page, purpose=REPAIR))
     assert await env.states("policy") == {"level": 1, "quarantined": 1}
     assert not await clinic.sends(FIRST, "Anna's")
     env.emias.return_correct_records()

@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from medmost.domain.consent import Suspension
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.identity import Person
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.sync.inbound.actions import WEBHOOK
 from medmost.sync.inbound.ingest import ingest_mapped
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.conflicts import resolve_conflicts
@@ -52,7 +52,7 @@ async def test_late_result_is_held_although_the_estimated_clock_skew_has_changed
     for observation in (env.emias.observation("policy", id_) for id_ in (ref, new_ref)):
         skewed = replace(observation, stamp=observation.stamp - timedelta(seconds=40), skew_ms=40_000)
         page = [env.context.map_observation(skewed)]
-        await env.database.write(partial(ingest_mapped, context=env.context, records=page, action=WEBHOOK))
+        await env.database.write(partial(ingest_mapped, context=env.context, records=page, purpose=WEBHOOK))
     await clinic.link(FIRST, "2")
     env.emias.put("result", result(FIRST, "Anna's"), at=entered)
     assert await clinic.sends(FIRST, "Zoya's")
@@ -105,7 +105,7 @@ async def test_unread_record_of_unknown_age_is_held_until_polling_has_caught_up(
 async def ingest_without_time(clinic: Clinic, kind: str, ref: str) -> None:
     env = clinic.env
     page = [env.context.map_observation(replace(env.emias.observation(kind, ref), stamp=None))]
-    await env.database.write(partial(ingest_mapped, context=env.context, records=page, action=WEBHOOK))
+    await env.database.write(partial(ingest_mapped, context=env.context, records=page, purpose=WEBHOOK))
 
 
 async def test_unsent_result_is_held_if_the_time_of_a_typo_is_unknown(clinic: Clinic, card: str) -> None:

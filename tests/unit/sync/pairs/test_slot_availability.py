@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Refused
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import Observation, Rejection, Side
 from medmost.domain.states import Presence, SendResult
 from medmost.mapping import load_mappings
@@ -294,7 +295,7 @@ def test_visit_outside_schedule_has_no_slot(slots: Bench) -> None:
             visit(slots, Side.EMIAS, "x", schedule_id=None, status="cancelled", **slots.users.time_slot()),
         )
     ]
-    slots.database.write_sync(lambda tx: ingest_mapped(tx, slots.context, page, action="test"))
+    slots.database.write_sync(lambda tx: ingest_mapped(tx, slots.context, page, purpose=ReadPurpose("test")))
     assert is_read_again(slots)
 
 

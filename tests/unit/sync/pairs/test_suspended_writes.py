@@ -2,8 +2,8 @@
 
 import pytest
 
+from medmost.domain.read_purposes import CITIZEN_REQUEST
 from medmost.domain.record import BOTH, Side
-from medmost.sync.inbound.actions import CITIZEN_REQUEST
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.matching.link_checks import report_death
 from support.memory.clinic import ANNA, FIRST, KINDS, ZOYA
@@ -55,7 +55,7 @@ async def test_booking_without_a_link_is_sent_after_a_quarantine(clinic, unconfi
     observation = await env.gosuslugi.read("visit", env.gosuslugi.put("visit", doc))
     booking = env.context.map_observation(observation)
     booking.requested = True
-    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [booking], action=CITIZEN_REQUEST))
+    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [booking], purpose=CITIZEN_REQUEST))
     if unconfirmed:
         env.emias.drop_requests()
         await env.engine.run_until_idle(0.0)

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from medmost.dispatch import operate
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.mapping import load_mappings
 from medmost.store.history import events
@@ -404,7 +405,9 @@ async def test_unlinked_records_are_also_quarantined(tmp_path: Path) -> None:
         env.emias.edit("result", ref, conclusion="новое")
         env.emias.return_wrong_record("result", ref, other)
         mapped = [env.context.map_observation(env.emias.observation("result", ref))]
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, mapped, action="test"))
+        await env.database.write(
+            lambda tx: ingest_mapped(tx, env.context, mapped, purpose=ReadPurpose("test"))
+        )
         assert await env.states("result") == {"no_consent": 1, "quarantined": 1}
 
 

@@ -18,6 +18,7 @@ from medmost.features.pairs.schemas import ReleasePair
 from medmost.store import settings
 from medmost.store.controls.safety_stops import active as active_stops
 from medmost.store.records import suspicions
+from medmost.store.records.passes import Passes, save_passes
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.commit import finish
 from medmost.sync.engine.recovery import recover
@@ -389,39 +390,43 @@ async def test_overlapping_passes_share_one_count(tmp_path):
         assert await stops(world) == ["MM-BRAKE-DELETES"]
 
 
-@pytest.mark.parametrize(("seconds", "expected"), [(HOUR / 4, ["MM-BRAKE-DELETES"]), (HOUR / 2, [])])
-async def test_deletions_found_since_the_previous_pass_count_for_the_next(tmp_path, seconds, expected):
-    async with synchronized(tmp_path, 30) as world:
-        clock = world.env.context.clock
-        for first in (0, 12):
-            refs = [str(n) for n in range(first, first + 12)]
-            for ref in refs:
-                del world.clinic.tables["results"][ref]
-            records = world.verification.collector("result")
-            await records.read(refs)
-            await records.finish()
-            clock.skipped_seconds += seconds
-            await world.verification.confirm_due()
-        assert await stops(world) == expected
+RECENT = range(0, 60, 2)
+OLD = range(1, 60, 2)
 
 
+async def delete_twelve_twice(world, first, second, seconds):
+    """Return whether two confirmed findings of twelve deletions, `seconds` apart, trigger a stop."""
+    clock = world.env.context.clock
+    for numbers, pause in ((first[:12], 0), (second[-12:], seconds - MAX_WAIT_SECONDS)):
+        assert await stops(world) == []
+        clock.skipped_seconds += pause
+        await find_deleted(world, world.verification.collector("result"), numbers)
+        clock.skipped_seconds += MAX_WAIT_SECONDS
+        await world.verification.confirm_due()
+    return await stops(world) == ["MM-BRAKE-DELETES"]
+
+
+@pytest.mark.parametrize("is_within", [True, False])
 @pytest.mark.parametrize(
-    ("duration", "pause", "expected"),
-    [(HOUR, HOUR / 4, ["MM-BRAKE-DELETES"]), (HOUR, HOUR / 2 + 10, []), (HOUR / 2, HOUR / 4, [])],
-    ids=["prolonged", "long ago", "on time"],
+    ("first", "second", "window"),
+    [(RECENT, RECENT, HOUR), (RECENT, OLD, HOUR), (OLD, RECENT, HOUR), (OLD, OLD, DAY)],
 )
-async def test_recent_deletions_of_a_prolonged_pass_count_for_the_next(tmp_path, duration, pause, expected):
-    async with synchronized(tmp_path, 30) as world:
-        clock = world.env.context.clock
-        for first, seconds in ((0, duration), (12, 0)):
-            assert await stops(world) == []
-            records = world.verification.collector("result")
-            clock.skipped_seconds += seconds
-            await find_deleted(world, records, range(first, first + 12))
-            clock.skipped_seconds += MAX_WAIT_SECONDS
-            await world.verification.confirm_due()
-            clock.skipped_seconds += pause
-        assert await stops(world) == expected
+async def test_findings_add_up_within_the_shorter_stated_time(tmp_path, first, second, window, is_within):
+    async with synchronized(tmp_path, 60) as world:
+        assert (
+            await delete_twelve_twice(world, first, second, window * (0.9 if is_within else 1.1)) is is_within
+        )
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+@pytest.mark.parametrize("group", ["recent", "all"])
+async def test_a_long_pass_widens_only_the_window_of_its_own_group(tmp_path, group, is_running):
+    async with synchronized(tmp_path, 60) as world:
+        (promise,) = (item for item in world.verification.promises["result"] if item.group == group)
+        start = partial(world.verification._start, promise=promise)
+        complete = partial(save_passes, kind="result", group=group, passes=Passes(seconds=4 * HOUR))
+        await world.env.database.write(start if is_running else complete)
+        assert await delete_twelve_twice(world, RECENT, RECENT, 3 * HOUR) is (group == "recent")
 
 
 async def test_deletions_of_a_later_pass_count_for_a_long_one(tmp_path):

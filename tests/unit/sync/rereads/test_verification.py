@@ -22,7 +22,8 @@ from medmost.features.audit.service import audit_now
 from medmost.operations.progress import no_progress
 from medmost.store import settings
 from medmost.store.controls import stages
-from medmost.sync.rereads import list_ranges, promises, reloads
+from medmost.store.records.passes import load_passes
+from medmost.sync.rereads import list_ranges, reloads
 from medmost.sync.rereads import verification as verification_module
 from medmost.sync.rereads.promises import promises_for
 from medmost.sync.rereads.verification import Verification
@@ -403,17 +404,18 @@ async def test_a_pass_reads_every_page(tmp_path):
         assert "/results/1" not in world.clinic.calls
 
 
-async def test_errors_do_not_divide_the_count_of_a_pass(tmp_path):
-    async with synchronized(tmp_path, 6) as world:
+@pytest.mark.parametrize(("seconds", "expected"), [(0.6 * HOUR, ["MM-BRAKE-CHANGES"]), (2 * DAY, [])])
+async def test_failed_read_neither_divides_nor_prolongs_a_count(tmp_path, seconds, expected):
+    async with synchronized(tmp_path, 9) as world:
         world.env.context.limits.changes = Limit(percent=0, least=3)
-        del world.clinic.tables["results"]["5"]
-        world.clinic.failures["/results/5"] = 400
-        for ids in ("01", "23"):
+        del world.clinic.tables["results"]["8"]
+        world.clinic.failures["/results/8"] = 400
+        for ids in ("02", "46"):
             assert await stops(world) == []
             for id_ in ids:
                 world.clinic.set_value(id_, 24.8)
-            await suspect(world)
-        assert await stops(world) == ["MM-BRAKE-CHANGES"]
+            await world.after(seconds)
+        assert await stops(world) == expected
 
 
 async def test_recent_records_are_selected_by_the_clinics_clock(tmp_path):
@@ -465,7 +467,7 @@ async def test_a_visit_that_an_earlier_release_stored_is_verified_as_upcoming(tm
         await calls_of(world, partial(world.verification.run_due, "upcoming"), 900)
         await world.env.engine.run_until_idle(0.0)
         assert statuses(world) == ["cancelled", "cancelled"]
-        assert (await world.env.database.read(lambda tx: promises.load(tx, "visit", "upcoming"))).is_indexed
+        assert (await world.env.database.read(lambda tx: load_passes(tx, "visit", "upcoming"))).is_indexed
 
 
 async def test_an_upcoming_visit_is_read_by_its_id_if_the_list_always_has_every_visit(tmp_path):

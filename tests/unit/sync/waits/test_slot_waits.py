@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Side
-from medmost.sync.inbound.actions import WEBHOOK
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.waits.postpone import MAX_TEMPORARY_ATTEMPTS
 from medmost.systems.contract import Write
@@ -115,7 +115,7 @@ async def test_rebooked_slot_is_a_separate_visit(tmp_path: Path) -> None:
         rebooked = await env.emias.read("visit", env.emias.put("visit", visit(Side.EMIAS, ANNA)))
         assert rebooked is not None
         mapped = [env.context.map_observation(rebooked)]
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, mapped, action=WEBHOOK))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, mapped, purpose=WEBHOOK))
         assert await env.states("visit") == {"level": 1, "ambiguous": 1}
         await env.synchronize()
         assert await env.states("visit") == {"level": 2}

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.features.conflicts.schemas import ResolveConflict
 from medmost.features.conflicts.service import resolve_conflict
 from medmost.sync.drift import held_releases
-from medmost.sync.inbound.actions import WEBHOOK
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.console.conflicts import listed_conflicts
@@ -148,7 +148,7 @@ async def test_reentered_result_moves_to_correct_patient(env: MemoryEnv, tombsto
     correct = env.emias.put("result", result(BORIS, "lab"))
     if not tombstone_first:
         early = [env.context.map_observation(env.emias.observation("result", correct))]
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, early, action=WEBHOOK))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, early, purpose=WEBHOOK))
     await run(env)
     assert (results(env, Side.GOSUSLUGI), await env.states("result")) == ([("lab", BORIS)], {"level": 1})
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from medmost.sync.inbound.actions import REPAIR
+from medmost.domain.read_purposes import REPAIR
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.systems.fhir.identifiers import SNILS
 from medmost.systems.http.transport import HttpRequest
@@ -156,7 +156,7 @@ async def test_repair_removes_a_refused_vaccination_that_an_earlier_release_deli
         assert len(await gosuslugi_docs(app, "vaccination")) == 1
         clinic.server.records["Immunization"]["i"]["status"] = "not-done"  # the version stays the same
         record = app.context.map_observation(await clinic.record("vaccination", "i"))
-        await app.database.write(lambda tx: ingest_mapped(tx, app.context, [record], action=REPAIR))
+        await app.database.write(lambda tx: ingest_mapped(tx, app.context, [record], purpose=REPAIR))
         assert await gosuslugi_docs(app, "vaccination") == []
 
 

@@ -13,10 +13,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from medmost.domain.read_purposes import REPAIR
 from medmost.features.checks.service import _in_person_findings
 from medmost.features.documents.dictionaries.schemas import DictionaryRows, LoadDictionaries
 from medmost.features.documents.dictionaries.service import load_dictionaries
-from medmost.sync.inbound.actions import REPAIR
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from medmost.systems.fhir import membership
@@ -106,7 +106,7 @@ async def shown(clinic: Clinic, app: MemoryEnv, minutes: int = 61) -> dict[str, 
 async def repair(clinic: Clinic, app: MemoryEnv) -> None:
     async for page in clinic.system.everything("result"):
         records = app.context.map_page(page.observations)
-        await app.database.write(lambda tx, r=records: ingest_mapped(tx, app.context, r, action=REPAIR))
+        await app.database.write(lambda tx, r=records: ingest_mapped(tx, app.context, r, purpose=REPAIR))
 
 
 async def list_hiv(app: MemoryEnv, folder: Path, *, with_dictionaries: bool = True):

@@ -1,0 +1,82 @@
+"""Add the findings of a transaction to the earlier ones with which they count (rule: count-by-time)."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from typing import Final, NamedTuple
+
+from medmost.domain.record import BOTH, Side
+from medmost.domain.rereads import Group
+from medmost.store.controls import safety_stops
+from medmost.store.records import cursors
+from medmost.store.records.cursors import CycleCounters
+from medmost.store.records.passes import load_passes
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+OLDER: Final = "older"
+
+
+class Tally(NamedTuple):
+    """What is counted together. `what` is a field of `CycleCounters`, and only rereads have other groups."""
+
+    side: Side
+    kind: str
+    what: str
+    group: Group
+
+
+def _new_findings(work: UnitOfWork) -> dict[Tally, Counter[str]]:
+    """Count by clinic the external deletes and changes that cause a write, and the older versions."""
+    found: defaultdict[Tally, Counter[str]] = defaultdict(Counter)
+    for pair, side, suspect in work.suspects:
+        pending = filter(None, (work.delivery(pair, target) for target in BOTH))
+        if delivery := next((item for item in pending if suspect.at(side) in item.triggers), None):
+            found[Tally(side, delivery.kind, suspect.value, work.groups.get(pair, "all"))][
+                delivery.clinic
+            ] += 1
+    for record in work.older_versions:
+        group = work.groups.get(work.alias(record.kind, record.side, record.ref)[0] or 0, "all")
+        found[Tally(record.side, record.kind, OLDER, group)][""] += 1
+    return found
+
+
+def add_findings(work: UnitOfWork) -> dict[Tally, int]:
+    """Store the findings of a transaction, and return their totals with the earlier ones."""
+    totals = {}
+    for tally, by_clinic in sorted(_new_findings(work).items()):
+        if work.context.kind(tally.kind).expires:
+            continue  # its records are removed automatically
+        totals[tally] = 0
+        if not work.purpose.is_reread:
+            added = CycleCounters(0, 0, 0)._replace(**{tally.what: by_clinic.total()})
+            totals[tally] = getattr(
+                cursors.add_to_counters(work.tx, tally.side.value, tally.kind, added), tally.what
+            )
+        starts_cycle = totals[tally] == by_clinic.total()
+        safety_stops.add_clinic_counts(work.tx, _counter(work, tally), by_clinic, restart=starts_cycle)
+    if work.purpose.is_reread:
+        return {tally: sum(totals_by_clinic(work, tally).values()) for tally in totals}
+    return totals
+
+
+def totals_by_clinic(work: UnitOfWork, tally: Tally) -> dict[str, int]:
+    """Return the stored counts. Two findings of rereads add up within the shorter of their windows."""
+    if not work.purpose.is_reread or work.purpose.lacks_witness:
+        return safety_stops.clinic_counts(work.tx, _counter(work, tally))
+    windows = {}
+    for group, stated_seconds in work.context.stated_times.by_group().items():
+        passes = load_passes(work.tx, tally.kind, group)
+        windows[group] = max(stated_seconds, passes.seconds, work.now - (passes.attempted_at or work.now))
+    totals: Counter[str] = Counter()
+    for group, window in windows.items():
+        seconds = min(window, windows[tally.group])
+        span = (work.now - seconds, work.now + seconds)  # the clock may have been set back
+        totals += safety_stops.reread_counts(work.tx, tally.kind, tally.what, group, span)
+    return totals
+
+
+def _counter(work: UnitOfWork, tally: Tally) -> tuple[str, str, str]:
+    if work.purpose.lacks_witness:  # one loss of access can last for many passes
+        return safety_stops.UNWITNESSED, tally.kind, tally.what
+    name = safety_stops.reread_counter(tally.group, work.now) if work.purpose.is_reread else tally.side.value
+    return name, tally.kind, tally.what

@@ -182,7 +182,7 @@ class Provider:
         )
 
     async def _fetch_user_info(self, access_token: str | None, subject: str) -> dict[str, Any]:
-        """Return the claims of the UserInfo endpoint (Core §5.3), or none if it does not provide them."""
+        """Return the claims of the UserInfo endpoint, or none if it does not provide them."""
         endpoint = self._metadata.get("userinfo_endpoint")
         if not (endpoint and access_token):
             return {}

@@ -143,7 +143,7 @@ def test_record_with_unchanged_key_needs_no_key_lookup(bench: Bench) -> None:
             tx,
             bench.context,
             [bench.context.map_observation(bench.systems[Side.GOSUSLUGI].observation("policy", ref))],
-            action="poll",
+            purpose=ReadPurpose("poll"),
         )
         tx.set_trace_callback(None)
 

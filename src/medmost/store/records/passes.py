@@ -18,7 +18,11 @@ class Passes(msgspec.Struct, omit_defaults=True):
     is_indexed: bool = False  # the index of upcoming appointments contains those of earlier releases
     started_at: float | None = None
     resume_ms: int = 0
-    attempted_at: float | None = None  # when the pass in progress was last started or resumed
+    attempted_at: float | None = None  # the start of the running attempt
+    failed_seconds: float = 0.0  # the duration of the last attempt, if it failed
+
+    def attempt_seconds(self, now: float) -> float:
+        return now - (self.attempted_at or now)
 
 
 def load_passes(tx: Transaction, kind: str, group: Group) -> Passes:

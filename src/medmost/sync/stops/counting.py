@@ -66,7 +66,9 @@ def totals_by_clinic(work: UnitOfWork, tally: Tally) -> dict[str, int]:
     windows = {}
     for group, stated_seconds in work.context.stated_times.by_group().items():
         passes = load_passes(work.tx, tally.kind, group)
-        windows[group] = max(stated_seconds, passes.seconds, work.now - (passes.attempted_at or work.now))
+        windows[group] = max(
+            stated_seconds, passes.seconds, passes.failed_seconds, passes.attempt_seconds(work.now)
+        )
     totals: Counter[str] = Counter()
     for group, window in windows.items():
         seconds = min(window, windows[tally.group])

@@ -213,7 +213,8 @@ async def test_omitted_field_is_a_correction_only_when_it_is_removed(
         before = shown()
         whole = env.emias.doc("result", result)
         env.emias.put("result", {key: value for key, value in whole.items() if key != name}, result)
-        await env.synchronize()
+        await env.engine.pollers[Side.EMIAS].poll_once("result")  # no sample is read yet
+        await env.engine.run_until_idle()
         assert shown() == before
         if returns:
             env.emias.put("result", whole, result)

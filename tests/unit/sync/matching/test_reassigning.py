@@ -522,7 +522,7 @@ async def test_delete_is_not_attributed_to_previous_patient(tmp_path: Path) -> N
                 tx,
                 env.context,
                 [env.context.map_observation(env.emias.observation("visit", ref))],
-                action="test",
+                purpose=ReadPurpose("test"),
             )
         )
         assert patients(env, Side.GOSUSLUGI, "visit") == [ANNA]

@@ -14,6 +14,7 @@ from medmost.domain.rollout.stages import Stage, trial_of
 from medmost.store import settings
 from medmost.store.controls import comparisons, trials
 from medmost.store.controls.trials import Trial
+from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
@@ -42,8 +43,17 @@ def origin_of(tx: Transaction, trial: Trial | None) -> Origin | None:
     if stored := settings.setting(tx, _SETTING_PREFIX + trial.kind):
         origin = msgspec.json.decode(stored, type=Origin)
     else:  # the settings or an earlier release started the trial; a first round never follows a rollback
-        origin = Origin(stage=Stage.OBSERVE, trial=None, first_round=1, last_round=1)
+        origin = Origin(stage=_stage_before(tx, trial), trial=None, first_round=1, last_round=1)
     return origin if origin.last_round == trial.round else None
+
+
+def _stage_before(tx: Transaction, trial: Trial) -> Stage:
+    """Return the stage from which the journal says that a round was started, or `observe`."""
+    entries = journal.newest(tx, act="stage.set", since=trial.began_at - 60, before=trial.began_at + 1)
+    for entry in map(msgspec.json.decode, entries):
+        if entry["kind"] == trial.kind and entry["stage"] == trial_of(trial.kind):
+            return Stage(entry["from"])
+    return Stage.OBSERVE
 
 
 def record_start(tx: Transaction, stage: Stage, previous: Trial | None, trial: Trial) -> None:

@@ -93,7 +93,7 @@ async def cancel_trial(app: App, request: CancelTrial) -> dict[str, str]:
         app,
         kinds,
         lambda tx, kind: transitions.request_cancellation(
-            tx, app.context, app.config.gate, kind=kind, actor=request.actor, deletes=request.from_cli
+            tx, app.context, app.config.gate, kind=kind, actor=request.actor
         ),
     )
 

@@ -68,7 +68,7 @@ def request_change(
 
 
 def request_cancellation(
-    tx: Transaction, context: Context, gate: GateSettings, *, kind: str, actor: str, deletes: bool = True
+    tx: Transaction, context: Context, gate: GateSettings, *, kind: str, actor: str
 ) -> dict[str, str]:
     """Propose to cancel a kind's trial, or cancel it if `gate.people` is 1.
 
@@ -78,9 +78,7 @@ def request_cancellation(
     stage = cancellation.check(tx, kind).stage
     if gate.people > 1:
         return _propose(tx, context, kind=kind, stage=stage, actor=actor, cancels=True)
-    return _change_stage(
-        tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes, cancels=True
-    )
+    return _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, cancels=True)
 
 
 def _propose(
@@ -221,7 +219,8 @@ def _change_stage(
 
     Entering the trial stage starts a new round with no comparisons. Safety stops caused by an exceeded
     threshold are released, because the user who sets a stage is assumed to have reviewed them. If `deletes`
-    is False and the kind has held deletions, the safety stops stay active. `cancels` cancels the trial first.
+    is False and the kind has held deletions, the safety stops stay active. `cancels` cancels the trial first,
+    and releases no safety stop.
     """
     now = context.clock.now()
     previous = _current_stage(tx, kind)
@@ -241,7 +240,7 @@ def _change_stage(
         for safety_stop in safety_stops.active(tx)
         if safety_stop.kind == kind and safety_stop.code in THRESHOLD_CODES
     ]
-    if not deletes and held_changes.count(tx, held_changes.Selection([kind], "deletes")):
+    if cancels or (not deletes and held_changes.count(tx, held_changes.Selection([kind], "deletes"))):
         releasable = []
     safety_stop_checks.release(tx, context, releasable, actor)
     for side in BOTH:

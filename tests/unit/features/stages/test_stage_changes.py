@@ -15,7 +15,7 @@ from medmost.domain.rollout.criteria import Condition
 from medmost.features.stages import service, transitions
 from medmost.features.stages.gate import format_condition
 from medmost.features.stages.schemas import ApproveStage, SetStage, ShowStages
-from medmost.store.controls import trials
+from medmost.store.controls import safety_stops, trials
 from support.console.server import console_env
 from support.memory.double_entry import Clerks, clerks
 from support.memory.samples import POLICY_NUMBER, iso_time
@@ -84,10 +84,21 @@ async def test_return_to_the_previous_stage_cancels_the_trial(team: Clerks) -> N
     assert (await team.gate("policy")).trial is None
 
 
-async def test_first_trial_of_an_earlier_release_can_be_canceled(team: Clerks) -> None:
-    await move(team, "full", "double-entry")
+@pytest.mark.parametrize("previous", ["full", "observe"])
+async def test_first_trial_of_an_earlier_release_can_be_canceled(team: Clerks, previous: str) -> None:
+    await move(team, previous, "double-entry")
+    await move(team, "stopped", "double-entry", kind="visit")
     await team.env.database.write(lambda tx: tx.execute("DELETE FROM setting WHERE name LIKE 'trial.%'"))
-    assert await cancel(team) == "observe"
+    assert await cancel(team) == previous
+
+
+async def test_cancellation_releases_no_safety_stop(team: Clerks) -> None:
+    await move(team, "full", "shadow", kind="result")
+    await team.env.database.write(
+        lambda tx: safety_stops.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="result", at=0)
+    )
+    assert await cancel(team, "result") == "full"
+    assert len(await team.env.database.read(safety_stops.active)) == 1
 
 
 async def test_difference_blocks_the_approval_until_it_is_attributed_to_staff(team: Clerks) -> None:

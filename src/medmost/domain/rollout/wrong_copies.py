@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from medmost.domain.corrections import FINAL
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import PlannedWrite, changed
 from medmost.domain.reasons import WRONG_COPY, Reason
@@ -14,7 +15,7 @@ from medmost.domain.record import Pair, Side, SideState
 from medmost.domain.retractions import plan_for_display
 from medmost.domain.rollout.stages import Stage, trial_of
 from medmost.domain.states import Presence
-from medmost.domain.summaries import is_cancelled, is_content, summary_of
+from medmost.domain.summaries import STATUS, is_cancelled, is_content, summary_of
 from medmost.domain.visibility import Display, Visibility
 
 
@@ -56,13 +57,15 @@ def _is_moved(kind: Kind, copy: SideState) -> bool:
 def _is_corrected(pair: Pair, kind: Kind, visible: Visibility) -> bool:
     """Return whether the copy is missing the clinic's edit of clinical content.
 
-    A value that differs because of a new mapping or release has no entry in `SideState.edits`.
+    A value that differs because of a new mapping or release has no entry in `SideState.edits`. Confirming a
+    preliminary result corrects nothing.
     """
     source = pair.emias
     shown = pair.gosuslugi.current
     if source.current is None or shown is None:
         return Reason.OUTDATED in visible.reasons
-    edited = (field for field in kind.fields if field.name in source.edits and changed(source, field.name))
+    names = source.edits.keys() - ({STATUS} if source.current.get(STATUS) == FINAL else set())
+    edited = (field for field in kind.fields if field.name in names and changed(source, field.name))
     return any(
         is_content(kind, field) and not field.same(source.current.get(field.name), shown.get(field.name))
         for field in edited

@@ -94,6 +94,21 @@ async def test_change_without_clinical_content_waits_but_delays_no_withdrawal(cl
     assert shown(clinic) == []
 
 
+@pytest.mark.parametrize(
+    ("status", "members", "copies"),
+    [
+        ("PRELIMINARY", {"status": "FINAL"}, 1),
+        ("PRELIMINARY", {"status": "FINAL", "conclusion": "исправлено"}, 0),
+        ("FINAL", {"status": "PRELIMINARY"}, 0),
+    ],
+)
+async def test_confirmation_of_the_same_values_is_no_correction(clinic, card, status, members, copies):
+    await change(clinic, status=status)
+    await set_stage(clinic, "result", "shadow")
+    await change(clinic, **members)
+    assert len(shown(clinic)) == copies
+
+
 async def test_new_mapping_retracts_nothing_until_the_clinic_corrects_the_field(clinic, card):
     env = clinic.env
     await change(clinic, title="доставленное исправление")

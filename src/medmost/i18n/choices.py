@@ -82,6 +82,7 @@ VERDICT_LABELS: Final = Choices(
         "asked": Label("awaiting review"),
         "equal": Label("right"),
         "undecided": Label("awaiting review"),
+        "waiting": Label("waiting for the second entry"),
     }
 )
 """The double-entry verdicts that do not name a system."""

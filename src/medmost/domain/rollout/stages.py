@@ -93,9 +93,8 @@ def stage_named(name: str, kind: str) -> Stage:
     allowed = stages_of(kind)
     if name not in allowed:
         names = ", ".join(allowed)
-        raise Fatal(
-            "MM-STAGE", _("no such stage: {name}; expected one of {names}").format(name=name, names=names)
-        )
+        message = _("no such stage: {name}; expected one of {names} for {kind}")
+        raise Fatal("MM-STAGE", message.format(name=name, names=names, kind=kind))
     return Stage(name)
 
 

@@ -175,10 +175,14 @@ class Classifier:
         for mismatch in batch:
             if len(self.suspects) >= MAX_RECHECKS and not self._is_out_of_sync:
                 await self._dismiss_suspects()
-            if self.copies[kind.name].reported.isdisjoint(_locations(mismatch)):
+            wrong_copy = next(
+                filter(None, map(self.copies[kind.name].reported.get, _locations(mismatch))), None
+            )
+            if wrong_copy is None:
                 self._classify(kind, counts, mismatch, known)
             else:
                 counts.increment(mismatch.what)
+                wrong_copy.is_level &= mismatch.what == "orphan"
 
     async def _dismiss_suspects(self) -> None:
         """Make room for more suspects. Any number can be harmless, such as records that just changed."""

@@ -20,7 +20,7 @@ from medmost.domain.visibility import Consent, visibility
 from medmost.features.audit.recheck import MAX_CONCURRENT_READS, with_retries
 from medmost.features.audit.schemas import AuditFinding, What
 from medmost.store.database import Database
-from medmost.store.records import counterparts, pair_queries, refs
+from medmost.store.records import counterparts, links, pair_queries, refs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.identity import releases
@@ -49,7 +49,7 @@ class CopyChecker:
         self._systems = systems
         self._kind = kind
         self.suspects: set[Refs] = set()
-        self.reported: set[tuple[Side, str]] = set()
+        self.reported: dict[tuple[Side, str], AuditFinding] = {}
 
     async def collect(self, page: Sequence[Observation], restricted: Collection[str]) -> None:
         """Add the suspects in a page of either system. `restricted` has the IDs of its restricted records."""
@@ -84,7 +84,8 @@ class CopyChecker:
                 findings = await asyncio.gather(*map(self._check, batch))
                 found |= {item: finding for item, finding in zip(batch, findings, strict=True) if finding}
             pending = list(found)
-        self.reported.update(location for item in found for location in zip(BOTH, item, strict=True))
+        for item, finding in found.items():
+            self.reported |= dict.fromkeys(zip(BOTH, item, strict=True), finding)
         return list(found.values())
 
     async def _check(self, suspect: Refs) -> AuditFinding | None:
@@ -95,9 +96,11 @@ class CopyChecker:
         if what is None:
             return None
         ids = {Side.GOSUSLUGI.value: suspect[0], Side.EMIAS.value: suspect[1] or None}
-        return AuditFinding(
-            kind=self._kind.name, what=what, refs=ids, key=self._kind.masked_key(copy.reading.fields)
-        )
+        key = self._kind.masked_key(copy.reading.fields)
+        # The fields of a linked patient's records are compared next, and a mismatch clears `is_level`.
+        patients = {source.patient_index} if source and source.patient_index else set()
+        is_compared = bool(await self._database.read(lambda tx: links.linked(tx, patients)))
+        return AuditFinding(kind=self._kind.name, what=what, refs=ids, key=key, is_level=is_compared)
 
     async def _read(self, side: Side, ref: str) -> MappedObservation | None:
         record = await with_retries(partial(self._systems[side].read, self._kind.name, ref)) if ref else None

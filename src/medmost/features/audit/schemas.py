@@ -71,6 +71,7 @@ class AuditFinding(msgspec.Struct, kw_only=True):
     fields: list[str] = []
     others: list[str] = []  # for a duplicate, the other references on the same side
     plan: str = ""  # the planned repair (see `audit.repair`)
+    is_level: bool = False  # a wrong copy whose fields equal its source's, so the count `level` includes it
 
     @property
     def identity(self) -> tuple[object, ...]:

@@ -90,14 +90,18 @@ def _table_counts(report: AuditReport, kind: str) -> dict[str, int]:
     """Return the counts that the printed table needs in addition to the summary.
 
     `other_findings` concern documents, reservations, copies and references, so they add no objects.
+    `level_copies` are wrong copies with equal fields, which are printed as new differences.
     """
     counts = report.kinds[kind]
     new_orphans = sum(finding.kind == kind and finding.what == "orphan" for finding in report.findings)
-    wrong_copies = counts.outdated_copy + counts.misplaced_copy
+    level_copies = min(counts.level, sum(item.kind == kind and item.is_level for item in report.findings))
+    wrong_copies = counts.outdated_copy + counts.misplaced_copy - level_copies
     return {
         "known": sum(counts.known.values()),
         "foreign": counts.foreign,
+        "withheld": counts.known.get("withheld", 0),
         "moving": counts.moving,
+        "level_copies": level_copies,
         "other_findings": new_orphans + wrong_copies + counts.document_lost + counts.slot_leaked,
     }
 

@@ -9,7 +9,14 @@ from typing import Annotated
 
 import typer
 
-from medmost.features.audit.schemas import AuditNow, AuditResult, ComparedPeriods, Scope, ShowPeriod
+from medmost.features.audit.schemas import (
+    WRONG_COPIES,
+    AuditNow,
+    AuditResult,
+    ComparedPeriods,
+    Scope,
+    ShowPeriod,
+)
 from medmost.features.migration.schemas import Migrate, MigrationResult, PlannedMigration
 from medmost.features.status.cli import EXCLUDED_STATES, print_synced
 from medmost.terminal.execute import finish, perform, run_and_print
@@ -102,7 +109,9 @@ def print_migration(result: MigrationResult) -> None:
     """Print the status after a migration, the backup path, the audit result and how to sign it off."""
     print_synced(result)
     if result.backup:
-        print_localized(_("Backup before the migration: {backup}").format(backup=result.backup))
+        print_localized(
+            _("Copy of the database at the start of this run: {backup}").format(backup=result.backup)
+        )
     if not result.writes_enabled:
         print_localized(
             _(
@@ -176,14 +185,16 @@ def _print_totals(result: AuditResult) -> None:
     for row in result.totals:
         counts = Counter({name: value for name, value in row.items() if isinstance(value, int)})
         overall += counts
-        records = counts["objects"] - counts["foreign"] - counts["moving"]
-        differing = records - counts["level"]
+        records = counts["objects"] - counts["foreign"] - counts["withheld"] - counts["moving"]
+        in_sync = counts["level"] - counts["level_copies"]
+        differing = records - in_sync
         new = min(differing, counts["findings"] - counts["other_findings"])
         others = [counts["other_findings"]] if has_others else []
-        totals.add_row(*map(str, (row["title"], records, counts["level"], differing - new, new, *others)))
+        totals.add_row(*map(str, (row["title"], records, in_sync, differing - new, new, *others)))
     out.print(totals)
     notes = {
         "foreign": EXCLUDED_STATES["foreign"],
+        "withheld": EXCLUDED_STATES["withheld"],
         "moving": _("Records not counted because they changed during the audit: {count}"),
     }
     for name, note in notes.items():
@@ -238,7 +249,10 @@ def print_repair_advice(result: AuditResult) -> None:
             print_localized(
                 message.format(count=len(findings), queued=len(result.repaired.pending)), style="red"
             )
-    kinds = {finding.kind for finding in findings}
+    # Shadow mode withdraws wrong copies, so they do not wait for a later stage.
+    in_shadow = {row.kind for row in result.unsent if row.stage == "shadow"}
+    waiting = [item for item in findings if not (item.kind in in_shadow and item.what in WRONG_COPIES)]
+    kinds = {finding.kind for finding in waiting}
     unsent = {row.kind: row for row in result.unsent if row.kind in kinds}
     manual = sum(finding.plan.startswith(("person enter_", "person correct")) for finding in findings)
     if manual:
@@ -254,6 +268,6 @@ def print_repair_advice(result: AuditResult) -> None:
                 "are enabled, see medmost stage show"
             ).format(title=row.title, stage=row.stage)
         )
-    repairable = len(findings) - manual - sum(finding.kind in unsent for finding in findings)
+    repairable = len(findings) - manual - sum(finding.kind in unsent for finding in waiting)
     if repairable and not result.repaired:
         print_localized(_("To fix them: medmost audit --repair"))

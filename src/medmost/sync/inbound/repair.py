@@ -15,7 +15,9 @@ import msgspec
 from medmost.domain.merge import merge
 from medmost.domain.pairing import reset_side, undelivered_edits
 from medmost.domain.record import BOTH, Pair, Side, SideState
+from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, Presence
+from medmost.store.controls import stages
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
@@ -43,6 +45,7 @@ class RepairResult(msgspec.Struct, frozen=True):
     state: str
     writes: dict[Side, tuple[str, list[str]]]
     conflicts: list[str]
+    passes_trial: bool = False  # the write withdraws a wrong copy during a trial
 
 
 def reset_if_content_changed(context: Context, pair: Pair, mapped: MappedObservation) -> None:
@@ -97,7 +100,9 @@ def repair_pairs(
         elif row is not None:
             replan(work, row)  # an earlier release may have left a copy that must be retracted
     finish(work)
-    return {task.pair: _build_result(work, work.rows[task.pair]) for task in tasks if task.pair in work.rows}
+    kinds = stages.stages(tx)
+    rows = {task.pair: work.rows[task.pair] for task in tasks if task.pair in work.rows}
+    return {id_: _build_result(work, row, kinds[row.pair.kind].stage) for id_, row in rows.items()}
 
 
 def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
@@ -154,10 +159,13 @@ def _differing_fields(pair: Pair, fields: Sequence[str]) -> list[str]:
     )
 
 
-def _build_result(work: UnitOfWork, row: PairRow) -> RepairResult:
-    merged = plan_pair(work, row).merged
+def _build_result(work: UnitOfWork, row: PairRow, stage: Stage) -> RepairResult:
+    planned = plan_pair(work, row)
+    is_on_trial = stage.compares and not stage.writes(row.bucket)
+    withdrawal = planned.in_trial(row.pair) if is_on_trial else None
+    merged = (withdrawal or planned).merged
     due = [side for side in BOTH if work.delivery(row.pair.id, side) is not None]
     writes = {
         side: (str(plan.op), sorted(plan.fields)) for side, plan in merged.writes.items() if side in due
     }
-    return RepairResult(row.state, writes, sorted(merged.conflicts))
+    return RepairResult(row.state, writes, sorted(merged.conflicts), passes_trial=withdrawal is not None)

@@ -39,6 +39,11 @@ async def audit(
     return code, result, printed.get()
 
 
+def printed_counts(result: AuditResult, text: str) -> list[int]:
+    row = next(line for line in text.splitlines() if result.totals[0]["title"] in line)
+    return [int(word) for word in row.split() if word.isdigit()]
+
+
 @pytest.mark.parametrize("change", [{"confidentialityCode": "R"}, {"conclusion": "Уточнено"}])
 @pytest.mark.parametrize(
     ("stage", "paused", "remaining"), [("observe", False, 1), ("full", True, 1), ("full", False, 0)]
@@ -71,7 +76,7 @@ async def test_withdrawal_during_a_trial_counts_as_repaired(tmp_path: Path, kind
         code, result, text = await audit(env, tmp_path, repair=True, kind=kind)
         assert (code, len(result.findings), env.gosuslugi.refs(kind)) == (0, 1, [])
         assert "writes are disabled" not in text
-        assert "Other findings" in text
+        assert printed_counts(result, text) == [1, 0, 0, 1]
 
 
 async def test_table_adds_up_without_foreign_records(tmp_path: Path) -> None:
@@ -84,3 +89,44 @@ async def test_table_adds_up_without_foreign_records(tmp_path: Path) -> None:
         assert [word for word in row.split() if word.isdigit()] == ["1", "1", "0", "0"]
         assert "not in the source system: 1" in text
         assert result.totals[0]["objects"] == 2
+
+
+@pytest.mark.parametrize(("change", "level"), [({}, 2), ({"conclusion": "Уточнено"}, 1)])
+async def test_restricted_record_is_never_printed_as_in_sync(
+    tmp_path: Path, change: dict[str, str], level: int
+) -> None:
+    async with started(tmp_path, ManualClock(), 30) as env:
+        ref = env.emias.put("result", dated("result", Side.EMIAS, 0))
+        env.emias.put("result", dated("result", Side.EMIAS, 0) | {"documentId": "other"})
+        await env.synchronize()
+        await env.database.write(lambda tx: stages.set_stage(tx, "result", "shadow"))
+        env.emias.edit("result", ref, confidentialityCode="R", **change)
+        _, result, text = await audit(env, tmp_path, repair=False)
+        assert (printed_counts(result, text)[:2], result.totals[0]["level"]) == ([2, 1], level)
+        assert "audit --repair" in text
+        await env.synchronize()
+        _, result, text = await audit(env, tmp_path, repair=False)
+        assert printed_counts(result, text) == [1, 1, 0, 0]
+        assert "withheld from the patient: 1" in text
+
+
+@pytest.mark.parametrize(
+    ("origin", "paused", "remaining", "actor"),
+    [
+        (Side.EMIAS, False, 0, "gosuslugi"),
+        (Side.EMIAS, True, 1, "gosuslugi"),
+        (Side.GOSUSLUGI, False, 1, "person"),
+    ],
+)
+async def test_double_entry_repairs_only_its_own_copy_of_a_deleted_visit(
+    tmp_path: Path, origin: Side, paused: bool, remaining: int, actor: str
+) -> None:
+    async with started(tmp_path, ManualClock(), 30) as env:
+        env.systems[origin].put("visit", dated("visit", origin, 3))
+        await env.synchronize()
+        await env.database.write(lambda tx: stages.set_stage(tx, "visit", "double-entry"))
+        await env.database.write(lambda tx: stages.set_paused(tx, "visit", paused))
+        env.emias.remove("visit", *env.emias.refs("visit"))
+        code, result, _ = await audit(env, tmp_path, repair=True, kind="visit")
+        assert (code, result.repaired.queued) == (remaining, 1 - remaining)
+        assert result.findings[0].plan.startswith(actor)

@@ -10,6 +10,7 @@ from medmost.domain.kinds import Owner
 from medmost.domain.merge import merge
 from medmost.domain.record import Pair, Side, SideState
 from medmost.domain.retractions import plan_retractions
+from medmost.domain.rollout.wrong_copies import plan_withdrawal
 from medmost.domain.states import Hold, Presence
 from medmost.domain.visibility import Consent, visibility
 from support.memory.app import mappings
@@ -91,3 +92,16 @@ def test_quarantined_copy_is_deleted_once_another_patient_is_confirmed(reread, o
     pair.emias.reread = reread
     writes = plan_retractions(pair, kind, visibility(pair, kind, Consent.GIVEN), BEFORE_VISIT)
     assert [write.op for write in writes.values()] == operations
+
+
+@pytest.mark.parametrize("is_written", [True, False])
+def test_trial_withdraws_a_quarantined_copy_that_medmost_has_updated(is_written):
+    pair, kind = edited("result", {}, {}, holds={Hold.QUARANTINED})
+    pair.gosuslugi.reread = "expected"
+    pair.emias.reread = "other"
+    if is_written:
+        pair.gosuslugi.sent_at = 1
+    visible = visibility(pair, kind, Consent.GIVEN)
+    planned = plan_retractions(pair, kind, visible, BEFORE_VISIT)[Side.GOSUSLUGI]
+    withdrawal = plan_withdrawal(pair, kind, visible, planned, lambda _: False)
+    assert withdrawal == (planned if is_written else None)

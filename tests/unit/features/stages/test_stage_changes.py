@@ -133,6 +133,8 @@ async def test_automatic_return_is_never_lifted(team: Clerks) -> None:
     await move(team, "full", "double-entry")
     await edit_trial(team, reached=1, never=1)
     await move(team, "roll-out:1")
+    with pytest.raises(Fatal, match="only before its rollout"):
+        await cancel(team)
     assert await run(team, transitions.roll_back) == {"policy": "never"}
     for detour in ([], ["double-entry"], ["observe"]):
         await move(team, *detour)

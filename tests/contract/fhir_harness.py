@@ -41,9 +41,11 @@ class LossyTransport(AiohttpTransport):
         super().__init__(connections=16, connect=3)
         self.calls = 0
         self.loses = ""
+        self.headers: dict[str, str] = {}  # added to each request
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         self.calls += not request.url.endswith("/metadata")  # retried until a busy server responds
+        request.headers.update(self.headers)
         response = await super().__call__(request)
         if request.method == self.loses and not request.url.endswith("/_search"):
             self.loses = ""
@@ -151,6 +153,13 @@ class FhirHarness:
         ]
 
     # User actions.
+    async def store(self, *resources: Doc) -> None:
+        await self._transact([("PUT", f"{doc['resourceType']}/{doc['id']}", doc) for doc in resources])
+
+    def deny(self, reference: str) -> None:
+        """Make HAPI's access control deny one resource to the adapters."""
+        self._wire.headers["X-Denied"] = reference
+
     async def some_policy(self) -> Observation:
         policy = await self.adapter().read("policy", min(await self.present("policy")))
         assert policy is not None

@@ -19,7 +19,9 @@ HELD: Final = "medmost:held"
 MAX_MEMBER_BYTES: Final = 16 * 1024
 """The size of the largest member that a placeholder retains."""
 RECORD_FAILED: Final = "MM-RECORD-FAILED"
-Reason = Literal["too_large", "too_deep", "malformed", "failed"]
+UNREADABLE: Final = "not_returned"
+"""The reason for a record that the system fails to return, or that refers to such a record."""
+Reason = Literal["not_returned", "too_large", "too_deep", "malformed", "failed"]
 
 _encode = msgspec.json.Encoder().encode
 _HELD_MEMBER: Final = f'"{HELD}":['.encode()
@@ -35,7 +37,13 @@ def problem_of(mark: Any) -> Problem:
             return Problem("*", "too_deep", "MM-RECORD-DEPTH", f"≤ {MAX_DEPTH}")
         case ["malformed", _]:
             return Problem("*", "malformed", "MM-RECORD-JSON")
+        case ["not_returned", _]:
+            return Problem("*", UNREADABLE, "MM-RECORD-READ")
     return Problem("*", "failed", RECORD_FAILED)
+
+
+def is_unreadable(doc: Doc | None) -> bool:
+    return isinstance(doc, dict) and doc.get(HELD) == [UNREADABLE, 0]
 
 
 def within_limits(doc: Doc) -> Doc:

@@ -32,6 +32,7 @@ FIELD_ERROR_LABELS: Final = Choices(
         "date": Label("there is no such date"),
         "failed": Label("an internal error occurred while the record was processed"),
         "format": Label("wrong format"),
+        "not_returned": Label("the system fails to return the record or one that it refers to"),
         "malformed": Label("the record contains a value that JSON does not allow"),
         "missing": Label("no value"),
         "range": Label("impossible value"),

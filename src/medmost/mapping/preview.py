@@ -31,6 +31,7 @@ REASONS = {
     "unmapped": _("the member is not mapped"),
     "range": _("the value is out of range"),
     "failed": _("an internal error occurred while the record was processed"),
+    "not_returned": _("the system fails to return the record or one that it refers to"),
     "malformed": _("the record contains a value that JSON does not allow"),
     "too_deep": _("the record is nested too deeply"),
     "too_large": _("the record is too large"),

@@ -172,7 +172,7 @@ class Clinic:
         return {name: value for name, value in self.server.written[-1].items() if name != "meta"}
 
     @asynccontextmanager
-    async def synchronized(self, folder: Path) -> AsyncIterator[MemoryEnv]:
+    async def synchronized(self, folder: Path, **options: Any) -> AsyncIterator[MemoryEnv]:
         """Run a complete medmost between this server and an in-memory Gosuslugi."""
         portal = MemorySystem(Side.GOSUSLUGI)
         write_to_portal = portal.write
@@ -183,9 +183,11 @@ class Clinic:
 
         portal.write = record_and_write  # type: ignore[method-assign]  # a spy
         systems: Any = {Side.GOSUSLUGI: portal, Side.EMIAS: self.system}
-        kinds = frozenset({"result", "vaccination"})
-        async with memory_env(folder, overlay=FOLDERS, systems=systems, normalized_kinds=kinds) as app:  # type: ignore[arg-type]  # also accepted
-            self.system.use_state(FhirState(app.database, DictionaryCache(), samples=True))
+        options["normalized_kinds"] = frozenset({"result", "vaccination"})
+        async with memory_env(folder, overlay=FOLDERS, systems=systems, **options) as app:  # type: ignore[arg-type]  # also accepted
+            self.system.use_state(
+                FhirState(app.database, app.context.cipher, DictionaryCache(), samples=True)
+            )
             await app.link(POLICY)
             await app.synchronize()
             yield app

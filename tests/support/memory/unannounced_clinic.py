@@ -73,6 +73,7 @@ class Clinic:
         self.page_rows = 1000
         self.reads_work = True
         self.failures = {}  # the status of each path that fails
+        self.unlisted = set()  # the paths of the rows that lists omit
         self.on_call = lambda: None
 
     def add(self, table, id_, row, days=2.0):
@@ -101,6 +102,7 @@ class Clinic:
         since = datetime.fromisoformat(query.get("since", "1970-01-01T00:00:00Z"))
         self.listed_since.append(since)
         listed = [row for row in rows.values() if datetime.fromisoformat(row["saved"]) >= since]
+        listed = [row for row in listed if f"/{table}/{row['id']}" not in self.unlisted]
         start = int(query.get("start", 0))
         end = start + self.page_rows
         page = {"rows": listed[start:end]}

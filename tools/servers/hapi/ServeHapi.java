@@ -12,12 +12,17 @@ import ca.uhn.fhir.jpa.model.dialect.HapiFhirH2Dialect;
 import ca.uhn.fhir.jpa.provider.JpaSystemProvider;
 import ca.uhn.fhir.jpa.search.DatabaseBackedPagingProvider;
 import ca.uhn.fhir.jpa.subscription.channel.config.SubscriptionChannelConfig;
+import ca.uhn.fhir.rest.api.server.RequestDetails;
 import ca.uhn.fhir.rest.server.RestfulServer;
+import ca.uhn.fhir.rest.server.interceptor.auth.AuthorizationInterceptor;
+import ca.uhn.fhir.rest.server.interceptor.auth.IAuthRule;
+import ca.uhn.fhir.rest.server.interceptor.auth.RuleBuilder;
 import ca.uhn.fhir.rest.server.provider.ResourceProviderFactory;
 import ca.uhn.fhir.rest.server.provider.ServerCapabilityStatementProvider;
 import jakarta.persistence.EntityManagerFactory;
 import java.io.File;
 import java.net.InetSocketAddress;
+import java.util.List;
 import java.util.Properties;
 import javax.sql.DataSource;
 import org.eclipse.jetty.ee10.servlet.ServletContextHandler;
@@ -98,6 +103,16 @@ public class ServeHapi {
     }
   }
 
+  /** HAPI's own access control. A request may not read the resource in its X-Denied header, such as Patient/1. */
+  public static class Permissions extends AuthorizationInterceptor {
+    @Override
+    public List<IAuthRule> buildRuleList(RequestDetails request) {
+      String denied = request.getHeader("X-Denied");
+      var rules = new RuleBuilder();
+      return (denied == null ? rules : rules.deny().read().instance(denied).andThen()).allowAll().build();
+    }
+  }
+
   public static void main(String[] arguments) throws Exception {
     int port = Integer.parseInt(arguments[0]);
     var beans = new AnnotationConfigApplicationContext(Beans.class);
@@ -109,6 +124,7 @@ public class ServeHapi {
     capabilities.setRestResourceRevIncludesEnabled(false);
     fhir.setServerConformanceProvider(capabilities);
     fhir.setPagingProvider(beans.getBean(DatabaseBackedPagingProvider.class));
+    fhir.registerInterceptor(new Permissions());
     ServletContextHandler handler = new ServletContextHandler("/");
     handler.addServlet(new ServletHolder(fhir), "/fhir/*");
     Server server = new Server(new InetSocketAddress("127.0.0.1", port));

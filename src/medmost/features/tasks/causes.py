@@ -197,8 +197,8 @@ CAUSES: Final = {
         "unknown_id",
         "",
         Label(
-            "Ask the clinic whether it has deleted these records. If its system responds in this way for "
-            "deleted records, add the response to read.gone in the system file."
+            "Ask the clinic whether these records are deleted, closed to medmost or damaged. If its system "
+            "responds in this way only for deleted records, add the response to read.gone in the system file."
         ),
         party=Party.CLINIC,
         request=Label("Your system no longer returns these records. Tell us whether they were deleted."),

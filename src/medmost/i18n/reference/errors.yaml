@@ -1747,6 +1747,13 @@ records:
       ru:
         - Запись содержит недопустимое для JSON значение, например непарный суррогат. Она показана среди некорректных записей.
         - Исправьте запись в исходной системе.
+    MM-RECORD-READ:
+      en:
+        - The system fails to return a record or one that it refers to, although it returns others. The record is listed as invalid.
+        - Ask the clinic to repair the record or to allow access to it. medmost reads it again automatically.
+      ru:
+        - Система не возвращает запись или связанную с ней запись, хотя остальные доступны. Она показана среди некорректных записей.
+        - Попросите клинику исправить запись или открыть к ней доступ. medmost перечитает её автоматически.
     MM-RECORD-FAILED:
       en:
         - An internal error occurred while one record was processed. A received record is listed as invalid, and a delivery becomes a dead letter.

@@ -8,8 +8,10 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from medmost.domain.kinds import Kind
+from medmost.domain.placeholders import HELD, is_unreadable
 from medmost.domain.record import Doc, Fields, Observation
 from medmost.domain.summaries import digest_of
+from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.adapter.paths import path_reader
@@ -21,7 +23,8 @@ def keep_references(work: WorkingSet, record: MappedObservation) -> None:
     observation = record.observation
     if observation.doc is None or not unreadable_references(observation.doc):
         return
-    if (stored := _stored_document(work, observation)) is None:
+    row = _stored_pair(work, observation)
+    if row is None or (stored := row.pair.side(observation.side).doc) is None:
         return
     context = work.context
     mapping = context.mappings[observation.kind]
@@ -41,6 +44,25 @@ def keep_references(work: WorkingSet, record: MappedObservation) -> None:
         record.key_version = remapped.key_version
 
 
+def unverified_pair(work: WorkingSet, record: MappedObservation) -> PairRow | None:
+    """Return the pair of an unreadable record, unless the read shows a change or a new restriction."""
+    observation = record.observation
+    if not is_unreadable(observation.doc) or (row := _stored_pair(work, observation)) is None:
+        return None
+    state = row.pair.side(observation.side)
+    is_newly_restricted = bool(record.reading and record.reading.restricted) and not state.restricted
+    is_changed = observation.version > state.version or _has_other_members(observation.doc, state.doc)
+    return None if is_changed or is_newly_restricted else row
+
+
+def _has_other_members(doc: Doc | None, stored: Doc | None) -> bool:
+    """Return whether a record of which only a reference is unreadable differs from the stored one."""
+    if doc is None or stored is None or not unreadable_references(doc):
+        return False
+    ignored = dict.fromkeys((ADDED, HELD))
+    return doc | ignored != stored | ignored
+
+
 def with_stored_references(doc: Doc, stored: Doc) -> Doc:
     """Return a document in which every unreadable reference to the same ID has its stored values."""
     for name, values in _stored_references(doc, stored).items():
@@ -56,11 +78,10 @@ def _stored_references(doc: Doc, stored: Doc) -> Doc:
     }
 
 
-def _stored_document(work: WorkingSet, observation: Observation) -> Doc | None:
+def _stored_pair(work: WorkingSet, observation: Observation) -> PairRow | None:
     pair_id, _ = work.alias(observation.kind, observation.side, observation.ref)
     row = work.rows.get(pair_id or 0)
-    state = None if row is None else row.pair.side(observation.side)
-    return state.doc if state is not None and state.ref == observation.ref else None
+    return row if row is not None and row.pair.side(observation.side).ref == observation.ref else None
 
 
 def _needs_current_value(kind: Kind, before: Fields, after: Fields) -> bool:

@@ -22,6 +22,7 @@ from medmost.sync.drift import schema_drift
 from medmost.sync.drift.held_fields import apply_field_holds
 from medmost.sync.identity.filing import file_record
 from medmost.sync.inbound import suspicions
+from medmost.sync.inbound.references import unverified_pair
 from medmost.sync.inbound.repair import reset_if_content_changed
 from medmost.sync.inbound.revisions import is_renumbered
 from medmost.sync.inbound.unstored_versions import lacks_summary, update_summary
@@ -76,6 +77,8 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     """Ingest one observed record, and return whether it contained new data."""
     observation = record.observation
     work.count(observation.side, observation.kind, "detected")
+    if unverified_pair(work, record) is not None:  # verification lists it
+        return _skip(work, observation)
     verdict = suspicions.admit(work, record)
     is_idle_read = observation.inferred and observation.side is Side.EMIAS and verdict is Verdict.UNCHANGED
     if verdict is Verdict.SUSPECTED or is_idle_read:

@@ -1,6 +1,6 @@
-"""Read held records again if their system assembles them from several reads.
+"""Read held records again if a failed read may be the cause.
 
-A record that is held because one of those reads was denied can become valid without appearing in any list.
+Such a record can become valid without appearing in any list.
 """
 
 from __future__ import annotations
@@ -9,16 +9,18 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from medmost.domain.pairing import has_become_valid
+from medmost.domain.placeholders import UNREADABLE
 from medmost.domain.read_purposes import READ
-from medmost.domain.record import Observation
+from medmost.domain.record import Observation, SideState
 from medmost.domain.states import PairState
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_mapped
-from medmost.sync.inbound.poll import Poller
+from medmost.sync.inbound.poll import Poller, ReadBackoff
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.systems.contract import ComposesRecords
+from medmost.systems.contract import ComposesRecords, System
+from medmost.systems.isolation import attempt
 
 BATCH_SIZE = 50
 Held = Mapping[str, tuple[int, int]]
@@ -28,20 +30,37 @@ Held = Mapping[str, tuple[int, int]]
 class HeldRereads:
     """A round-robin reader of one system's held records."""
 
-    def __init__(self, poller: Poller, system: ComposesRecords) -> None:
+    def __init__(self, poller: Poller, system: System) -> None:
         self._poller = poller
         self._system = system
         self._context = poller.context
         self._last_ids: dict[str, int] = {}
+        self._backoff = ReadBackoff(poller.context)
 
     async def read_batch(self, kind: str) -> None:
         """Read the next batch of a kind, and ingest the records that have become valid."""
         database = self._poller.database
         self._last_ids[kind], held = await database.read(partial(self._next_batch, kind=kind))
         if held:
-            observations = await self._system.read_many(kind, list(held))
+            observations = await self._read(kind, list(held))
             result = await database.write(partial(self._ingest_valid, held=held, observations=observations))
             self._poller.wakeup.notify(*delivery_topics(result.due_sides))
+
+    async def _read(self, kind: str, refs: list[str]) -> list[Observation]:
+        if isinstance(self._system, ComposesRecords):
+            return await self._system.read_many(kind, refs)
+        found = []
+        waiting = self._backoff.active_refs()
+        for ref in [ref for ref in refs if (kind, ref) not in waiting]:
+            record = await attempt(partial(self._system.read, kind), ref)
+            self._backoff.record_results([(kind, ref)], failed=[(kind, ref)])  # in case it stays invalid
+            if isinstance(record, Observation) and record.ref == ref:
+                found.append(record)
+        return found
+
+    def _may_recover(self, state: SideState) -> bool:
+        is_composed = isinstance(self._system, ComposesRecords)
+        return any(is_composed or problem.reason == UNREADABLE for problem in state.problems)
 
     def _next_batch(self, tx: Transaction, kind: str) -> tuple[int, Held]:
         ids = pairs.ids_in_states(
@@ -50,7 +69,9 @@ class HeldRereads:
         rows = pairs.by_ids(tx, self._context.cipher, ids)
         states = {id_: row.pair.side(self._poller.side) for id_, row in rows.items()}
         held = {
-            state.ref: (id_, state.version) for id_, state in states.items() if state.ref and state.problems
+            state.ref: (id_, state.version)
+            for id_, state in states.items()
+            if state.ref and self._may_recover(state)
         }
         return ids[-1] if len(ids) == BATCH_SIZE else 0, held
 

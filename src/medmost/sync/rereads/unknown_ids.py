@@ -1,11 +1,11 @@
-"""List the records whose IDs the clinic's system no longer knows (rule: absence-is-no-delete).
+"""List the records that the clinic's system no longer knows or fails to return (rule: absence-is-no-delete).
 
 Without `read.gone`, such a response is no deletion, so the copy stays. But medmost cannot vouch for it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from msgspec.structs import replace
 
@@ -24,7 +24,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
 def record_unknown_ids(
-    tx: Transaction, context: Context, kind: str, requested_at: Mapping[str, float]
+    tx: Transaction, context: Context, kind: str, requested_at: Mapping[str, float], failed: Collection[str]
 ) -> None:
     """Suspect the records with these IDs, and list those that an earlier read did not find either."""
     work = UnitOfWork(tx, context, VERIFY.action)
@@ -34,15 +34,16 @@ def record_unknown_ids(
         row = work.rows.get(pair_id or 0)
         if row is None or row.pair.emias.ref != ref or at < row.observed_at.get("emias", 0.0) <= work.now:
             continue
-        _record(work, row, Reread(row.pair.emias.version, UNKNOWN, at))
+        _record(work, row, Reread(row.pair.emias.version, UNKNOWN, at), has_failed=ref in failed)
     finish(work)
 
 
-def _record(work: UnitOfWork, row: PairRow, read: Reread) -> None:
+def _record(work: UnitOfWork, row: PairRow, read: Reread, *, has_failed: bool) -> None:
     pair = row.pair
     suspicion = pair.suspicion
     has_copy = pair.emias.presence == Presence.HERE and pair.gosuslugi.presence == Presence.HERE
-    if not has_copy:
+    is_unsettled = has_failed and suspicion is not None and pair.emias.presence == Presence.HERE
+    if not (has_copy or is_unsettled):
         if suspicion is not None:
             end_suspicion(work, row)
     elif suspicion is None or not rereads.repeats(read, suspicion):

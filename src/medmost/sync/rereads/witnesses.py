@@ -10,6 +10,7 @@ from functools import partial
 from typing import Final
 
 from medmost.domain.errors import MedmostError, Unusable
+from medmost.domain.placeholders import is_unreadable
 from medmost.domain.safety_stops import Limit
 from medmost.store.database import Database
 from medmost.store.records import pair_queries
@@ -39,7 +40,7 @@ async def require_witness(
         candidates = [ref for ref in refs if name != kind or ref not in missing]
         return await _reads_any(system, name, candidates[:MAX_CANDIDATES])
 
-    if await reads_known(kind) or await _reads_listed(system, kind):
+    if await reads_known(kind) or await _reads_listed(system, kind, missing):
         return None
     for other in context.mappings:
         if other != kind and await reads_known(other):
@@ -55,15 +56,16 @@ async def _reads_any(system: System, kind: str, refs: list[str]) -> bool:
             raise
         except MedmostError:
             continue
-        if record is not None and record.ref == ref and not record.gone:
+        if record is not None and record.ref == ref and not (record.gone or is_unreadable(record.doc)):
             return True
     return False
 
 
-async def _reads_listed(system: System, kind: str) -> bool:
+async def _reads_listed(system: System, kind: str, missing: Collection[str]) -> bool:
     """Return whether a listed record can be read, or False if the list is empty."""
     async for page in system.everything(kind):
         if listed := [record.ref for record in page.observations if not record.gone]:
+            listed.sort(key=lambda ref: ref in missing)
             if await _reads_any(system, kind, listed[:MAX_CANDIDATES]):
                 return True
             raise invalid_response_error(system.side, _("a listed record does not exist"))

@@ -23,7 +23,7 @@ from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.contract import Cursor, Page
 from medmost.systems.http.context_vars import set_temporarily
-from medmost.systems.http.limits import gather_requests
+from medmost.systems.isolation import RecentReads
 
 POSITIONS: Final = "depends"
 """The member of a cursor that has the position in each embedded collection."""
@@ -82,6 +82,7 @@ class EmbeddedChanges:
         self._client = client
         self.embedded = embedded
         self._clock = client.remote_clock
+        self._recent = RecentReads()
         self._handled = _Changes({})  # the previous cycle, whose rows the overlap repeats
         self._paths = {entry.config.at for entry in embedded if entry.config.at is not None}
         self._targets: dict[str, dict[str, str]] = {path: {} for path in self._paths}  # record -> row
@@ -108,15 +109,16 @@ class EmbeddedChanges:
                 self.index((record.ref, record.doc) for record in page.observations)
                 for record in page.observations:
                     changed.refs.pop(record.ref, None)
+                    self._recent.add(kind, record.ref)
                 own = page.cursor
                 revised = _revised(page.observations)
                 yield Page(revised, own | {POSITIONS: dict(positions)}, page.total, warning=page.warning)
         refs = list(changed.refs)
         for start in range(0, len(refs), READS_PER_PAGE):
             batch = refs[start : start + READS_PER_PAGE]
-            read = await gather_requests([partial(self._client.read, kind, ref) for ref in batch])
-            # A deletion also needs the evidence of a list, which verification has.
-            records = [record for ref, record in zip(batch, read, strict=True) if _is_live(record, ref)]
+            read = await self._recent.read_each(kind, batch, partial(self._client.read, kind))
+            # Deleted and failing records are left to verification, which also has the evidence of a list.
+            records = [record for ref, record in read.items() if _is_live(record, ref)]
             yield Page(_revised(filter(None, records)), own | {POSITIONS: positions}, scanned=len(batch))
         changed.positions = positions | changed.positions
         if changed.positions != positions:

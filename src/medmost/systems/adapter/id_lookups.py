@@ -14,9 +14,11 @@ from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextvars import ContextVar
 from datetime import datetime
 from functools import partial
+from itertools import islice
 from typing import Any, NamedTuple, Protocol
 
-from medmost.domain.errors import Refused, Transient
+from medmost.domain import placeholders
+from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.domain.record import Doc, Observation
 from medmost.domain.values import path_writer
 from medmost.systems.adapter.calls import RequestBuilder
@@ -28,7 +30,7 @@ from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.contract import Cursor, Page
 from medmost.systems.error_mapping import RemoteError, rejection_error
 from medmost.systems.http.context_vars import set_temporarily
-from medmost.systems.http.limits import gather_requests
+from medmost.systems.isolation import MAX_WITNESSES, read_each, reads_any
 from medmost.translation import gettext as _
 
 CACHE_SECONDS = 3600.0
@@ -36,7 +38,6 @@ CACHE_SECONDS = 3600.0
 BETWEEN_LISTS = 60.0
 BETWEEN_UPDATES = 5.0
 """The minimum interval in seconds between full scans of a collection, and between lists of its changes."""
-MAX_WITNESSES = 3
 MIN_READS_PER_LIST = 5
 """The number of reads by ID that even the shortest list must save."""
 FRESH_SINCE: ContextVar[float] = ContextVar("fresh_since", default=-math.inf)
@@ -68,6 +69,9 @@ class _Target(NamedTuple):
     refs: dict[str, str]  # the IDs for the references that lead through it, by their names
     cached_at: float
     exists: bool
+
+
+_FAILED = _Target({}, {}, -math.inf, exists=False)
 
 
 class _Cache:
@@ -116,23 +120,37 @@ class NamedRecords:
         return {other: config for other, config in self._configs.items() if config.through == name}
 
     # Reading
-    async def expand(self, docs: list[Any], until: float) -> list[Any]:
-        """Add the values of the referenced records to the documents, and return the documents."""
+    async def expand(self, docs: list[Any], until: float, *, is_list: bool = False) -> list[Any]:
+        """Add the values of the referenced records to the documents, and return the documents.
+
+        In a list and in verification, a referenced record that fails marks its documents as unreadable.
+        """
+        isolates = is_list or FRESH_SINCE.get() > -math.inf
         records = [doc for doc in docs if isinstance(doc, dict)]
         for name, config in self._following(None).items():
-            await self._expand(name, records, [self._ref(config, doc) for doc in records], until)
+            await self._expand(name, records, [self._ref(config, doc) for doc in records], until, isolates)
         for doc in records if self._composites.names else ():
             if members := dict(self._composites.values_in(doc)):
                 doc[ADDED] = {**doc.get(ADDED, {}), **members}
         return docs
 
-    async def _expand(self, name: str, docs: list[Doc], refs: list[str | None], until: float) -> None:
+    async def _expand(
+        self, name: str, docs: list[Doc], refs: list[str | None], until: float, isolates: bool
+    ) -> None:
         unique_refs = sorted({ref for ref in refs if ref is not None})
         await self._refresh_from_list(name, unique_refs)
-        found = await gather_requests([partial(self._target, name, ref, until) for ref in unique_refs])
-        by_ref = dict(zip(unique_refs, found, strict=True))
+        by_ref = {ref: target for ref in unique_refs if (target := self._fresh(name, ref))}
+
+        async def is_available(errors: Mapping[str, MedmostError]) -> bool:
+            return isolates and await self._reads_other(name, set(errors), until)
+
+        stale = [ref for ref in unique_refs if ref not in by_ref]
+        found, errors = await read_each(stale, partial(self._target, name, until=until), is_available)
+        by_ref |= found | dict.fromkeys(errors, _FAILED)
         targets = [None if ref is None else by_ref[ref] for ref in refs]
         for doc, target in zip(docs, targets, strict=True):
+            if target is _FAILED:
+                doc.setdefault(placeholders.HELD, [placeholders.UNREADABLE, 0])
             if target is not None and not target.exists:
                 unreadable = unreadable_references(doc) | dict.fromkeys(
                     self._chain(name), self._id_path(name)
@@ -142,7 +160,25 @@ class NamedRecords:
                 doc[ADDED] = {**doc.get(ADDED, {}), name: target.values.get("") or dict(target.values)}
         for other in self._following(name):
             refs = [target.refs.get(other) if target and target.exists else None for target in targets]
-            await self._expand(other, docs, refs, until)
+            await self._expand(other, docs, refs, until, isolates)
+
+    async def _reads_other(self, name: str, failed: set[str], until: float) -> bool:
+        """Return whether another record of a collection can be read, or the only one has failed."""
+        collection = self._configs[name].of
+        client = self._collections(collection)
+        read = partial(client.raw_record, collection, until=until)
+        targets = self._known[name].targets
+        cached = (ref for ref in reversed(targets) if targets[ref].exists and ref not in failed)
+        others = list(islice(cached, MAX_WITNESSES))
+        if await reads_any(others, read):
+            return True
+        if client.list_scope == "patient":
+            return False
+        with set_temporarily(KNOWN, None):
+            async for page in client.raw_changes(collection, None):
+                if listed := [row.ref for row in page.observations if not row.gone and row.ref not in failed]:
+                    return await reads_any(listed, read)
+        return not others and len(failed) == 1
 
     def _ref(self, config: NamedRecord, doc: Doc | None) -> str | None:
         """Return the ID from a value that is either an ID or a URL that ends with one."""
@@ -215,7 +251,7 @@ class NamedRecords:
         for name, config in self._configs.items():
             if config.of == collection:
                 for observation in observations:
-                    if not observation.known:
+                    if not observation.known and not placeholders.is_unreadable(observation.doc):
                         self._cache(name, observation.ref, observation.doc)
 
     def _cache(self, name: str, ref: str, doc: Doc | None) -> _Target:

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from medmost.domain.errors import Transient
+from medmost.domain.placeholders import HELD, is_unreadable
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.values import path_writer
 from medmost.systems.adapter.definition.language import MetadataKey, Record, SystemFile
@@ -42,6 +43,8 @@ def with_reference(doc: Doc, name: str, values: Any) -> Doc:
     added = {member: value for member, value in doc[ADDED].items() if member != UNREADABLE}
     if others := {other: path for other, path in unreadable_references(doc).items() if other != name}:
         added[UNREADABLE] = others
+    elif is_unreadable(doc):
+        doc = {member: value for member, value in doc.items() if member != HELD}
     return doc | {ADDED: added | {name: values}}
 
 

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
+from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import element, elements, string
 from medmost.systems.fhir.terminology import Terminology
@@ -22,7 +23,7 @@ _LITERAL = re.compile(r"(?:(.*)/)?([A-Z][A-Za-z]+)/([^/?#,|\s]+)(?:/_history/([^
 class Lookup(NamedTuple):
     """A query for resources of one type: by ID, version, identifier, beneficiary or another reference.
 
-    `origin` is a query by ID that also records why a resource is missing (see `normalize.origins`).
+    `origin` is a query by ID for a resource that can restrict a result (see `normalize.origins`).
     """
 
     by: Literal["id", "origin", "version", "identifier", "beneficiary", "reference"]
@@ -56,8 +57,10 @@ class Graph:
     ignored_modifiers: tuple[str, ...] = ()
     loaded: dict[Lookup, list[Doc]] = field(default_factory=dict)
     wanted: set[Lookup] = field(default_factory=set)
-    deleted: set[Lookup] = field(default_factory=set)  # the origins that no longer exist
-    denied: set[Lookup] = field(default_factory=set)  # the origins that medmost may not read
+    deleted: set[Lookup] = field(default_factory=set)  # the resources that no longer exist
+    denied: set[Lookup] = field(default_factory=set)  # the lookups that the server rejects or fails
+    failed: dict[Lookup, MedmostError] = field(default_factory=dict)  # those that make a record unreadable
+    errors: list[MedmostError] = field(default_factory=list)  # one for each use of a failed lookup
     owners: dict[str, set[str]] = field(default_factory=dict)  # see `normalize.owners`
     terms: Terminology = field(default_factory=Terminology)
     _misses: int = 0
@@ -75,6 +78,8 @@ class Graph:
         if query not in self.loaded:
             self.wanted.add(query)
             self._misses += 1
+        if query in self.failed:
+            self.errors.append(self.failed[query])
         return self.loaded.get(query, [])
 
     def target(self, reference: Doc) -> Target | None:
@@ -123,3 +128,5 @@ class Normalized:
     incomplete: bool = False  # a change without a timestamp has affected it, such as the deletion of a part
     quoted: list[Doc] = field(default_factory=list)  # other resources whose restrictions apply
     superseded: bool = False  # it is withdrawn because another record now contains it
+    origins: dict[Lookup, bool] = field(default_factory=dict)  # whether each origin was read, unless deleted
+    error: MedmostError | None = None  # the failure of a resource that it needs

@@ -15,6 +15,7 @@ from medmost.systems.fhir.client import PER_REQUEST, FhirClient, Parameters
 from medmost.systems.fhir.datatypes import instant
 from medmost.systems.fhir.graph import Graph
 from medmost.systems.fhir.listing import ListScanner
+from medmost.systems.fhir.loader import GraphLoader
 from medmost.systems.fhir.normalize.owners import REF_PREFIX, keys_of, logical_members, member_keys, ref_of
 
 REPORT = "DiagnosticReport"
@@ -55,9 +56,10 @@ class MembershipStore(Protocol):
 class MembershipIndex:
     """The index of one server."""
 
-    def __init__(self, client: FhirClient, store: MembershipStore) -> None:
+    def __init__(self, client: FhirClient, loader: GraphLoader, store: MembershipStore) -> None:
         self.store = store
         self._client = client
+        self._loader = loader
         self._scanner = ListScanner(client)
 
     async def add(self, resources: Iterable[Doc], graph: Graph, until: float) -> set[Inclusion]:
@@ -68,7 +70,7 @@ class MembershipIndex:
             logical_members(owner, graph)
         requested = graph.wanted
         graph.wanted = {query for query in graph.wanted if query.by == "identifier"}
-        await self._client.load(graph, until, has_coverage=False)
+        await self._loader.load(graph, until, has_coverage=False)
         graph.wanted = requested - graph.loaded.keys()
         for owner in owners:
             inclusions |= {(ref_of(member), ref_of(owner)) for member in logical_members(owner, graph)}

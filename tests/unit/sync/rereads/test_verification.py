@@ -281,7 +281,7 @@ async def test_a_failed_confirmation_is_repeated_after_a_wait(tmp_path):
     async with synchronized(tmp_path, 3) as world:
         del world.clinic.tables["results"]["0"]
         await suspect(world)
-        world.clinic.failures["/results/0"] = 400
+        world.clinic.failures["/results/0"] = 503
         assert await calls_of(world, world.verification.confirm_due, MAX_WAIT_SECONDS)
         assert not await calls_of(world, world.verification.confirm_due, 900 / 8 - 60)
         assert not await calls_of(world, partial(world.verification.confirm_for_command, ["policy"]))
@@ -336,7 +336,7 @@ async def test_a_command_reports_the_kind_that_it_could_not_verify(tmp_path, mon
         await suspect(world)
         if path != "/results":
             monkeypatch.setattr(verification_module, "MAX_SMALL_KIND_PAIRS", 0)  # so no pass is due
-        world.clinic.failures[path] = 400
+        world.clinic.failures[path] = 400 if path == "/results" else 503
         world.clinic.calls.clear()
         errors = await world.verification.run_for_command(["result", "policy"], in_service=False)
         assert {kind: isinstance(error, MedmostError) for kind, error in errors.items()} == {"result": True}

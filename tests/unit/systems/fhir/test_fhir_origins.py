@@ -6,6 +6,7 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
@@ -13,7 +14,7 @@ from medmost.features.checks.connectivity import check
 from medmost.mapping.load import with_in_person_services
 from medmost.systems.fhir.terminology import SERVICES
 from support.memory.fhir import BASE, Resource
-from support.memory.fhir_clinic import MAPPINGS, Clinic, coded, observation, patient, ref, report
+from support.memory.fhir_clinic import FILE, MAPPINGS, Clinic, coded, observation, patient, ref, report
 
 HIV = "A26.06.049"
 NOPAT = {"meta": {"security": [{"code": "NOPAT"}]}}
@@ -133,7 +134,7 @@ async def test_other_links_change_nothing(based_on) -> None:
     assert (await clinic.record("result", "r")).version == first.version
 
 
-@pytest.mark.parametrize("status", [200, 400, 403, 404, 405, 501])
+@pytest.mark.parametrize("status", [200, 400, 401, 403, 404, 405, 501])
 async def test_server_without_orders_delivers_and_check_warns(tmp_path: Path, status: int) -> None:
     clinic = Clinic(patient(), order(), answer())
     if status != 200:
@@ -148,6 +149,7 @@ async def test_server_without_orders_delivers_and_check_warns(tmp_path: Path, st
     ("path", "status"),
     [
         ("/ServiceRequest", 503),
+        ("?_id", 401),
         ("/ServiceRequest/_search", 500),
         ("/ServiceRequest/_search", 400),
         ("?_id", 404),
@@ -183,3 +185,73 @@ async def test_orders_are_read_in_batches() -> None:
         clinic.put(order(f"s{number}"), answer(id=f"r{number}", basedOn=[ref(f"ServiceRequest/s{number}")]))
     assert len([r async for page in clinic.system.everything("result") for r in page.observations]) == 100
     assert sum("ServiceRequest" in url for url in clinic.server.requested_urls) == 3
+
+
+def restarted(clinic: Clinic, *unavailable: str) -> Clinic:
+    """Return a new connection to the same resources and the same database."""
+    other = Clinic(file=replace(FILE, fhir=replace(FILE.fhir, unavailable=unavailable)))
+    other.server.records = clinic.server.records
+    other.system.use_state(clinic.system._reader.state)
+    return other
+
+
+@pytest.mark.parametrize(("status", "held_for"), [(403, ["basedOn"]), (500, ["basedOn"]), (400, [])])
+async def test_failed_search_for_an_identifier(status: int, held_for: list[str]) -> None:
+    clinic = Clinic(patient(), order(), answer(basedOn=[{"identifier": NUMBER}]))
+    rejection = clinic.server.reject(status, "no")
+    clinic.server.before = lambda request: rejection if b"identifier=" in (request.body or b"") else None
+    assert await clinic.held_for("result", "r") == held_for
+
+
+async def test_status_401_that_does_not_repeat_hides_no_orders() -> None:
+    clinic = Clinic(patient(), order(**NOPAT), answer())
+    rejections = iter([clinic.server.reject(401, "expired")])
+    clinic.server.before = lambda request: (
+        next(rejections, None) if "/ServiceRequest" in request.url else None
+    )
+    assert await is_restricted(clinic)
+
+
+@pytest.mark.parametrize("status", [401, 403, 404])
+async def test_restart_does_not_forget_that_the_server_has_orders(tmp_path: Path, status: int) -> None:
+    clinic = Clinic(patient(), order(**NOPAT), answer())
+    async with clinic.synchronized(tmp_path):
+        later = restarted(clinic)
+        respond(later, "/ServiceRequest", status)
+        with pytest.raises(MedmostError):
+            await later.record("result", "r")
+        assert not await is_restricted(restarted(clinic, "ServiceRequest"))
+
+
+@pytest.mark.parametrize("route", ["order", "logical", "parent order"])
+async def test_result_stays_withheld_until_its_order_is_read_again(tmp_path: Path, route: str) -> None:
+    restricted, *others = ROUTES[route](NOPAT)
+    clinic = Clinic(patient(), restricted, *others)
+    async with clinic.synchronized(tmp_path) as app:
+        del clinic.server.records["ServiceRequest"][restricted["id"]]
+        del clinic.server.versions["ServiceRequest", restricted["id"]]
+        for _ in range(2):
+            clinic.put(*others)
+            await app.synchronize()
+            assert await app.states("result") == {"withheld": 1}
+        clinic.put(*ROUTES[route]({}))
+        await app.synchronize()
+        assert await app.states("result") == {"level": 1}
+
+
+async def test_result_that_an_earlier_release_withheld_stays_withheld(tmp_path: Path) -> None:
+    clinic = Clinic(patient(), order(**NOPAT), answer())
+    async with clinic.synchronized(tmp_path) as app:
+        await app.database.write(lambda tx: tx.execute("DELETE FROM membership"))
+        later = restarted(clinic)
+        respond(later, "/ServiceRequest", 401)
+        assert await is_restricted(later)
+
+
+async def test_order_that_never_existed_does_not_prolong_a_restriction(tmp_path: Path) -> None:
+    clinic = Clinic(patient(), answer(**NOPAT))
+    async with clinic.synchronized(tmp_path) as app:
+        assert await is_restricted(clinic)
+        clinic.put(answer())
+        await app.synchronize()
+        assert await app.states("result") == {"level": 1}

@@ -5,19 +5,23 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 
+from medmost.crypto.cipher import Cipher
+from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Side
 from medmost.features.documents.dictionaries.loader import DictionaryCache
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.store.database import Database
-from medmost.store.records import memberships
+from medmost.store.records import memberships, pairs
 from medmost.store.records import refs as record_refs
+from medmost.store.transaction import Transaction
 
 
 class FhirState:
     """A `systems.fhir.reader.LocalState`. `samples` allows the simulator's sample dictionaries."""
 
-    def __init__(self, database: Database, cache: DictionaryCache, *, samples: bool) -> None:
+    def __init__(self, database: Database, cipher: Cipher, cache: DictionaryCache, *, samples: bool) -> None:
         self._database = database
+        self._cipher = cipher
         self._cache = cache
         self._samples = samples
         self.memberships = StoredMemberships(database)
@@ -30,6 +34,17 @@ class FhirState:
 
     async def paired_refs(self, kind: str, refs: Sequence[str]) -> Collection[str]:
         return await self._database.read(lambda tx: record_refs.pair_ids(tx, kind, Side.EMIAS.value, refs))
+
+    async def withheld_versions(self, kind: str, refs: Sequence[str]) -> dict[str, int]:
+        def read(tx: Transaction) -> dict[str, int]:
+            ids = record_refs.pair_ids(tx, kind, Side.EMIAS.value, refs)
+            stored = (row.pair for row in pairs.by_ids(tx, self._cipher, ids.values()).values())
+            withheld = {
+                pair.id: pair.emias.version for pair in stored if Reason.RESTRICTED in reasons_of(pair)
+            }
+            return {ref: withheld[id_] for ref, id_ in ids.items() if id_ in withheld}
+
+        return await self._database.read(read)
 
 
 class StoredMemberships:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 from email.utils import parsedate_to_datetime
-from functools import partial
 from typing import Any
 
 import msgspec
 import structlog
 
+from medmost.domain.placeholders import UNREADABLE, placeholder
 from medmost.domain.record import Doc, ListedVersions, Observation, epoch_ms
 from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.definition.language import ROOT_PATH, Body, SystemFile
@@ -26,7 +26,7 @@ from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.contract import Cursor, KnownRecords, Page
 from medmost.systems.error_mapping import invalid_response_error
-from medmost.systems.http.limits import gather_requests
+from medmost.systems.isolation import RecentReads
 from medmost.systems.settings import SystemSettings
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -82,6 +82,7 @@ class PageReader:
         self._head_form = RecordForm(self.side, system.record, self._header_reader.reader_at)
         self._seconds = settings.list_deadline
         self._read = read
+        self._recent = RecentReads()
         self._time = path_reader(system.list.clock) if system.list.clock is not None else None
         more = system.list.pages.more
         self._more = sign_reader(more) if more is not None else None
@@ -134,7 +135,9 @@ class PageReader:
         return ListPage(listed, body, server_time, skipped, total, likely_total)
 
     async def _observations(self, kind: str, rows: list[Any], until: float) -> list[Observation]:
-        if self._references.enabled:
+        if isinstance(self._references, NamedRecords):
+            rows = await self._references.expand(rows, until, is_list=True)
+        elif self._references.enabled:
             rows = await self._references.expand(rows, until)
         return [self._record.observation(kind, row) for row in rows]
 
@@ -165,20 +168,35 @@ class PageReader:
     async def _read_each(self, kind: str, rows: list[Any], until: float) -> list[Observation]:
         """Fetch the full record for each summary row, and retain the modification time from the list.
 
-        Otherwise, a record that has changed again since it was listed would be out of order.
+        Otherwise, a record that has changed again since it was listed would be out of order. A record that
+        keeps failing gets a placeholder.
         """
+        form = self._record
+        missing = invalid_response_error(self.side, _("a listed record does not exist"))
 
-        async def read(row: Any) -> Observation:
-            ref = self._record.ref_of(row)
-            form = self._record
-            if ref is not None and form.is_deleted(row):
+        async def read(ref: str) -> Observation:
+            if (observation := await self._read(kind, ref, until)) is None:
+                raise missing
+            return observation
+
+        def record_of(ref: str, row: Any) -> Observation:
+            if form.is_deleted(row):
                 return form.tombstone(kind, ref, row)
-            observation = None if ref is None else await self._read(kind, ref, until)
-            if observation is None:
-                raise invalid_response_error(self.side, _("a listed record does not exist"))
+            observation = found.get(ref) or Observation(
+                side=self.side,
+                kind=kind,
+                ref=ref,
+                version=form.version_in(row) or 0,
+                doc=placeholder(row if isinstance(row, dict) else {}, UNREADABLE),
+            )
             return msgspec.structs.replace(observation, stamp=form.stamp(row) or observation.stamp)
 
-        return await gather_requests([partial(read, row) for row in rows])
+        listed = [(ref, row) for row in rows if (ref := form.ref_of(row)) is not None]
+        if len(listed) < len(rows):
+            raise missing
+        existing = [ref for ref, row in listed if not form.is_deleted(row)]
+        found = await self._recent.read_each(kind, existing, read)
+        return [record_of(ref, row) for ref, row in listed]
 
     async def deleted_since(self, kind: str, since: datetime | None) -> list[Observation]:
         """Return the deletions since a time (all, if None), if the system has a separate list of them."""

@@ -10,13 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from medmost import failures
-from medmost.domain.placeholders import HELD, RECORD_FAILED
+from medmost.domain.placeholders import HELD, RECORD_FAILED, UNREADABLE
 from medmost.domain.record import Doc
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants, elements
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.normalize import directory, immunization, patient, report, standalone
 from medmost.systems.fhir.normalize.origins import restricting_resources
+from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.references import identify_all
 from medmost.systems.fhir.normalize.security import (
     CONFIDENTIALITY,
@@ -44,6 +45,7 @@ def normalize(resource: Doc, graph: Graph, *, as_report: bool = False) -> Normal
     """
     record = Normalized(copied(resource))
     record.doc.pop(ADDED, None)
+    graph.errors.clear()
     try:
         try:
             identify_all(record.doc, graph)
@@ -65,9 +67,19 @@ def normalize(resource: Doc, graph: Graph, *, as_report: bool = False) -> Normal
         if HELD in part:
             record.doc[HELD] = part[HELD]
     record.withdrawn = record.superseded or (record.withdrawn and HELD not in record.doc)
+    if graph.errors and not record.withdrawn:
+        record.error = graph.errors[0]
+        record.doc[HELD] = [UNREADABLE, 0]
     if record.unread:
         record.doc.setdefault(ADDED, {})["unread"] = list(dict.fromkeys(record.unread))
     return record
+
+
+def keep_withheld(record: Normalized) -> None:
+    """Label a result as restricted, in place of an origin that can no longer be read."""
+    others = [entry for entry in objects(record.doc.get("extension")) if entry.get("url") != CONFIDENTIALITY]
+    record.doc["extension"] = [{"url": CONFIDENTIALITY, "valueCode": "R"}, *others]
+    record.incomplete = True
 
 
 def _add_restrictions(record: Normalized, resource: Doc, graph: Graph) -> None:

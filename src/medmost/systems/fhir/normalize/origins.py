@@ -33,8 +33,10 @@ def restricting_resources(record: Normalized, resource: Doc, graph: Graph) -> tu
             if query.by == "origin" and (query.type, query.value) in seen:
                 continue
             found = graph.lookup(query)
-            if query in graph.deleted:  # its deletion may have ended a restriction
+            if query in graph.deleted or query in graph.denied:
                 record.incomplete = True
+            if query not in graph.deleted:  # a deletion ends a restriction
+                record.origins[query] = bool(found)
             if query in graph.denied or any(HELD in origin for origin in found):
                 record.unread.append(name)
             for origin in found:

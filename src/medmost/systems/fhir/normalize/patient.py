@@ -58,6 +58,8 @@ def patient(record: Normalized, graph: Graph) -> None:
         has_expired = policy.get("use") != "official" and has_ended(policy, graph.today)
         policy["use"] = "old" if is_deceased or has_expired or "movedTo" in doc else "official"
         put_first(doc, graph.systems.get("Patient", OMS), _in_standard_form(policy))
+    elif graph.errors:
+        doc.pop("identifier", None)
     name = current_name(doc, graph.today)
     others = [other for other in elements(doc, "name") if other is not name]
     if name is not None:
@@ -92,6 +94,8 @@ def current_policy(resource: Doc, graph: Graph) -> Doc | None:
         for identifier in elements(coverage, "identifier")
         if belongs_to(identifier, system)
     ]
+    if Lookup("beneficiary", "Coverage", string(resource, "id")) in graph.failed:
+        return None  # the card's own number may be an earlier one
     for policy in by_preference(covered, USES, graph.today):
         same = next((own for own in policies if value_of(own) == value_of(policy)), None)
         if same is None:

@@ -1,0 +1,199 @@
+"""Load the resources that records refer to, so that one that fails affects only its own records.
+
+A server may reject a whole search because of one match. The lookups are then repeated one by one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from functools import partial
+
+from medmost.domain.errors import MedmostError, Refused
+from medmost.systems.error_mapping import GatewayError, invalid_response_error
+from medmost.systems.fhir.client import BATCH_SIZE, FORBIDDEN, GONE, UNSUPPORTED, FhirClient
+from medmost.systems.fhir.graph import ORDER, Graph, Lookup
+from medmost.systems.fhir.normalize.owners import objects
+from medmost.systems.fhir.read_log import ReadLog
+from medmost.systems.isolation import (
+    MAX_WITNESSES,
+    TOKEN_REJECTED,
+    RecentReads,
+    attempt,
+    read_each,
+    reads_any,
+)
+from medmost.translation import gettext as _
+
+ORDERS_RETRY_SECONDS = 60.0
+_NO_MATCH = {"_id": "0", "_count": "1"}
+_BY_ID = ("id", "origin")
+_NOT_DENIED = tuple(status for status in UNSUPPORTED if status != FORBIDDEN)
+_ESSENTIAL_TYPES = ("Observation", "Patient")
+"""The types without which a record is invalid, so that losing all of them would withdraw every copy."""
+
+
+class GraphLoader:
+    """The lookups on one server. `until` is a monotonic deadline."""
+
+    def __init__(self, client: FhirClient) -> None:
+        self.log = ReadLog()
+        self._client = client
+        self._recent = RecentReads()
+        self._next_orders_request = float("-inf")
+
+    async def provides_orders(self, until: float) -> bool:
+        """Return whether the server has orders for medmost. Raise an error if that is not known now."""
+        client = self._client
+        if ORDER in client.unavailable:
+            return False
+        if client.has_listed(ORDER):
+            return True
+        if await self.log.has_type(ORDER):
+            await client.page(f"/{ORDER}", _NO_MATCH, until)
+            client.require_list(ORDER)
+            return True
+        is_due = client.clock.monotonic() >= self._next_orders_request
+        if not is_due or not (await client.capabilities(until)).has_type(ORDER):
+            return False
+        for __ in range(2):  # the second request has a token that has just read reports
+            try:
+                if await client.optional_page(f"/{ORDER}", _NO_MATCH, until) is not None:
+                    return True
+            except MedmostError as error:
+                if not isinstance(error, GatewayError) and error.code != TOKEN_REJECTED:
+                    raise
+            # A rejection of every request says nothing about orders, so this one must succeed.
+            await client.page("/DiagnosticReport", _NO_MATCH, until)
+        self._next_orders_request = client.clock.monotonic() + ORDERS_RETRY_SECONDS
+        return False
+
+    async def load(self, graph: Graph, until: float, *, has_coverage: bool) -> None:
+        """Load the resources in `graph.wanted`, and record the lookups that fail."""
+        wanted = sorted(graph.wanted)
+        graph.wanted = set()
+        graph.loaded |= {lookup: [] for lookup in wanted}
+        for by, type_ in dict.fromkeys((lookup.by, lookup.type) for lookup in wanted):
+            group = [lookup for lookup in wanted if (lookup.by, lookup.type) == (by, type_)]
+            if (by == "beneficiary" and not has_coverage) or not await self._is_provided(group[0], until):
+                continue
+            try:
+                await self.load_group(graph, group, until)
+            except Refused:  # the server rejects the whole type
+                if not _is_optional(group[0]):
+                    raise
+            if type_ in (ORDER, *_ESSENTIAL_TYPES) and any(graph.loaded[lookup] for lookup in group):
+                await self.log.add_type(type_)
+            elif type_ in _ESSENTIAL_TYPES and by == "id" and graph.deleted.isdisjoint(group):
+                await self._require_access(type_, group, until)
+
+    async def load_group(self, graph: Graph, group: list[Lookup], until: float) -> None:
+        """Load lookups that differ only in their values."""
+        graph.loaded |= {lookup: [] for lookup in group}
+        for start in range(0, len(group), BATCH_SIZE):
+            await self._load_batch(graph, group[start : start + BATCH_SIZE], until)
+
+    async def _is_provided(self, lookup: Lookup, until: float) -> bool:
+        client = self._client
+        if lookup.type in client.unavailable:
+            return False
+        if lookup.type == ORDER:
+            return await self.provides_orders(until)
+        if lookup.by == "reference":
+            return (await client.capabilities(until)).has_type(lookup.type)
+        return lookup.by != "origin" or await client.provides(lookup.type, until)
+
+    async def _load_batch(self, graph: Graph, batch: list[Lookup], until: float) -> None:
+        first = batch[0]
+        pending = batch
+        if first.by not in ("identifier", "version"):
+            error = await attempt(partial(self._search, graph, until=until), batch)
+            if isinstance(error, MedmostError):  # it must work if it has no match
+                nothing = first._replace(
+                    value=first.value.rpartition("/")[0] + "/0" if first.qualifier else "0"
+                )
+                await self._search(Graph({}, graph.today), [nothing], until)
+            else:  # a search index may lag behind, but a read does not
+                pending = [lookup for lookup in batch if first.by in _BY_ID and not graph.loaded[lookup]]
+        __, errors = await read_each(
+            pending, partial(self._load_one, graph, until=until), partial(self._is_available, until=until)
+        )
+        graph.denied.update(errors)
+        for lookup, error in errors.items():
+            is_missing = isinstance(error, Refused) and _is_optional(lookup)
+            if not is_missing and lookup.type != ORDER and lookup.by != "origin":
+                graph.failed[lookup] = error
+
+    async def _search(self, graph: Graph, batch: list[Lookup], until: float) -> bool:
+        """Load resources by their IDs or by a reference in them. Return whether there was a match."""
+        by, type_, __, name = batch[0]
+        name = "_id" if by in _BY_ID else name or by
+        prefix = "Patient/" if by == "beneficiary" else ""
+        wanted = {prefix + lookup.value: lookup for lookup in batch}
+        parameter = "has-member" if name == "hasMember" else name
+        found = await self._client.search_any(type_, parameter, list(wanted), until)
+        for id_, resource in {str(resource.get("id")): resource for resource in found}.items():
+            self._recent.add(type_, id_)
+            references = ({"reference": str(entry.get("reference"))} for entry in objects(resource.get(name)))
+            targets = [f"{target.type}/{target.id}" for target in map(graph.target, references) if target]
+            for key in wanted.keys() & ([id_] if by in _BY_ID else targets):
+                graph.loaded.setdefault(wanted[key], []).append(resource)
+        return bool(found)
+
+    async def _load_one(self, graph: Graph, lookup: Lookup, until: float) -> None:
+        if lookup.by in _BY_ID:
+            missing = (GONE, *_NOT_DENIED) if lookup.by == "origin" else (GONE, 404)
+            resource, response = await self._client.read(lookup.type, lookup.value, until, missing=missing)
+            if resource is not None and resource.get("id") == lookup.value:
+                graph.loaded[lookup] = [resource]
+                self._recent.add(lookup.type, lookup.value)
+            elif response.status == GONE:
+                graph.deleted.add(lookup)
+        elif lookup.by in ("identifier", "version"):
+            graph.loaded[lookup] = await self._client.find(lookup, until, unsupported=_NOT_DENIED)
+            for resource in graph.loaded[lookup]:
+                self._recent.add(lookup.type, str(resource.get("id")))
+        else:
+            await self._search(graph, [lookup], until)
+
+    async def _is_available(self, errors: Mapping[Lookup, MedmostError], until: float) -> bool:
+        """Return whether a type can be read in general. A server's own denial needs only an empty search."""
+        type_ = next(iter(errors)).type
+        await self._client.search(type_, _NO_MATCH, until)
+        is_denial = all(isinstance(error, Refused) for error in errors.values())
+        return is_denial or not await self._is_lost(type_, errors, until)
+
+    async def _require_access(self, type_: str, missing: list[Lookup], until: float) -> None:
+        if await self.log.has_type(type_) and await self._is_lost(type_, missing, until):
+            message = _("no record of {kind} can be read").format(kind=type_)
+            raise invalid_response_error(self._client.side, message)
+
+    async def _is_lost(self, type_: str, failed: Collection[Lookup], until: float) -> bool:
+        """Return whether several resources of a type fail, and no other can be read."""
+
+        async def read(id_: str) -> bool:
+            resource, response = await self._client.read(type_, id_, until)
+            return resource is not None or response.status == GONE
+
+        ids = {lookup.value for lookup in failed}
+        others = self._recent.other_than(type_, ids)
+        if await reads_any(others, read):
+            return False
+        for order in ("_lastUpdated", "-_lastUpdated"):
+            parameters = {"_count": MAX_WITNESSES, "_sort": order}
+            page = await attempt(partial(self._client.page, f"/{type_}", until=until), parameters)
+            listed = [] if isinstance(page, MedmostError) else page.resources(type_)
+            candidates = sorted({str(resource.get("id")) for resource in listed} - ids)
+            if await reads_any(candidates, read):
+                return False
+            others += candidates
+        return len(ids.union(others)) > 1
+
+
+def _is_optional(lookup: Lookup) -> bool:
+    """Return whether a denied resource counts as missing.
+
+    The others could hide a restriction, a patient's policy or the report that a value belongs to.
+    """
+    if lookup.by == "reference":
+        return lookup.type == "PractitionerRole"
+    return lookup.by not in ("origin", "beneficiary") and lookup.type not in (ORDER, "DiagnosticReport")

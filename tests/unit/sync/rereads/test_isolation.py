@@ -1,0 +1,236 @@
+"""A record that the clinic permanently fails to return affects no other record."""
+
+from __future__ import annotations
+
+import re
+from contextlib import asynccontextmanager
+from datetime import timedelta
+from functools import partial
+from urllib.parse import urlsplit
+
+import orjson
+import pytest
+
+from medmost.config.settings import AuditSettings
+from medmost.domain.record import Side
+from medmost.domain.rereads import MAX_WAIT_SECONDS
+from medmost.sync.rereads import list_ranges, promises
+from medmost.sync.rereads.held_records import HeldRereads
+from medmost.sync.rereads.verification import Verification
+from medmost.systems.http.transport import HttpResponse
+from support.memory import fhir_clinic as fhir
+from support.memory import unannounced_clinic as rest
+from support.memory.unannounced_clinic import DAY
+
+INVALID = 200
+FAULTS = [403, 404, 500, INVALID]
+NUMBERS = (fhir.OTHER_POLICY, fhir.POLICY)
+"""The patient of result 0, and the patient of all the others."""
+
+
+@pytest.fixture(autouse=True)
+def _no_waits(monkeypatch):
+    monkeypatch.setattr(list_ranges, "MAX_RETRY_SECONDS", 0)
+
+
+class World:
+    """A synchronized clinic with the results 0, 1 and 2."""
+
+    def __init__(self, env, verification):
+        self.env = env
+        self.verification = verification
+        self.poller = env.engine.pollers[Side.EMIAS]
+
+    async def polls(self):
+        error = (await self.poller.poll_once("result")).error
+        await self.env.synchronize()
+        return error is None
+
+    async def verifies(self):
+        """Run the next day's pass and its confirmations, and return whether the pass completed."""
+        clock = self.env.context.clock
+        clock.skipped_seconds += DAY
+        started_at = clock.now()
+        await self.verification.run_due("all")
+        for _ in range(2):
+            clock.skipped_seconds += MAX_WAIT_SECONDS
+            await self.verification.confirm_due()
+        await self.env.synchronize()
+        (promise,) = (entry for entry in self.verification.of_group("all") if entry.kind == "result")
+        verified_at = partial(promises.verified_at, promise=promise, now=clock.now())
+        return await self.env.database.read(verified_at) >= started_at
+
+    def shown(self):
+        portal = self.env.gosuslugi
+        docs = [portal.doc("result", ref) for ref in portal.refs("result")]
+        return {int(doc["Номер документа"][-1]): doc["Показатели"][0]["Значение"] for doc in docs}
+
+    async def in_sync(self):
+        return (await self.env.states("result")).get("level", 0)
+
+    async def in_tasks(self):
+        query = "SELECT COUNT(DISTINCT pair) FROM pair_cause WHERE kind = 'result'"
+        return await self.env.database.read(lambda tx: tx.execute(query).fetchone()[0])
+
+
+class RestWorld(World):
+    def __init__(self, world, target):
+        super().__init__(world.env, world.verification)
+        self.clinic = world.clinic
+        self.target = target
+
+    def save(self, n, value):
+        row = rest.sample("result") | {"documentId": f"doc-{n}"}
+        if self.target == "card":
+            row["card"] = str(min(n, 1))
+        self.clinic.add("results", str(n), row, days=0)
+        self.clinic.set_value(str(n), value)
+
+    def fail(self, status, numbers):
+        table = "patients" if self.target == "card" else "results"
+        self.clinic.failures = {f"/{table}/{n}": status for n in numbers}
+        self.clinic.unlisted = set() if self.target == "short row" else set(self.clinic.failures)
+        for client in getattr(self.poller.system, "clients", {}).values():
+            for cache in client._named._known.values():  # as after a restart
+                cache.targets.clear()
+
+
+class FhirWorld(World):
+    def __init__(self, env, clinic, target):
+        poller = env.engine.pollers[Side.EMIAS]
+        super().__init__(env, Verification(poller, fhir.FILE, clinic.system._settings, AuditSettings()))
+        self.server = clinic.server
+        self.target = target
+
+    def save(self, n, value):
+        self.server.put({"resourceType": "ServiceRequest", "id": f"n{n}"})
+        self.server.put(fhir.observation(f"n{n}", valueInteger=value))
+        links = {"subject": fhir.ref(f"Patient/n{min(n, 1)}"), "basedOn": [fhir.ref(f"ServiceRequest/n{n}")]}
+        self.server.put(fhir.report(f"Observation/n{n}", id=f"n{n}", **links))
+        self.server.now += timedelta(minutes=1)
+
+    def fail(self, status, numbers):
+        """Omit resources from lists. Fail their reads and, except with 404, the searches that find them."""
+        server = self.server
+        ids = {f"n{n}" for n in numbers}
+
+        def respond(request):
+            match = re.fullmatch(rf"/fhir/{self.target}/?(.*)", urlsplit(request.url).path)
+            failure = HttpResponse(200, {}, b"{") if status == INVALID else server.reject(status, "no")
+            if match is None or match[1] not in ("", "_search"):
+                return failure if match and match[1] in ids else None
+            entries = orjson.loads(server._handle(request).body).get("entry", [])
+            others = [entry for entry in entries if entry["resource"].get("id") not in ids]
+            is_failed = others != entries and match[1] and status != 404
+            return failure if is_failed else server.respond(200, {"entry": others})
+
+        server.before = respond
+
+
+REST_FILES = {
+    "record": rest.FILE.replace("gone:", "missing:"),
+    "declared": rest.FILE.replace("gone:", "missing:") + "errors: {means: {this_record: [403]}}\n",
+    "short row": rest.FILE.replace("gone:", "missing:").replace("order: any", "rows: short, order: any"),
+    "card": rest.FILE.replace("gone:", "missing:"),
+}
+FHIR_TYPES = ["DiagnosticReport", "Observation", "Patient", "Coverage", "ServiceRequest"]
+UNNOTICED = [("ServiceRequest", 404), ("Coverage", 404)]
+"""A result is complete without these resources."""
+QUICK = [("record", 403), ("Observation", 403)]
+CASES = [
+    pytest.param(target, status, marks=() if (target, status) in QUICK else pytest.mark.slow)
+    for target in (*REST_FILES, *FHIR_TYPES)
+    for status in ([403] if target == "declared" else FAULTS)
+    if (target, status) not in UNNOTICED
+]
+
+
+@asynccontextmanager
+async def _empty_world(folder, target):
+    if target in REST_FILES:
+        async with rest.synchronized(folder, 0, REST_FILES[target], by_card=target == "card") as world:
+            other = {"policyNumber": NUMBERS[0], "snils": None}
+            world.clinic.add("patients", "0", rest.sample("policy") | other, days=0)
+            yield RestWorld(world, target)
+        return
+    clinic = fhir.Clinic(per_minute=6_000_000)
+    for n, number in enumerate(NUMBERS):
+        identifier = [fhir.policy(number)]
+        clinic.put(fhir.patient(f"n{n}", identifier=identifier))
+        clinic.put(fhir.coverage(f"n{n}", identifier=identifier, beneficiary=fhir.ref(f"Patient/n{n}")))
+    times = promises.stated_times(fhir.FILE.collections, fhir.FILE, AuditSettings())
+    async with clinic.synchronized(folder, stated_times=times) as env:
+        yield FhirWorld(env, clinic, target)
+
+
+@asynccontextmanager
+async def synchronized(folder, target):
+    async with _empty_world(folder, target) as world:
+        await world.env.link(NUMBERS[0])
+        for n in range(3):
+            world.save(n, 1)
+        await world.env.synchronize()
+        assert world.shown() == {0: "1", 1: "1", 2: "1"}
+        yield world
+
+
+@pytest.mark.parametrize(("target", "status"), CASES)
+async def test_one_failing_record_delays_no_other(tmp_path, target, status):
+    async with synchronized(tmp_path, target) as world:
+        world.fail(status, [0])
+        for n in (0, 1, 3):
+            world.save(n, 2)
+        assert await world.polls()
+        shown = world.shown()
+        assert shown.pop(0, None) in ("1", None)  # a copy that is known to be out of date is withdrawn
+        assert shown == {1: "2", 2: "1", 3: "2"}
+        assert await world.verifies()
+        assert (await world.in_sync(), await world.in_tasks()) == (3, 1)
+        assert await rest.stops(world) == []
+
+        world.fail(status, [])
+        assert await world.verifies()
+        assert world.shown() == {0: "2", 1: "2", 2: "1", 3: "2"}
+        assert (await world.in_sync(), await world.in_tasks()) == (4, 0)
+
+
+@pytest.mark.parametrize(("target", "status"), CASES)
+async def test_failure_of_all_records_deletes_nothing(tmp_path, target, status):
+    async with synchronized(tmp_path, target) as world:
+        world.fail(status, range(3))
+        is_complete = await world.verifies()
+        assert world.shown() == {0: "1", 1: "1", 2: "1"}
+        if status in (500, INVALID) and (target, status) != ("card", INVALID):
+            assert not is_complete
+        assert await world.in_tasks() == (3 if is_complete else 0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("target", ["record", "short row", "card", *FHIR_TYPES])
+async def test_unchanged_record_that_fails_keeps_its_copy_and_is_listed(tmp_path, target):
+    async with synchronized(tmp_path, target) as world:
+        for numbers in ([0], [0], []):
+            world.fail(500, numbers)
+            assert await world.verifies()
+            assert world.shown() == {0: "1", 1: "1", 2: "1"}
+            assert (await world.in_sync(), await world.in_tasks()) == (3 - len(numbers), len(numbers))
+
+
+@pytest.mark.parametrize("target", ["short row", "card", "Observation", "ServiceRequest"])
+async def test_held_record_recovers_without_a_pass(tmp_path, target):
+    async with synchronized(tmp_path, target) as world:
+        world.fail(500, [0])
+        world.save(0, 2)
+        assert await world.polls()
+        assert await world.env.states("result") == {"level": 2, "invalid": 1}
+        world.fail(500, [])
+        await HeldRereads(world.poller, world.poller.system).read_batch("result")
+        assert "invalid" not in await world.env.states("result")
+
+
+async def test_many_closed_records_do_not_fail_a_pass(tmp_path):
+    async with rest.synchronized(tmp_path, 26) as started:
+        world = RestWorld(started, "record")
+        world.fail(403, range(25))
+        assert await world.verifies()
+        assert (await world.in_sync(), await world.in_tasks()) == (1, 25)

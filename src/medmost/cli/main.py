@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final, Literal
 
@@ -45,6 +46,7 @@ from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from medmost.config import Config as Settings
+    from medmost.config import settings
 
 app = typer.Typer(
     cls=Commands,
@@ -195,14 +197,9 @@ def run_(config: Config = None) -> None:
 
     It handles polling, delivery, webhooks, notifications and the web console.
     """
-    import asyncio
-
-    from medmost.logging import configure
-    from medmost.server.recovering import run_supervised
     from medmost.server.run import run
 
-    configure(json=not sys.stderr.isatty())
-    asyncio.run(run_supervised(lambda: load_command_config(config), run))
+    _serve(config, run)
 
 
 @app.command()
@@ -214,17 +211,27 @@ def worker(
 
     Requires PostgreSQL.
     """
+    from medmost.server.worker import work
+    from medmost.sync.engine.roles import parse
+
+    _serve(config, lambda loaded: work(loaded, parse(roles)))
+
+
+def _serve(folder: Path | None, serve: Callable[[settings.Config], Awaitable[None]]) -> None:
+    """Run a service. An invalid system file gives exit code 2, so that systemd does not restart it."""
     import asyncio
 
     from medmost.logging import configure
     from medmost.server.recovering import run_supervised
-    from medmost.server.worker import work
-    from medmost.sync.engine.roles import parse
 
     configure(json=not sys.stderr.isatty())
-    asyncio.run(
-        run_supervised(lambda: load_command_config(config), lambda loaded: work(loaded, parse(roles)))
-    )
+    try:
+        asyncio.run(run_supervised(lambda: load_command_config(folder), serve))
+    except MedmostError as error:
+        if error.code not in ("MM-SYSTEM-SYNTAX", "MM-SYSTEM-WORD", "MM-SYSTEM-RULE"):
+            raise
+        print_error(error)
+        raise typer.Exit(2) from error
 
 
 app.command("check")(check)

@@ -80,3 +80,5 @@ async def test_wrong_settings_are_reported(tmp_path: Path) -> None:
         (systems.folder / "systems" / "emias.yaml").write_text("extends: emias\nlogn: {}\n")
         started = await command(systems, "run")
         assert (started.code, "MM-SYSTEM-WORD" in started.err) == (2, True)
+        for arguments in (["check"], ["system", "check", str(systems.folder / "systems" / "emias.yaml")]):
+            assert (await command(systems, *arguments)).code == 1

@@ -94,6 +94,12 @@ def explanation(status: int, remote_error: RemoteError, plain_text: bytes) -> tu
     return (remote_error.code, text[:MAX_EXPLANATION_LENGTH]) if text or status == 500 else None
 
 
+def explained(error: Transient, code: str, text: str) -> Transient:
+    """Attach the system's own code and text to an error, and return the error."""
+    error.explanation = (code, text[:MAX_EXPLANATION_LENGTH])
+    return error
+
+
 def stale_error(side: Side) -> Stale:
     """Return the error for a write whose expected version is not the record's current version."""
     return Stale(

@@ -195,6 +195,7 @@ async def test_faults_are_classified(tmp_path: Path, name: str, error: type, cod
     with pytest.raises(error) as raised:
         await events(tmp_path, FakeTransport(fault(name))).send_status(ORDER, ROW)
     assert raised.value.code == code
+    assert (raised.value.explanation[0] if error is Transient else raised.value.said) == name
 
 
 async def test_status_without_code_is_rejected(tmp_path: Path) -> None:

@@ -16,6 +16,7 @@ from lxml import etree
 from markupsafe import Markup
 
 from medmost.domain.errors import Refused, Transient
+from medmost.systems.error_mapping import explained
 from medmost.systems.settings import Smev3Settings
 from medmost.systems.signing.signer import Signer
 from medmost.systems.soap.client import SoapClient
@@ -76,7 +77,8 @@ class Smev3:
             raise StaleMessageId
         text = _("SMEV did not accept the message ({fault})").format(fault=fault)
         if fault in TRANSIENT_FAULTS:
-            raise Transient("MM-SMEV-LATER", text, retry_after=RETRY_DELAY_SECONDS, arrived=False)
+            error = Transient("MM-SMEV-LATER", text, retry_after=RETRY_DELAY_SECONDS, arrived=False)
+            raise explained(error, fault, response.fault_text)
         raise Refused("MM-SMEV-REFUSED", text, said=fault, reason=text.ru)
 
     async def next_response(self, namespace: str, element: str, now: datetime) -> Smev3Response | None:

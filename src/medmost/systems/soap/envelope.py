@@ -69,6 +69,11 @@ class SoapMessage(msgspec.Struct, frozen=True):
     def namespace(self) -> str:
         return str(etree.QName(self.element).namespace or "")
 
+    @property
+    def fault_text(self) -> str:
+        """The explanation in a fault of either SOAP version."""
+        return self.text("faultstring") or self.text("Reason/Text")
+
     def text(self, path: str) -> str:
         """Return the text at a path of local names, or an empty string if there is no such element."""
         return text_of(self.element, path)

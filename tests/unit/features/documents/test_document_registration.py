@@ -21,13 +21,16 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.patient_links import close_link
+from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.signing.signer import make_signer
 from medmost.systems.soap.envelope import (
     Addressing,
     IncomingCall,
     Templates,
+    Version,
     build_envelope,
     build_signed_envelope,
+    fault,
 )
 from support.documents.clinic import clinic, deliver, record, sign, sign_all, signature, waiting
 from support.fakes.remd import Register
@@ -41,6 +44,12 @@ RESULT_TIMEOUT_SECONDS = 21_600.0
 
 async def in_state(env: MemoryEnv, state: DocumentState) -> list[StoredDocument]:
     return await env.database.read(lambda tx: documents.in_state(tx, env.context.cipher, state, 10))
+
+
+async def last_response(env: MemoryEnv) -> str | None:
+    ids = await env.database.read(lambda tx: pairs.ids_in_states(tx, ["result"], ["behind"], 10))
+    (row,) = (await env.database.read(lambda tx: pairs.by_ids(tx, env.context.cipher, ids))).values()
+    return row.pair.failures.get("gosuslugi")
 
 
 async def advance_hours(env: MemoryEnv, clock: ManualClock, hours: int = 8) -> None:
@@ -94,6 +103,32 @@ async def test_rejection_is_stored_and_cleared_by_correcting_the_record(tmp_path
         await sign_all(env, tmp_path)
         await register.work()
         assert (await env.states("result"), len(register.registered)) == ({"level": 1}, 1)
+
+
+@pytest.mark.parametrize("version", ["1.1", "1.2"])
+async def test_fault_is_stored_while_the_document_is_retried(tmp_path: Path, version: Version) -> None:
+    class FailingRegister(Register):
+        async def __call__(self, request: HttpRequest) -> HttpResponse:
+            return HttpResponse(500, {}, fault("department is null", version))
+
+    register = FailingRegister()
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        assert await last_response(env) == "Fault: department is null"
+
+
+async def test_temporary_error_is_stored_while_the_document_is_retried(tmp_path: Path) -> None:
+    register = Register()
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        await register.work("GET_DOCUMENT_FILE_ERROR", "connect timed out")
+        assert await last_response(env) == "GET_DOCUMENT_FILE_ERROR: connect timed out"
 
 
 async def test_patient_mismatch_is_cleared_by_correcting_the_policy(tmp_path: Path) -> None:

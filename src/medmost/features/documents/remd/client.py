@@ -151,8 +151,10 @@ class RemdClient:
         """Submit a document's card. Raise Transient if there is no response. Signer errors propagate."""
         body = self._templates.fill("remd-register", system=self.settings.system, **card_values(card))
         message, status = await self._request(_REGISTER, body, message_id, now)
-        if message is None or message.name == "Fault":
+        if message is None:
             raise not_soap_error(Side.GOSUSLUGI, status)
+        if message.name == "Fault":
+            raise error_mapping.explained(not_soap_error(Side.GOSUSLUGI, status), "Fault", message.fault_text)
         return parse_response(message, self._advice)
 
     async def search(
@@ -274,12 +276,13 @@ def _classify_errors(errors: Iterable[tuple[str, str]], advice: Mapping[str, Err
             number = _EMDR_ID.search(detail)
             return RemdResponse("registered", number.group() if number is not None else "")
         if action.next == "later":
-            transient = Transient(
+            error = Transient(
                 "MM-REMD-LATER",
                 verbatim("РЭМД: {action} ({code})").format(action=action, code=code),
                 retry_after=RETRY_DELAY_SECONDS,
                 arrived=False,
             )
+            transient = error_mapping.explained(error, code, detail)
         elif action.next == "version":
             transient = Transient(
                 NUMBER_TAKEN,

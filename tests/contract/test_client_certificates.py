@@ -48,12 +48,15 @@ def configure(folder: Path, lines: str) -> Config:
         (KEY + 'client_certificate = "file:key.pem"', "contains no certificate"),
         (CERTIFICATE + 'client_key = "file:other/key.pem"', "KEY_VALUES_MISMATCH"),
         (CERTIFICATE + 'client_key = "file:medmost.key"', "RSA or ECDSA key"),
+        (CERTIFICATE + 'client_key = "file:client.pfx"', "openssl pkcs12"),
         (CERTIFICATE + 'client_key = "inline"', "must not be written"),
         ('gateways = {"https://a.invalid" = "http://b.invalid"}', "must be local"),
         ('gateways = {"a.invalid" = "http://127.0.0.1:1"}', "must be local"),
     ],
 )
 def test_invalid_setting_is_explained(tmp_path: Path, lines: str, message: str) -> None:
+    (tmp_path / "client.pfx").touch(mode=0o600)
+    (tmp_path / "client.pfx").write_bytes(bytes.fromhex("308209a1020103"))
     with pytest.raises(Fatal, match=message):
         configure(tmp_path, lines)
 

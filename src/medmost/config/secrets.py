@@ -51,6 +51,9 @@ _PRIVATE_KEY = re.compile(r'-----BEGIN [A-Z ]*PRIVATE KEY-----|\A\{.*"kty".*\}\Z
 """Matches a key in PEM or JWK format, which the `smart` login takes as `client_secret`."""
 
 
+_BINARY_KEY = _("{path} is not PEM; to convert a PFX file, run: openssl pkcs12 -nodes -in FILE -out NEW")
+
+
 FILES = {"key", "certificate"}
 """The system settings that refer to a file that the signer reads itself."""
 
@@ -207,7 +210,8 @@ class ReferenceResolver:
             is_utf16 = body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
             text = body.decode("utf-16" if is_utf16 else "utf-8-sig").strip()
         except UnicodeDecodeError:
-            self._report(key, _("{path} is not UTF-8").format(path=path))
+            message = _BINARY_KEY if key[-1] == "client_key" else _("{path} is not UTF-8")
+            self._report(key, message.format(path=path))
             return None
         except OSError as error:
             self._report_unreadable(path, key, error)

@@ -34,3 +34,13 @@ async def test_change_applies_to_an_open_session(tmp_path: Path, through: str) -
                 _, body = await admin.request("POST", "/users", data=form)
             assert ("MM-USER-ORGANIZATION" in str(body)) == (entered == "ГП 2")
             assert (await auth.authenticate(token)).organization == expected
+
+
+@pytest.mark.parametrize(("entered", "expected"), [(f" {CLINIC} ", CLINIC), ("all", "")])
+async def test_new_user_gets_the_clinic(tmp_path: Path, entered: str, expected: str) -> None:
+    async with console_env(tmp_path) as env:
+        await env.operate(
+            "user.add", name="new", role="clerk", password=PASSWORD, organization=entered, actor="admin"
+        )
+        _, users = await env.operate("user.list")
+        assert [user["organization"] for user in users if user["name"] == "new"] == [expected]

@@ -32,6 +32,7 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
     """Create an account. Raise `Fatal` for a duplicate or invalid name, unknown role or weak password."""
     name = request.name
     role = _parse_role(request.role)
+    organization = request.organization.strip()
     if not NAME.fullmatch(name):
         raise Fatal(
             "MM-USER-NAME",
@@ -47,7 +48,7 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
         password=await passwords.hash_password(password),
         created_at=app.context.clock.now(),
         created_by=request.actor,
-        organization="" if request.organization == ALL_ORGANIZATIONS else request.organization,
+        organization="" if organization == ALL_ORGANIZATIONS else organization,
         snils=_encrypted_snils(app, name, role, request.snils),
     )
 

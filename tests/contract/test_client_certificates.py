@@ -61,6 +61,14 @@ def test_invalid_setting_is_explained(tmp_path: Path, lines: str, message: str) 
         configure(tmp_path, lines)
 
 
+def test_chain_may_start_with_the_authority(tmp_path: Path) -> None:
+    configure(tmp_path, CERTIFICATE + KEY)
+    authority = (tmp_path / "ca.pem").read_text()
+    leaf = (tmp_path / "certificate.pem").read_text()
+    (tmp_path / "certificate.pem").write_text(authority + leaf)
+    assert load_config(tmp_path, ENVIRON).systems.emias.client_certificate == leaf + authority
+
+
 def test_expiry_is_a_warning_and_the_key_is_not_displayed(tmp_path: Path) -> None:
     config = configure(tmp_path, "[ferzl]\n" + EXPIRED + KEY)
     (finding,) = check_client_certificates(config)

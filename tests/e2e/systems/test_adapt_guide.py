@@ -6,7 +6,7 @@ import asyncio
 import re
 import shlex
 import sqlite3
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
@@ -33,8 +33,15 @@ async def run(systems: Systems, line: str, *codes: int) -> str:
         assert await (await asyncio.create_subprocess_exec("sh", "-c", line)).wait() == 0
         return ""
     result = await command(systems, *arguments, within=120, MEDMOST_LANG="en")
-    assert result.code in (codes or (0,)), f"{line}\n{result.out}\n{result.err}"
+    assert result.code in (codes or (0,)), f"{line}\n{result.out}\n{result.err}\n{outbox(systems.folder)}"
     return result.out + result.err
+
+
+def outbox(folder: Path) -> list[tuple[str, ...]]:
+    """Return the pending deliveries with their reasons, which `sync` does not print."""
+    with closing(sqlite3.connect(folder / "state.db")) as database, suppress(sqlite3.OperationalError):
+        return database.execute("SELECT kind, side, state, reason FROM delivery").fetchall()
+    return []  # no command has created the tables yet
 
 
 def set_stages(folder: Path, stage: str) -> None:

@@ -2,25 +2,34 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 from structlog.testing import capture_logs
 
 from medmost.dispatch import operate
+from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.store.records import pairs
+from medmost.sync.outbound.send import Outcome, SendResult
+from medmost.systems.error_mapping import explained
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 from support.console.server import app_of
+from support.engine.bench import Bench
 from support.memory.app import ManualClock
 from support.memory.fhir_clinic import BOOKING, MAPPINGS, Clinic, directory, patient, slot
 from support.memory.visits import pass_minutes
+from support.stepped.systems import Behavior
+from support.stepped.users import PATIENTS
 
 TEXT = "appointmentType is null"
 OUTCOME = {"resourceType": "OperationOutcome", "issue": [{"code": "exception", "diagnostics": TEXT}]}
 
 
-@pytest.mark.parametrize(("form", "end"), [("json", "success"), ("text", "success"), ("json", "withdrawal")])
+@pytest.mark.parametrize(
+    ("form", "end"), [("json", "success"), ("text", "success"), ("json", "withdrawal"), ("json", "rejection")]
+)
 async def test_explanation_is_stored_until_the_delivery_ends(tmp_path: Path, form: str, end: str) -> None:
     clinic = Clinic(*directory(), patient(), slot())
     failure = {
@@ -53,6 +62,10 @@ async def test_explanation_is_stored_until_the_delivery_ends(tmp_path: Path, for
 
         if end == "withdrawal":
             await run("link.revoke", id=1, actor="officer")
+        elif end == "rejection":
+            failure = clinic.server.respond(422, OUTCOME | {"issue": [{"code": "business-rule"}]})
+            await env.database.write(lambda tx: tx.execute("UPDATE delivery SET not_before = 0"))
+            await env.synchronize()
         else:
             clinic.server.before = lambda _: None
             await env.database.write(lambda tx: tx.execute("UPDATE delivery SET not_before = 0"))
@@ -60,3 +73,16 @@ async def test_explanation_is_stored_until_the_delivery_ends(tmp_path: Path, for
             assert await env.states("visit") == {"level": 1}
         rows = await env.database.read(lambda tx: pairs.by_ids(tx, env.context.cipher, [pair]))
         assert rows[pair].pair.failures == {}
+
+
+def test_text_is_not_stored_if_the_consent_ends_during_the_write(tmp_path: Path) -> None:
+    with closing(Bench(tmp_path, Behavior())) as bench:
+        fields = bench.users.new_fields("visit", PATIENTS[0])
+        bench.systems[Side.EMIAS].put("visit", bench.users.document("visit", Side.EMIAS, fields))
+        bench.poll_both("visit")
+        request = bench.start_delivery(Side.GOSUSLUGI).request
+        bench.unlink(PATIENTS[0])
+        error = explained(Transient("MM-SYS-DOWN", "500", "500"), "exception", TEXT)
+        bench.results.append(Outcome(request=request, result=SendResult.WAIT, error=error))
+        bench.commit_results()
+        assert bench.row.pair.failures == {"gosuslugi": "exception"}

@@ -12,15 +12,16 @@ import tempfile
 import time
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import Any
 
 from benchmarks.measure import Row, Size, Wanted
-from medmost.domain.read_purposes import ReadPurpose
 from medmost.auth.throttle import AttemptThrottle
 from medmost.config.system_files import with_channels
 from medmost.crypto.cipher import Cipher
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import Fields, Observation, Side
 from medmost.features.booking.book import BookingHandler
 from medmost.features.booking.codes import load_codes
@@ -110,7 +111,9 @@ async def _fill(context: Context, database: SqliteDatabase, slots: int) -> list[
     for kind, records in records_by_kind.items():
         for start in range(0, len(records), 1000):
             page = context.map_page(_observations(context, kind, records[start : start + 1000], start))
-            await database.write(lambda tx, page=page: ingest_mapped(tx, context, page, purpose=ReadPurpose("bench")))  # type: ignore[misc]  # lambda defaults are untyped
+            await database.write(
+                partial(ingest_mapped, context=context, records=page, purpose=ReadPurpose("bench"))
+            )
     return doctors
 
 

@@ -17,9 +17,9 @@ from random import Random
 from benchmarks.measure import Row, Size, Wanted, in_turns_async, rates
 from benchmarks.records import policies
 from benchmarks.simulator import RawClient, Simulator, bare, run_simulator
-from medmost.domain.read_purposes import ReadPurpose
 from medmost.app import App
 from medmost.bootstrap import open_app
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.features.audit.compare import audit
 from medmost.sync.inbound.ingest import ingest_mapped

@@ -14,6 +14,7 @@ import tempfile
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from random import Random
 from secrets import token_hex
@@ -28,9 +29,9 @@ from benchmarks.ingest import changed_at_emias
 from benchmarks.measure import Row, Size, Wanted, in_turns_async, rates
 from benchmarks.queueing import addresses
 from benchmarks.records import observations, policies
-from medmost.domain.read_purposes import ReadPurpose
 from medmost.app import App
 from medmost.crypto.cipher import Cipher
+from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.mapping import load_mappings
 from medmost.store.backends.postgresql import PostgresqlDatabase
@@ -89,7 +90,9 @@ async def _measure_ingest(url: str, size: Size) -> list[Row]:
                 context.map_observation(observation)
                 for observation in observations(context.mappings["policy"], side, batch)
             ]
-            await database.write(lambda tx, mapped=mapped: ingest_mapped(tx, context, mapped, purpose=ReadPurpose("bench")))  # type: ignore[misc]  # untyped lambda default
+            await database.write(
+                partial(ingest_mapped, context=context, records=mapped, purpose=ReadPurpose("bench"))
+            )
     bare.fill()
     ids = dict(await database.read(lambda tx: tx.execute("SELECT e_ref, id FROM pair").fetchall()))
     rng = Random(1)

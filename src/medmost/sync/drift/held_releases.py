@@ -136,4 +136,5 @@ def _drop_stale_body(work: UnitOfWork, task: Task, id_: int) -> None:
     state.doc = None
     state.current = None
     state.problems = ()
-    work.context.schema_watch.to_read.add(task.side)
+    if state.restricted and state.ref:  # only the pairs that are behind are read without a request
+        work.request_read(task.kind, task.side, state.ref)

@@ -149,7 +149,8 @@ def accept_loss(work: UnitOfWork, key: FieldKey, row: PairRow, *, is_unedited: b
     work.request_read(key.kind, key.side, state.ref)
     if state.sent is not None:
         return  # the write contains the value
-    if key.field in state.dropped_fields:  # medmost's write lost the value; no user cleared it
+    was_held = not was_retained and state.current.get(key.field) is not None
+    if was_held or key.field in state.dropped_fields:  # nothing shows that a user cleared it
         state.omitted_fields = (*state.omitted_fields, key.field)
     elif was_retained:
         pair.retained += (Retained(key.side, key.field, Missing.CLEARED),)

@@ -199,6 +199,10 @@ def _move_to_correct_patient(
     work: UnitOfWork, row: PairRow, record: MappedObservation, verdict: Verdict
 ) -> PairRow | None:
     """Move a record whose patient was corrected. Return its new pair, or None if that patient was erased."""
+    if row.pair.retained and record.original is not None:  # those values belong to the previous patient
+        record.reading = record.original
+        kind = work.context.declared_kind(row.pair.kind)
+        record.key_index = work.context.key_index(kind, record.reading.fields)
     correct_row = reassign_record(work, row, record)
     if correct_row is not None:
         correct_row.pair.replaced = row.pair.replaced

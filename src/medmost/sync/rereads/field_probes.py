@@ -15,7 +15,7 @@ from medmost.mapping.drift.classify import MIN_RUN
 from medmost.store.controls import drift
 from medmost.store.database import Database
 from medmost.store.records import missing_values, pairs
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import finish
 from medmost.sync.drift.held_fields import hold_field
 from medmost.sync.drift.lost_values import shows_field
@@ -87,7 +87,8 @@ def _refs_with_field(tx: Transaction, context: Context, key: FieldKey, path: str
             is_own = value is not None and key.field not in row.pair.retained_fields(key.side)
             if state.ref and is_own and shows_field(context, key, path, state.doc):
                 values[state.ref] = repr(value)
-        if len(values) >= MIN_CANDIDATES or len(ids) < PROBE_SCAN_BATCH_SIZE:
+        is_enough = len(values) >= MIN_CANDIDATES and len(set(values.values())) > 1
+        if is_enough or len(ids) < PROBE_SCAN_BATCH_SIZE:
             break
         after = ids[-1]
     chance = Random(context.clock.now())  # noqa: S311  # not for security
@@ -109,6 +110,7 @@ def _conclude_probe(tx: Transaction, context: Context, key: FieldKey, refs: list
     if refs and not lost_too:
         missing_values.postpone(tx, key, ABSENT, work.now + PROBE_INTERVAL_SECONDS)
     elif len(values) >= MIN_RUN or is_unedited:
+        lock_exclusive(tx)  # every worker may reach this conclusion at the same time
         hold_field(work, key, values[0].path)
     elif not refs:
         missing_values.advance(tx, key, ABSENT, Missing.CLEARED)

@@ -14,18 +14,21 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.retained_values import release
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
+from medmost.sync.rereads import field_probes
 from support.memory.app import memory_env
 from support.memory.drift import (
     COUNT,
+    POLICY,
     altered_responses,
     create_policies,
+    ended,
     held_fields,
     missing_fields,
     policy_env,
     reshape,
 )
 from support.memory.optional_fields import create_policies_with_field
-from support.memory.patients import ANNA, records, register_patients, result, stops
+from support.memory.patients import ANNA, BORIS, records, register_patients, result, stops
 
 LOSSES = {"absent": lambda doc: doc.pop("email", None), "empty": lambda doc: doc.update(email="")}
 
@@ -205,3 +208,54 @@ async def test_suspicion_of_an_earlier_release_is_decided(tmp_path):
         await env.synchronize()
         await check_mapping_versions(env.context, env.database)
         assert (count_values(env), await env.states("policy")) == (4, {"level": 5})
+
+
+async def test_retained_value_does_not_follow_a_record_to_another_patient(tmp_path):
+    async with memory_env(tmp_path) as env:
+        await register_patients(env)
+        ref = env.emias.put("result", result(ANNA, "1"))
+        await env.synchronize()
+        env.emias.edit("result", ref, policyNumber=BORIS, conclusion=None)
+        await env.synchronize()
+        (copy,) = records(env, Side.GOSUSLUGI, "result")
+        assert (copy["policy_number"], copy["conclusion"]) == (BORIS, None)
+
+
+@pytest.mark.parametrize(("side", "member"), [(Side.GOSUSLUGI, "Электронная почта"), (Side.EMIAS, "email")])
+async def test_ending_a_hold_does_not_clear_the_sampled_records(tmp_path, side, member):
+    async with policy_env(tmp_path) as env:
+        await create_policies(env, 8)
+        system = env.systems[side]
+        ref = system.refs("policy")[0]
+        with altered_responses(system, lambda doc: doc.pop(member, None)):
+            system.edit("policy", ref)
+            await env.synchronize()
+            assert await held_fields(env) == [("lost", "email", "")]
+            await ended(env)
+        assert count_values(env, side.other) == 8
+
+
+async def test_ending_a_hold_restores_the_copies_whose_labels_were_removed(tmp_path):
+    async with memory_env(tmp_path) as env:
+        await register_patients(env)
+        refs = [env.emias.put("result", result(ANNA, str(n), access_label="restricted")) for n in range(24)]
+        await env.synchronize()
+        for ref in refs[1:]:
+            env.emias.edit("result", ref, confidentialityCode=None)
+        await env.synchronize()
+        assert await env.states("result") == {"withheld": 24}
+        await ended(env)
+        assert await env.states("result") == {"level": 23, "withheld": 1}
+
+
+async def test_value_that_many_records_share_is_not_the_whole_sample(tmp_path, monkeypatch):
+    monkeypatch.setattr(field_probes, "PROBE_SCAN_BATCH_SIZE", 15)
+    async with policy_env(tmp_path) as env:
+        refs = await create_policies(env, 16)
+        env.emias.edit("policy", refs[-1], email="other@example.org")
+        await env.synchronize()
+        with altered_responses(env.emias, lambda doc: doc["email"] == POLICY["email"] and doc.pop("email")):
+            env.emias.edit("policy", refs[0])
+            await env.synchronize()
+        assert (await held_fields(env), await env.states("policy")) == ([], {"level": 16})
+        assert count_values(env) < 16

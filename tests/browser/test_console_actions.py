@@ -120,7 +120,6 @@ async def test_retried_failed_delivery_reaches_only_its_target(env: BrowserEnv) 
     await env.running.wait_until_idle()
     assert await env.systems.effects("emias", after=before["emias"], client="medmost") == []
     assert [row["id"] for row in (await try_operation(env.systems, "dead.list"))[1]] == [second]
-    await page.locator(f"[data-dead-letter='{second}'] [name=id]").check()
     await page.get_by_role("button", name="Отменить доставку").click()
     async with page.expect_navigation():
         await page.get_by_role("dialog").get_by_role("button", name="Отменить доставку").click()

@@ -142,14 +142,13 @@ async def finish_tasks(page: Page) -> set[str]:
     async with page.expect_navigation():
         await page.locator("[data-task] a").first.click()
     while URL(page.url).path != "/tasks":
-        accept = main.get_by_role("button", name="Оставить выбранные как есть")
+        accept = main.get_by_role("button", name="Оставить как есть")
         if count := await page.locator("[data-conflict]").count():
             actions.add("keep")
             for number in range(count):
                 await page.get_by_role("button", name="Выбрать: ЕМИАС").first.click()
                 await expect(page.locator("tr.done")).to_have_count(number + 1)
         elif await accept.count():
-            await page.get_by_label("Выбрать все").first.check()
             await page.get_by_label("Причина, без имён").fill("Внесены на портале до запуска")
             async with page.expect_navigation():
                 await accept.click()

@@ -122,9 +122,11 @@ async def test_task_leads_to_the_identity_comparison_and_counts_agree(
         assert (await env.operate("status"))[1]["tasks"]["open"] == 1
         await expect(page.locator("[data-open-tasks], [data-count='/tasks']")).to_have_text(["1", "1"])
         await page.locator("[data-task=quarantined] a").click()
+        await page.get_by_text("Notes and owner").click()
         await page.get_by_label("New note").fill("Called the registry")
         await page.get_by_role("button", name="Assign to me").click()
         await expect(page.locator(".timeline")).to_contain_text("operator: Called the registry")
+        await page.locator("summary", has_text="Ask the clinic").click()
         await page.get_by_label("Reply by").fill(f"{datetime.now(UTC) + timedelta(days=3):%Y-%m-%d}")
         await page.get_by_role("button", name="Write the letter").click()
         assert card in await page.locator("#letter").input_value()

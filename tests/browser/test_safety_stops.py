@@ -56,7 +56,7 @@ async def test_safety_stop_is_reviewed_and_released(tmp_path: Path, browser: Mon
 
         await page.get_by_label("Причина возобновления").fill("клиника подтвердила")
         await page.get_by_role("button", name="Возобновить синхронизацию").click()
-        await expect(page.get_by_role("status")).to_contain_text("должен утвердить другой сотрудник")
+        await expect(page.get_by_role("status")).to_contain_text("должен утвердить старший смены")
         await env.synchronize()
         assert len(env.gosuslugi.refs("policy")) == 3
 

@@ -75,12 +75,13 @@ async def first_shift(shifts: Shifts) -> None:
     await shifts.sync()
     page = await shifts.sign_in("operator")
     await shifts.next_task(page)
+    await page.get_by_text("Заметки и ответственный").click()
     await page.get_by_label("Новая заметка").fill(NOTE)
     await page.get_by_role("button", name="Взять в работу").click()
     await expect(page.locator(".timeline")).to_contain_text(NOTE)
     await expect(page.get_by_label("Срок ответа")).to_have_value(in_days(7))
     await page.get_by_role("button", name="Составить письмо").click()
-    await expect(page.locator(".timeline")).to_contain_text(f"Адресат: {CLINIC}. Записей: 1")
+    await expect(page.locator(".timeline")).to_contain_text(f"Адресат: {CLINIC}. Ответ до")
     letter = await page.locator("#letter").input_value()
     for text in ("Ферритин", "документ № LAB-1", '"утром"', "персональные данные", "Просим ответить до"):
         assert text in letter
@@ -100,6 +101,7 @@ async def second_shift(shifts: Shifts) -> None:
     await expect(page.locator("[data-pair]")).to_contain_text("Лесина")
     await expect(page.locator("main")).not_to_contain_text(NOTE)
     await expect(page.locator("[data-part=facts]")).not_to_contain_text("operator")
+    await page.get_by_text("Заметки и ответственный").click()
     await page.get_by_role("button", name="Взять в работу").click()
     await expect(page.locator("[data-part=facts]")).to_contain_text("senior")
 

@@ -57,6 +57,7 @@ async def console(
 async def test_owner_of_a_task_has_its_records(console: Console) -> None:
     page = await console.open_as("operator", "/tasks")
     await page.locator("[data-task=conflict] a").click()
+    await page.get_by_text("Заметки и ответственный").click()
     await expect(page.get_by_role("button", name="Взять в работу")).to_have_count(1)
     await page.get_by_role("button", name="Взять в работу").click()
     await expect(page.locator("[data-part=facts]")).to_contain_text("operator")

@@ -83,11 +83,11 @@ CODE_LABELS: Final = Choices(
 
 SAFETY_STOP_REASON_LABELS: Final = Choices(
     {
-        "changes": Label("Changes in one cycle: {seen}; limit without review: {allowed}."),
-        "deletes": Label("Deletions in one cycle: {seen}; limit without review: {allowed}."),
+        "changes": Label("Changes counted: {seen}; limit without review: {allowed}."),
+        "deletes": Label("Deletions counted: {seen}; limit without review: {allowed}."),
         "flips": Label("The systems repeatedly overwrote the same field: {seen}."),
         "listed": Label("The system listed {seen} records; {allowed} were known."),
-        "versions": Label("Outdated records in one cycle: {seen}; limit without review: {allowed}."),
+        "versions": Label("Outdated records counted: {seen}; limit without review: {allowed}."),
     }
 )
 
@@ -189,9 +189,15 @@ def format_number(value: float, lang: Lang) -> str:
     return text.replace(",", "\u00a0") if lang == "ru" else text
 
 
-def describe_safety_stop(reason: str, lang: Lang) -> str:
-    """Format the reason for a safety stop (`SafetyStopVerdict.why`) as a message with its counts."""
+def describe_safety_stop(reason: str, lang: Lang, *, with_count: bool = True) -> str:
+    """Format the reason for a safety stop (`SafetyStopVerdict.why`) as a message with its counts.
+
+    A page that counts the held changes omits the count that exceeded the limit, because the two differ.
+    """
     match = _SAFETY_STOP.fullmatch(reason)
+    if match and not with_count and match[1] in ("changes", "deletes", "versions"):
+        label = Label("Limit without review: {allowed}. Some changes may have been sent before the stop.")
+        return label.text(lang).format(allowed=match[3])
     text = SAFETY_STOP_REASON_LABELS[lang].get(match[1]) if match else None
     return text.format(seen=match[2], allowed=match[3]) if match and text else reason
 

@@ -33,11 +33,11 @@ _CONFIRM_ADVICE: Final = _(
 
 REASONS: Final[dict[str, SafetyStopExplanation]] = {  # by code
     "MM-BRAKE-DELETES": SafetyStopExplanation(
-        _("too many deletes in one polling cycle"),
+        _("too many records deleted"),
         _CONFIRM_ADVICE,
     ),
     "MM-BRAKE-CHANGES": SafetyStopExplanation(
-        _("most records changed in one polling cycle"),
+        _("too many records changed"),
         _CONFIRM_ADVICE,
     ),
     "MM-BRAKE-EMPTY": SafetyStopExplanation(

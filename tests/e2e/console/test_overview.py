@@ -78,7 +78,7 @@ async def test_safety_stop_and_pause_have_different_banners(env: ConsoleEnv) -> 
     await env.operate("pause", paused=True, actor="anna", reason="<b>работы</b>")
     async with env.browser("viewer") as client:
         assert banners(await fetch_page(client, "/dead?lang=en")) == [
-            "Safety stop since 1970-01-01 03:00 · Visits · too many deletes in one polling cycle",
+            "Safety stop since 1970-01-01 03:00 · Visits · too many records deleted",
             "Sending is paused all data types · anna: &lt;b&gt;работы&lt;/b&gt;",
         ]
         assert banners(await fetch_page(client, "/wall"))[1] == "Sending is paused all data types"

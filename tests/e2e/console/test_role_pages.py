@@ -147,7 +147,8 @@ async def test_letter_has_every_error_of_one_clinic_and_no_other_records(tmp_pat
         (letter,) = re.findall(r"(?s)readonly rows.*?</textarea>", html.unescape(page.decode()))
     assert re.search(r'Ольхова А.*no. one-error\n.*"ODD"; allowed: FINAL.*\n.*: one-error\n', letter)
     assert re.search(r'no. two-errors\n.*"EVEN".*\nIssued.*"вчера".*\n.*: two-errors\n', letter)
-    assert not [text for text in ("elsewhere", FIRST) if text in letter]
+    assert "elsewhere" not in letter
+    assert FIRST in letter
 
 
 async def test_search_does_not_choose_between_two_patients(tmp_path: Path) -> None:

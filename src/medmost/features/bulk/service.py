@@ -148,7 +148,7 @@ async def approve_bulk(app: App, request: ApproveBulk) -> Bulk:
     bulk = await _get_proposal(app, request.id)
     actor = request.actor
     if bulk.act in TWO_USER_ACTIONS and actor == bulk.proposed_by:
-        raise Fatal("MM-BULK-SAME", _("this action affects many records: another user must approve it"))
+        raise Fatal("MM-BULK-SAME", _("this action affects many records: another shift lead must approve it"))
     if bulk.act == "conflicts.resolve" and not {"take", "leave", "value"} & set(bulk.how):
         raise Fatal(
             "MM-BULK-ERASED",

@@ -34,7 +34,7 @@ def print_bulk_result(bulk: Bulk) -> None:
     if bulk.state == "proposed":
         out.print(
             localized(
-                _("{number} conflicts. Another user must approve the decision in the web console").format(
+                _("{number} conflicts. A shift lead must approve the decision in the web console").format(
                     number=bulk.number
                 )
             )

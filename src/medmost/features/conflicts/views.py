@@ -257,7 +257,7 @@ async def resolve_alike(request: WebRequest, ports: Ports, id_: Id) -> Response[
     except MedmostError as error:
         return await _render_conflict(request, ports, id_, error)
     if bulk.state == "proposed":
-        return Redirect(f"/bulk/{bulk.id}?said=proposed", status_code=303)
+        return Redirect(f"/bulk/{bulk.id}?said=bulk_proposed", status_code=303)
     query = parse_filters(request, *TASK_FILTERS)
     return Redirect(task_address({"cause": "conflict"} | query, said="alike", bulk=bulk.id), status_code=303)
 

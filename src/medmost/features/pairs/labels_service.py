@@ -47,6 +47,11 @@ def name_rows(
     return [name for name in names if name.person or name.about]
 
 
+def policy_numbers(tx: Transaction, app: App, rows: Collection[PairRow]) -> dict[int, str]:
+    """Return the policy number under which the clinic knows each pair's patient, by pair ID."""
+    return _patient_labels(tx, app, list(rows), _policy_number)
+
+
 async def describe_pairs(app: App, request: DescribePairs) -> list[MaskedRecord]:
     """Return a masked description of each requested pair that still exists."""
 
@@ -74,6 +79,11 @@ def _patient_labels(
         row.pair.id: label_of(app, row) if row.pair.is_policy else labels.get(row.patient_index, "")
         for row in rows
     }
+
+
+def _policy_number(app: App, policy: PairRow) -> str:
+    fields = policy.pair.emias.current or available_fields(app, policy)
+    return str(fields.get("policy_number") or "")
 
 
 def _short_name(app: App, policy: PairRow) -> str:

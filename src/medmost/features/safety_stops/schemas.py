@@ -77,6 +77,8 @@ class HeldChanges(SafetyStop, kw_only=True):
         deletes: The number of held changes that are deletions.
         open_kinds: The kinds that have been released from this safety stop.
         more: The value to pass as `after` to fetch the next page.
+        proposals: The IDs of the pending proposals to release some or all of the changes.
+        awaits_approval: Whether one of those proposals releases the whole safety stop.
     """
 
     count: dict[str, int]
@@ -84,6 +86,8 @@ class HeldChanges(SafetyStop, kw_only=True):
     open_kinds: list[str]
     rows: list[HeldChange]
     more: int | None
+    proposals: list[int] = []
+    awaits_approval: bool = False
 
 
 @operation("brakes.show", Right.RECORDS)

@@ -96,6 +96,11 @@ async def show_safety_stop(app: App, request: ShowSafetyStop) -> HeldChanges:
         rows = pairs.by_ids(tx, app.context.cipher, pair_ids[:size])
         work = WorkingSet(tx, app.context)
         (summary,) = [active for active in _with_clinic_names(tx, app) if active.id == safety_stop.id]
+        releases = {
+            bulk.id: _request_from_proposal(bulk, "")
+            for bulk in bulk_proposals.pending(tx, app.context.cipher, RELEASE_ACTION)
+            if safety_stop.id in bulk.how["ids"]
+        }
         return HeldChanges(
             **structs.asdict(summary),
             count=held_changes.count(tx, all_held),
@@ -107,6 +112,8 @@ async def show_safety_stop(app: App, request: ShowSafetyStop) -> HeldChanges:
                 if delivery.pair in rows
             ],
             more=pair_ids[size - 1] if len(pair_ids) > size else None,
+            proposals=list(releases),
+            awaits_approval=any(_is_full_release(release, [safety_stop]) for release in releases.values()),
         )
 
     return await app.database.read(read)
@@ -243,11 +250,15 @@ def _deletions(
     return dict(islice(deletions.items(), MAX_PROPOSED_DELETIONS))
 
 
+def _is_full_release(request: ReleaseSafetyStops, active: list[StoredSafetyStop]) -> bool:
+    return not request.only and (not request.kind or active[0].kind == request.kind)
+
+
 def _release(
     tx: Transaction, app: App, active: list[StoredSafetyStop], request: ReleaseSafetyStops, *, deletes: bool
 ) -> SafetyStopReleased:
     reason = mask_user_text(request.reason.strip()[:MAX_REASON_LENGTH])
-    if not request.only and (not request.kind or active[0].kind == request.kind):
+    if _is_full_release(request, active):
         remapped_kinds = [
             safety_stop.kind for safety_stop in active if safety_stop.code == mapping_versions.CODE
         ]

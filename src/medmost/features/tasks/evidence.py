@@ -97,6 +97,7 @@ EMPTY: Final[Context] = {
     "accepted": [],
     "fields": None,
     "total": 0,
+    "is_single": False,
     "next_cursor": None,
     "max_reply_length": MAX_TEXT_LENGTH,
     "cause_labels": CAUSE_LABELS,
@@ -132,7 +133,16 @@ async def of_filter(
 async def of_task(
     request: WebRequest, ports: ConsolePorts, details: TaskDetails, filters: Context
 ) -> Context:
-    """Return one page of a task's records."""
+    """Return one page of a task's records. A single record needs no selection, bulk action or export."""
+    context = await _task_records(request, ports, details, filters)
+    count = sum(len(context[name]) for name in ("conflicts", "failed_deliveries", "rows", "reports"))
+    has_other_pages = context["next_cursor"] or filters.get("after")
+    return context | {"is_single": count == 1 and not has_other_pages}
+
+
+async def _task_records(
+    request: WebRequest, ports: ConsolePorts, details: TaskDetails, filters: Context
+) -> Context:
     task = details.task
     show_values = current_user(request).may(Right.VALUES)
     if task.cause in ("conflict", "dead"):

@@ -20,7 +20,7 @@ from medmost.domain.states import PairState
 from medmost.features.common.service import available_fields, coded_value_labels, field_title
 from medmost.features.links.evidence import differing_attributes
 from medmost.features.pairs.choices import ATTRIBUTE_LABELS
-from medmost.features.pairs.labels_service import name_rows
+from medmost.features.pairs.labels_service import name_rows, policy_numbers
 from medmost.features.pairs.schemas import InvalidField
 from medmost.features.pairs.service import pair_line
 from medmost.features.tasks import store
@@ -109,6 +109,7 @@ def contents(tx: Transaction, app: App, items: list[ItemRefs], recipient: str, l
     names = {
         name.pair: record_label(name.person, name.about, lang) for name in name_rows(tx, app, named.values())
     }
+    policies = policy_numbers(tx, app, named.values())
     groups = _grouped(tx, app, ordered, remarks)
     for group, members in groups:
         group.reply_by = members[0].waiting_until
@@ -118,6 +119,7 @@ def contents(tx: Transaction, app: App, items: list[ItemRefs], recipient: str, l
             line = LetterLine(ref=ref, number=str(number or ""))
             if item.pair in named:
                 line.name = names.get(item.pair, "")
+                line.policy = policies[item.pair]
                 line.problems = _invalid_fields(app, row, group.side)
             group.lines.append(line)
     return [group for group, __ in groups]

@@ -139,6 +139,7 @@ class LetterLine(Struct, kw_only=True):
     ref: str
     number: str = ""
     name: str = ""  # the patient, the title and the date
+    policy: str = ""
     problems: list[InvalidField] = []
 
 
@@ -240,6 +241,7 @@ class ShowLetter(Request[list[RefGroup]]):
     task: Short
     recipient: Short
     lang: Literal["ru", "en"] = "ru"
+    all_waiting: bool = False  # include the records of earlier letters
 
 
 @operation("tasks.accept", Right.WORK)

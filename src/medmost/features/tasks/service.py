@@ -146,12 +146,13 @@ async def list_task_refs(app: App, request: ListTaskRefs) -> list[RefGroup]:
 
 
 async def show_letter(app: App, request: ShowLetter) -> list[RefGroup]:
-    """Return the contents of the latest letter to a recipient, without the records that are fixed."""
+    """Return the contents of the latest letter or of all letters to a recipient, without fixed records."""
 
     def read(tx: Transaction) -> list[RefGroup]:
         selection = letters.addressed_to(_get_task(tx, app, request.task), request.recipient)
-        items = store.refs(tx, selection, latest_wait=True)
-        return letters.contents(tx, app, items, request.recipient, request.lang)
+        items = store.refs(tx, selection, latest_wait=not request.all_waiting)
+        waiting = [item for item in items if item.waiting_until]
+        return letters.contents(tx, app, waiting, request.recipient, request.lang)
 
     return await app.database.read(read)
 
@@ -181,7 +182,7 @@ async def write_letter(app: App, request: WriteLetter) -> Task:
         names = clinic_names(tx, app, [request.recipient])
         for until, keys in sorted(waits.items(), reverse=True):
             store.start_wait(tx, keys, task.now, until, author=request.actor)
-            texts = _letter_note(request.recipient, names, len({key[0] for key in keys}), until)
+            texts = _letter_note(request.recipient, names, until)
             task_notes.add(
                 tx,
                 app.context.cipher,
@@ -199,11 +200,11 @@ async def write_letter(app: App, request: WriteLetter) -> Task:
     return (await show_task(app, ShowTask(request.task, limit=0))).task
 
 
-def _letter_note(recipient: str, names: Mapping[str, str], count: int, until: float) -> dict[str, str]:
-    label = Label("Letter to {recipient}. Records: {count}. Reply by {date}.")
+def _letter_note(recipient: str, names: Mapping[str, str], until: float) -> dict[str, str]:
+    label = Label("Letter to {recipient}. Reply by {date}.")
     texts: dict[str, str] = {
         lang: label.text(lang).format(
-            recipient=titles.recipient_name(recipient, names, lang), count=count, date=at(until, lang)[:10]
+            recipient=titles.recipient_name(recipient, names, lang), date=at(until, lang)[:10]
         )
         for lang in _LANGUAGES
     }

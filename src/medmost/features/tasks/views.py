@@ -33,6 +33,7 @@ from medmost.features.tasks.causes import (
     LETTER_REQUESTS,
     PARTY_LABELS,
     SEVERITY_LABELS,
+    Party,
     is_for,
     is_group_visit,
 )
@@ -66,6 +67,8 @@ from medmost.web.params import EMPTY_MAPPING, LIST_PAGE_SIZE, Id, Ports, current
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
+MIN_TASKS_FOR_FILTERS: Final = 10
+"""The filters of a shorter list are collapsed."""
 _TASK_ID: Final = re.compile(r"t[0-9a-f]{9}")
 _SHARED: Final[dict[str, Any]] = {
     "attribute_labels": ATTRIBUTE_LABELS,
@@ -132,6 +135,7 @@ async def _list_page(
         causes=[(name, label) for name, label in CAUSE_LABELS[lang].items() if name in present]
         + list(RECORD_FILTER_LABELS[lang].items()),
         now=time.time(),
+        show_filters=bool(filters) or len(tasks) >= MIN_TASKS_FOR_FILTERS,
         filters=filters,
         kinds=await kinds_of(ports),
         clinics=await ports.run(ListClinics()),
@@ -183,8 +187,6 @@ async def _task_page(
     )
     clinics = await ports.run(ListClinics()) if len(details.clinics) > 1 else []
     stored = {"owner": task.owner, "waiting_until": _day(task.waiting_until)}
-    recipient = request.query_params.get("letter", "")
-    has_letter = show_values and any(item.id == recipient and item.waiting for item in details.recipients)
     return render_screen(
         request,
         "task.html",
@@ -194,19 +196,36 @@ async def _task_page(
         entered={**_proposed_dates(details.recipients), **stored, **entered},
         safety_stops=await _safety_stops(ports, details.safety_stops),
         reasons=REASONS,
+        approver=Party.SHIFT_LEAD,
         filters=filters,
         clinics=[clinic for clinic in clinics if clinic.oid in details.clinics],
         advice=_advice(task, page_language(request)),
         cause_page=CAUSES[task.cause].page,
-        letter=await ports.run(ShowLetter(id_, recipient, page_language(request))) if has_letter else [],
-        letter_recipient=recipient,
         letter_requests=LETTER_REQUESTS,
         max_note_length=MAX_NOTE_LENGTH,
         undo_offer=undo_offer,
+        **await _letter(request, ports, id_, details.recipients),
         **await evidence.of_task(request, ports, details, filters),
         **live,
         **_SHARED,
     )
+
+
+async def _letter(
+    request: WebRequest, ports: ConsolePorts, task: str, recipients: list[Recipient]
+) -> dict[str, Any]:
+    """Return the requested letter. A new one has only its own records, and any other all waiting records.
+
+    `displayed_recipient` is set if the page needs no link to the rest of that recipient's records.
+    """
+    recipient = request.query_params.get("letter", "")
+    waiting = sum(item.waiting for item in recipients if item.id == recipient)
+    if not waiting or not current_user(request).may(Right.VALUES):
+        return {"letter": [], "displayed_recipient": ""}
+    is_new = request.query_params.get("said") == "letter_written"
+    letter = await ports.run(ShowLetter(task, recipient, page_language(request), all_waiting=not is_new))
+    has_more = is_new and sum(len(group.refs) for group in letter) < waiting
+    return {"letter": letter, "displayed_recipient": "" if has_more else recipient}
 
 
 def _proposed_dates(recipients: list[Recipient]) -> dict[str, str]:

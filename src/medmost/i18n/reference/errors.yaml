@@ -1840,17 +1840,17 @@ records:
         - Выполните `medmost status`, чтобы узнать запрошенную системой задержку и время следующего опроса.
     MM-BRAKE-DELETES:
       en:
-        - Too many records were deleted in one polling cycle.
+        - Too many records were deleted in one polling cycle or verification window.
         - See [A safety stop is on](troubleshooting.md#a-safety-stop-is-on).
       ru:
-        - За один цикл опроса удалено слишком много записей.
+        - За один цикл опроса или период фоновой проверки удалено слишком много записей.
         - См. [«Сработала защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-CHANGES:
       en:
-        - Too many existing records changed in one polling cycle.
+        - Too many existing records changed in one polling cycle or verification window.
         - See [A safety stop is on](troubleshooting.md#a-safety-stop-is-on).
       ru:
-        - За один цикл опроса изменилось слишком много существующих записей.
+        - За один цикл опроса или период фоновой проверки изменилось слишком много существующих записей.
         - См. [«Сработала защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-EMPTY:
       en:

@@ -97,6 +97,12 @@ def newest(tx: Transaction, cipher: Cipher, limit: int = 50) -> list[BulkProposa
     return [_from_row(cipher, row) for row in tx.execute(query, (limit,)).fetchall()]
 
 
+def pending(tx: Transaction, cipher: Cipher, action: str) -> list[BulkProposal]:
+    """Return the proposals of one action that await approval, oldest first."""
+    query = f"SELECT {_COLUMNS} FROM bulk WHERE state = 'proposed' AND act = ? ORDER BY id"
+    return [_from_row(cipher, row) for row in tx.execute(query, (action,)).fetchall()]
+
+
 def waiting(tx: Transaction) -> list[tuple[str, float]]:
     """Return the author and the creation time of each proposal that awaits approval."""
     return tx.execute(

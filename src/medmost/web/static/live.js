@@ -67,6 +67,7 @@
       if (response.redirected) { handleRejection(); return; }
       document.dispatchEvent(new Event("counts-changed"));
       const newPage = new DOMParser().parseFromString(await response.text(), "text/html");
+      updateSingleRecordActions(newPage);
       for (const part of document.querySelectorAll("[data-part]")) {
         const newPart = newPage.querySelector(`[data-part="${part.dataset.part}"]`);
         // A task that has closed has no table.
@@ -84,6 +85,19 @@
     } catch {
       // The server is unreachable. The timer below warns that the page may be out of date.
     }
+  }
+
+  // The actions of a task with one record apply only to that record. If another arrives, replace them with those of
+  // the new page, and leave the rows to mergeRows.
+  function updateSingleRecordActions(newPage) {
+    const tbody = document.querySelector(".single-record tbody");
+    const newRows = [...newPage.querySelectorAll("#records tbody tr")];
+    if (!tbody || (newRows.length < 2 && newRows.every((row) => document.getElementById(row.id)))) return;
+    const focused = document.activeElement;
+    const records = document.importNode(newPage.getElementById("records"), true);
+    records.querySelector("tbody").replaceWith(tbody);
+    document.getElementById("records").replaceWith(records);
+    focused?.focus();
   }
 
   // Update a table without moving its rows, so that the user does not click the wrong one. New rows are appended, and

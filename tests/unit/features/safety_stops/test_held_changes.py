@@ -69,6 +69,23 @@ async def test_stop_lists_its_pending_writes(env: ConsoleEnv) -> None:
     assert "fields" not in (await env.operate("brakes.show", id=stop))[1]["rows"][0]
 
 
+async def test_stop_lists_only_its_own_pending_proposals(env: ConsoleEnv) -> None:
+    async def pending(id_: int) -> tuple[list[int], bool]:
+        details = await show_stop(env, id_)
+        return details["proposals"], details["awaits_approval"]
+
+    stop, _ = await stop_with_changes(env, deleted=2)
+    selected = (await show_stop(env, stop))["rows"][0]["id"]
+    part = (await env.operate("brakes.release", ids=[stop], only=[selected], alone=False))[1]["proposal"]
+    full = (await env.operate("brakes.release", ids=[stop], alone=False))[1]["proposal"]
+    assert await pending(stop) == ([part, full], True)
+    await env.operate("bulk.withdraw", id=full)
+    assert await pending(stop) == ([part], False)
+    await env.backend.database.write(lambda tx: safety_stops.hold(tx, "MM-BRAKE-EMPTY", kind="visit", at=1))
+    (other,) = {active.id for active in await env.backend.database.read(safety_stops.active)} - {stop}
+    assert await pending(other) == ([], False)
+
+
 async def test_only_selected_changes_are_released(env: ConsoleEnv) -> None:
     stop, refs = await stop_with_changes(env, changed=3)
     selected = (await show_stop(env, stop))["rows"][1]["id"]

@@ -9,6 +9,7 @@ from medmost.dispatch import run
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import start_of_day
 from medmost.features.tasks.schemas import ListTasks, ShowLetter, ShowTask, WriteLetter
+from medmost.i18n.formatting import at
 from medmost.store.records import clinics
 from support.memory.clinic import FIRST, SECOND, Clinic
 from support.memory.patients import result, visit
@@ -65,15 +66,26 @@ async def test_urgent_record_leads_the_letter_and_waits_one_day(clinic: Clinic) 
     ]
     (line,) = groups[0].lines
     assert line.name.startswith("Чужова З. · Проба urgent, ")
+    assert line.policy == SECOND
     assert (line.number, [problem.value for problem in line.problems]) == ("urgent", ["утром"])
     notes = (await run(clinic.app, ShowTask(task, values=True))).notes
-    assert [note.letter["en"].partition(". Reply by")[0] for note in notes] == [
-        f"Letter to {NORTH}. Records: 1",
-        f"Letter to {NORTH}. Records: 2",
+    assert [note.letter["en"] for note in notes] == [
+        f"Letter to {NORTH}. Reply by {at(clinic.clock.at + DAY, 'en')[:10]}.",
+        f"Letter to {NORTH}. Reply by {at(clinic.clock.at + 7 * DAY, 'en')[:10]}.",
     ]
     clinic.clock.at += DAY + 1
     (reopened,) = await run(clinic.app, ListTasks())
     assert (reopened.severity, reopened.waiting, reopened.waiting_until) == ("critical", 2, None)
+
+
+async def test_records_of_an_earlier_letter_can_be_shown_while_they_wait(clinic: Clinic) -> None:
+    for ref in ("first", "second"):
+        await hold(clinic, ref, NORTH, BAD_TIME)
+        (task,) = await run(clinic.app, ListTasks())
+        assert [group.refs for group in await letter(clinic, task.id)] == [[ref]]
+    await hold(clinic, "open", NORTH, BAD_TIME)
+    groups = await run(clinic.app, ShowLetter(task.id, NORTH, all_waiting=True))
+    assert [group.refs for group in groups] == [["first"], ["second"]]
 
 
 async def test_entered_date_applies_to_urgent_records_too(clinic: Clinic) -> None:
@@ -94,6 +106,7 @@ async def test_letter_to_support_names_no_patient_or_value(clinic: Clinic) -> No
     assert [group.cause for group in groups] == ["confirmed_error", "invalid"]
     text = msgspec.json.encode(groups).decode()
     assert not [word for word in ("Ольхова", "Калий", "Натрий", "LAB-2", "вчера", "Неверная") if word in text]
+    assert FIRST not in text
 
 
 async def test_restricted_record_appears_only_by_its_number(clinic: Clinic) -> None:
@@ -104,6 +117,7 @@ async def test_restricted_record_appears_only_by_its_number(clinic: Clinic) -> N
     (group,) = await letter(clinic, task.id, NORTH)
     assert [(line.ref, line.number, line.name) for line in group.lines] == [("LAB-1", "LAB-1", "")]
     assert group.remark == ""
+    assert group.lines[0].policy == ""
 
 
 async def test_record_with_an_unknown_confidentiality_code_appears_only_by_its_number(clinic: Clinic) -> None:
@@ -115,7 +129,7 @@ async def test_record_with_an_unknown_confidentiality_code_appears_only_by_its_n
     assert names["LAB-2"].startswith("Чужова З. · Проба LAB-2")
     text = msgspec.json.encode(groups).decode()
     assert "SECRET" in text
-    assert not [word for word in ("Ольхова", "Проба LAB-1", "вчера") if word in text]
+    assert not [word for word in ("Ольхова", FIRST, "Проба LAB-1", "вчера") if word in text]
 
 
 @both_databases
@@ -160,7 +174,7 @@ async def test_former_clinic_of_an_invalid_correction_receives_no_personal_data(
     (task,) = await run(clinic.app, ListTasks())
     (recipient,) = (await run(clinic.app, ShowTask(task.id))).recipients
     text = msgspec.json.encode(await letter(clinic, task.id, recipient.id)).decode()
-    assert ("Ольхова" in text) == (recipient.id == SOUTH)
+    assert ("Ольхова" in text) == (FIRST in text) == (recipient.id == SOUTH)
     await clinic.sync()
     (task,) = await run(clinic.app, ListTasks())
     assert (await letter(clinic, task.id, SOUTH))[0].lines[0].name.startswith("Ольхова")

@@ -257,8 +257,8 @@ journal.every:
   en: The interval between checkpoints, in seconds
   ru: Интервал между контрольными точками, в секундах
 brakes.deletes_percent:
-  en: The percentage of a data type's records that can be deleted in one polling cycle without a safety stop. Slots and other data types with `expires` are exempt from all `brakes.*` thresholds
-  ru: Процент записей типа данных, удаление которых за один цикл опроса не вызывает защитной остановки. На талоны и другие типы данных с `expires` пороги `brakes.*` не действуют
+  en: The percentage of a data type's records that can be deleted in one polling cycle or verification window without a safety stop. Slots and other data types with `expires` are exempt from all `brakes.*` thresholds
+  ru: Процент записей типа данных, удаление которых за один цикл опроса или период фоновой проверки не вызывает защитной остановки. На талоны и другие типы данных с `expires` пороги `brakes.*` не действуют
 brakes.deletes_least:
   en: The number of deletes per cycle that is always allowed
   ru: Число удалений за цикл, которое разрешено всегда
@@ -266,8 +266,8 @@ brakes.deletes_most:
   en: The maximum number of deletes per cycle, regardless of the percentage
   ru: Максимум удалений за цикл независимо от процента
 brakes.changes_percent:
-  en: The percentage of a data type's existing records that can change in one polling cycle without a safety stop
-  ru: Процент существующих записей типа данных, изменение которых за один цикл опроса не вызывает защитной остановки
+  en: The percentage of a data type's existing records that can change in one polling cycle or verification window without a safety stop
+  ru: Процент существующих записей типа данных, изменение которых за один цикл опроса или период фоновой проверки не вызывает защитной остановки
 brakes.changes_least:
   en: The number of changes per cycle that is always allowed
   ru: Число изменений за цикл, которое разрешено всегда

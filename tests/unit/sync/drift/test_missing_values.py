@@ -259,3 +259,14 @@ async def test_value_that_many_records_share_is_not_the_whole_sample(tmp_path, m
             await env.synchronize()
         assert (await held_fields(env), await env.states("policy")) == ([], {"level": 16})
         assert count_values(env) < 16
+
+
+async def test_values_that_gosuslugi_drops_without_an_edit_stay_at_the_clinic(tmp_path):
+    async with policy_env(tmp_path) as env:
+        await create_policies(env, 6)
+        refs = [("policy", ref) for ref in env.gosuslugi.refs("policy")[:2]]
+        with altered_responses(env.gosuslugi, lambda doc: doc.pop("Электронная почта")):
+            await env.engine.pollers[Side.GOSUSLUGI].read_records(refs)
+            assert await held_fields(env) == [("lost", "email", "")]
+            await env.synchronize()
+        assert count_values(env, Side.EMIAS) == 6

@@ -429,6 +429,19 @@ async def test_a_long_pass_widens_only_the_window_of_its_own_group(tmp_path, gro
         assert await delete_twelve_twice(world, RECENT, RECENT, 3 * HOUR) is (group == "recent")
 
 
+async def test_a_long_failed_attempt_widens_the_window(tmp_path):
+    async with synchronized(tmp_path, 60) as world:
+        passes = Passes(failed_seconds=4 * HOUR)
+        await world.env.database.write(partial(save_passes, kind="result", group="recent", passes=passes))
+        assert await delete_twelve_twice(world, RECENT, RECENT, 3 * HOUR)
+
+
+async def test_findings_add_up_after_the_clock_was_set_back(tmp_path):
+    async with synchronized(tmp_path, 60) as world:
+        world.env.context.clock.skipped_seconds += HOUR
+        assert await delete_twelve_twice(world, RECENT, RECENT, -HOUR / 4)
+
+
 async def test_deletions_of_a_later_pass_count_for_a_long_one(tmp_path):
     async with synchronized(tmp_path, 30) as world:
         clock = world.env.context.clock

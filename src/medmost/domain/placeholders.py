@@ -12,7 +12,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from medmost.domain.limits import MAX_DEPTH, MAX_RECORD_BYTES, is_too_deep, megabytes
-from medmost.domain.record import Doc, Observation, Problem
+from medmost.domain.record import Doc, Observation, Problem, Side
 
 HELD: Final = "medmost:held"
 """The member that marks a placeholder. Its value is a list of the reason and the size in bytes."""
@@ -44,6 +44,11 @@ def problem_of(mark: Any) -> Problem:
 
 def is_unreadable(doc: Doc | None) -> bool:
     return isinstance(doc, dict) and doc.get(HELD) == [UNREADABLE, 0]
+
+
+def unreadable_record(side: Side, kind: str, ref: str) -> Observation:
+    """Return the placeholder for a failing record of which only the ID is known."""
+    return Observation(side=side, kind=kind, ref=ref, version=0, doc=placeholder({}, UNREADABLE))
 
 
 def within_limits(doc: Doc) -> Doc:

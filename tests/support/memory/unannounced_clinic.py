@@ -103,6 +103,8 @@ class Clinic:
         self.listed_since.append(since)
         listed = [row for row in rows.values() if datetime.fromisoformat(row["saved"]) >= since]
         listed = [row for row in listed if f"/{table}/{row['id']}" not in self.unlisted]
+        if "policy" in query:
+            listed = [row for row in listed if row["policyNumber"] == query["policy"]]
         start = int(query.get("start", 0))
         end = start + self.page_rows
         page = {"rows": listed[start:end]}

@@ -9,15 +9,16 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from copy import deepcopy
-from functools import partial
 
 from medmost.domain.kinds import Kind
+from medmost.domain.placeholders import is_unreadable
 from medmost.domain.reasons import HOLDS, WRONG_COPY, Reason, reasons_of
 from medmost.domain.record import BOTH, Observation, Pair, Side
 from medmost.domain.retractions import plan_retractions, was_synchronized
 from medmost.domain.summaries import apply_summary, summary_of
 from medmost.domain.visibility import Consent, visibility
-from medmost.features.audit.recheck import MAX_CONCURRENT_READS, with_retries
+from medmost.features.audit.reads import read_record
+from medmost.features.audit.recheck import MAX_CONCURRENT_READS
 from medmost.features.audit.schemas import AuditFinding, What
 from medmost.store.database import Database
 from medmost.store.records import counterparts, links, pair_queries, refs
@@ -92,6 +93,8 @@ class CopyChecker:
         copy, source = [await self._read(side, ref) for side, ref in zip(BOTH, suspect, strict=True)]
         if copy is None or copy.reading is None:
             return None
+        if source is not None and is_unreadable(source.observation.doc):
+            source = None  # as for an unknown ID, only the stored state can show that the copy is wrong
         what = await self._database.read(lambda tx: _classify(WorkingSet(tx, self._context), copy, source))
         if what is None:
             return None
@@ -103,7 +106,9 @@ class CopyChecker:
         return AuditFinding(kind=self._kind.name, what=what, refs=ids, key=key, is_level=is_compared)
 
     async def _read(self, side: Side, ref: str) -> MappedObservation | None:
-        record = await with_retries(partial(self._systems[side].read, self._kind.name, ref)) if ref else None
+        if not ref:
+            return None
+        record = await read_record(self._context, self._database, self._systems[side], self._kind.name, ref)
         return self._context.map_observation(record) if record is not None and record.ref == ref else None
 
 

@@ -7,13 +7,12 @@ since the previous check. Changes that medmost is delivering or has not yet rece
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import TypeVar, cast, get_args
+from typing import cast, get_args
 
 import msgspec
 
-from medmost.domain.errors import Transient
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Fields, Observation, Side
 from medmost.domain.states import PairState
@@ -29,6 +28,7 @@ from medmost.features.audit.known_state import (
     refine_finding_type,
 )
 from medmost.features.audit.marked_results import differing_fields
+from medmost.features.audit.reads import read_record, with_retries
 from medmost.features.audit.schemas import MISSING_AT, AuditFinding, What
 from medmost.store.database import Database
 from medmost.store.records import links, patients
@@ -36,7 +36,6 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import System
 
-_T = TypeVar("_T")
 RECHECK_DELAYS = (0.0, 2.0, 5.0)
 """The delay before each round of checks, in seconds."""
 RECENT_CHANGE_SECONDS = 900.0
@@ -315,7 +314,7 @@ class Rechecker:
         if ref is None:
             return None
         async with self._semaphore:
-            observation = await with_retries(partial(self._systems[side].read, kind, ref))
+            observation = await read_record(self._context, self._database, self._systems[side], kind, ref)
         return None if observation is None or observation.gone else self._context.map_observation(observation)
 
     async def _find_counterpart(
@@ -375,13 +374,3 @@ def _finding(suspect: Suspect, check: _CheckResult) -> AuditFinding:
 
 def _fields(record: MappedObservation) -> Fields:
     return record.reading.fields if record.reading is not None else {}
-
-
-async def with_retries(call: Callable[[], Awaitable[_T]]) -> _T:
-    """Await `call`, retrying up to twice after a transient error."""
-    for delay in (0.5, 2.0):
-        try:
-            return await call()
-        except Transient as error:
-            await asyncio.sleep(min(error.retry_after or delay, 10.0))
-    return await call()

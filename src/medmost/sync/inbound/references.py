@@ -51,7 +51,7 @@ def unverified_pair(work: WorkingSet, record: MappedObservation) -> PairRow | No
         return None
     state = row.pair.side(observation.side)
     is_newly_restricted = bool(record.reading and record.reading.restricted) and not state.restricted
-    is_changed = observation.version > state.version or _has_other_members(observation.doc, state.doc)
+    is_changed = observation.version > max(state.version, 0) or _has_other_members(observation.doc, state.doc)
     return None if is_changed or is_newly_restricted else row
 
 

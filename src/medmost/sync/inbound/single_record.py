@@ -77,7 +77,8 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     """Ingest one observed record, and return whether it contained new data."""
     observation = record.observation
     work.count(observation.side, observation.kind, "detected")
-    if unverified_pair(work, record) is not None:  # verification lists it
+    if (unverified := unverified_pair(work, record)) is not None:
+        suspicions.await_readable(work, unverified, observation.side)
         return _skip(work, observation)
     verdict = suspicions.admit(work, record)
     is_idle_read = observation.inferred and observation.side is Side.EMIAS and verdict is Verdict.UNCHANGED

@@ -17,6 +17,7 @@ import orjson
 from msgspec.structs import replace
 
 from medmost.domain.errors import MedmostError
+from medmost.domain.placeholders import unreadable_record
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.definition.language import Dependency, SystemFile, Version
 from medmost.systems.adapter.record_headers import KNOWN
@@ -117,8 +118,9 @@ class EmbeddedChanges:
         for start in range(0, len(refs), READS_PER_PAGE):
             batch = refs[start : start + READS_PER_PAGE]
             read = await self._recent.read_each(kind, batch, partial(self._client.read, kind))
-            # Deleted and failing records are left to verification, which also has the evidence of a list.
+            # A deletion also needs the evidence of a list, which verification has.
             records = [record for ref, record in read.items() if _is_live(record, ref)]
+            records += [unreadable_record(self._client.side, kind, ref) for ref in batch if ref not in read]
             yield Page(_revised(filter(None, records)), own | {POSITIONS: positions}, scanned=len(batch))
         changed.positions = positions | changed.positions
         if changed.positions != positions:

@@ -20,6 +20,7 @@ from urllib.parse import quote, unquote
 from msgspec.structs import replace
 
 from medmost.domain.errors import MedmostError, Transient
+from medmost.domain.placeholders import unreadable_record
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.patients import PATIENT, Patient, PatientBatch, PatientDirectory
 from medmost.systems.adapter.record import ADDED
@@ -29,6 +30,7 @@ from medmost.systems.clock import Clock
 from medmost.systems.contract import Accepted, Cursor, Page, SignedFile, Write
 from medmost.systems.error_mapping import THROTTLED_CODES, RemoteError, rejection_error
 from medmost.systems.http.context_vars import set_temporarily
+from medmost.systems.isolation import may_concern_one_record
 from medmost.translation import gettext as _
 
 RATE_LIMIT_SHARE: Final = 0.5
@@ -116,7 +118,12 @@ class PerPatientClient:
         self, kind: str, batch: PatientBatch
     ) -> tuple[list[Observation], list[MedmostError]]:
         async def read_again(ref: str) -> list[Observation]:
-            record = await self.read(kind, ref)
+            try:
+                record = await self.read(kind, ref)
+            except MedmostError as error:
+                if error.code in _OUTAGE_CODES or not may_concern_one_record(error):
+                    raise
+                record = unreadable_record(self._client.side, kind, ref)  # its patient's list works
             return [record] if record is not None and record.ref == ref else []
 
         patients = [patient for patient in batch.patients if self._is_addressable(patient)]

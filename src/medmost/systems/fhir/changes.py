@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc, Observation
+from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.systems.adapter.paging.lists import PageReader
 from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.adapter.templates import filled_all
@@ -218,9 +219,11 @@ class ChangeFeed:
         async for batch in self.scan(PART_TYPES[cycle.type], BY_TIME, since):
             changed = [part for part in batch.resources if not cycle.is_handled(_version(part))]
             await self._index(cycle, changed)
-            owners = await self._reader.owners(cycle.type, changed, PER_REQUEST)
+            failed: set[str] = set()
+            owners = await self._reader.owners(cycle.type, changed, PER_REQUEST, failed)
             loaded: list[Doc] = []
             records = await self._records_within_filter(cycle, owners, loaded)
+            records += await self._reader.placeholders(cycle.kind, failed)
             # A lagging replica may have returned an earlier version than the listed one.
             used = {part.get("id"): part for part in loaded}
             records += await self._standalone(cycle, [part for part in changed if part.get("id") not in used])
@@ -291,8 +294,10 @@ class ChangeFeed:
         paired = await reader.standalone_ids(
             cycle.kind, [ref.removeprefix(REF_PREFIX) for ref in related - reports]
         )
-        standalone = await reader.find_all(cycle.kind, [REF_PREFIX + id_ for id_ in paired])
-        records = await self._records_within_filter(cycle, await reader.find_all(cycle.kind, reports))
+        failed: set[str] = set()
+        standalone = await reader.find_all(cycle.kind, [REF_PREFIX + id_ for id_ in paired], failed)
+        records = await self._records_within_filter(cycle, await reader.find_all(cycle.kind, reports, failed))
+        records += await reader.placeholders(cycle.kind, failed)
         return records + await reader.records(cycle.kind, standalone, PER_REQUEST)
 
     async def _rechecked(self, cycle: _Cycle) -> AsyncIterator[Page]:
@@ -310,7 +315,9 @@ class ChangeFeed:
         while not await index.is_catching_up():
             if not (refs := await index.store.claim(started.timestamp(), token)):
                 return
-            records = await self._as_results(cycle, await reader.find_all(cycle.kind, refs))
+            failed: set[str] = set()
+            records = await self._as_results(cycle, await reader.find_all(cycle.kind, refs, failed))
+            await index.store.schedule(dict.fromkeys(failed, started.timestamp() + MAX_WAIT_SECONDS))
             yield Page(tuple(records), cycle.advance("rechecked", token), scanned=len(refs))
             if seen.issuperset(refs):  # they were scheduled again, for example after the clock was set back
                 return
@@ -337,8 +344,10 @@ class ChangeFeed:
                 records = await reader.tombstones(cycle.kind, deleted, PER_REQUEST)
                 changed = set(deleted)
             else:
-                owners = await reader.owners_of_deleted(cycle.type, deleted, PER_REQUEST)
+                failed: set[str] = set()
+                owners = await reader.owners_of_deleted(cycle.type, deleted, PER_REQUEST, failed)
                 records = await self._records_within_filter(cycle, owners)
+                records += await reader.placeholders(cycle.kind, failed)
                 own = {
                     REF_PREFIX + id_: deleted[id_] for id_ in await reader.standalone_ids(cycle.kind, deleted)
                 }

@@ -12,12 +12,18 @@ import orjson
 import pytest
 
 from medmost.config.settings import AuditSettings
+from medmost.dispatch import operate
+from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS
+from medmost.features.audit import recheck
+from medmost.features.audit.compare import Classifier
+from medmost.sync.inbound.linked_patients import LinkedPatients
 from medmost.sync.rereads import list_ranges, promises
 from medmost.sync.rereads.held_records import HeldRereads
 from medmost.sync.rereads.verification import Verification
 from medmost.systems.http.transport import HttpResponse
+from support.console.server import app_of
 from support.memory import fhir_clinic as fhir
 from support.memory import unannounced_clinic as rest
 from support.memory.unannounced_clinic import DAY
@@ -59,6 +65,12 @@ class World:
         (promise,) = (entry for entry in self.verification.of_group("all") if entry.kind == "result")
         verified_at = partial(promises.verified_at, promise=promise, now=clock.now())
         return await self.env.database.read(verified_at) >= started_at
+
+    async def confirms(self):
+        """Let a few minutes pass, without a verification pass."""
+        self.env.context.clock.skipped_seconds += MAX_WAIT_SECONDS
+        await self.verification.confirm_due()
+        await self.env.synchronize()
 
     def shown(self):
         portal = self.env.gosuslugi
@@ -234,3 +246,116 @@ async def test_many_closed_records_do_not_fail_a_pass(tmp_path):
         world.fail(403, range(25))
         assert await world.verifies()
         assert (await world.in_sync(), await world.in_tasks()) == (1, 25)
+
+
+def fail_requests_for(server, type_, id_):
+    """Fail the requests that name a resource. Lists still return it."""
+
+    def respond(request):
+        is_named = id_ in request.url or id_.encode() in (request.body or b"")
+        return server.reject(500, "no") if f"/{type_}" in request.url and is_named else None
+
+    server.before = respond
+
+
+async def poll_past_the_overlap(world):
+    for _ in range(2):
+        world.server.now += timedelta(minutes=5)
+        assert await world.polls()
+
+
+@pytest.mark.parametrize("target", ["Observation", "DiagnosticReport"])
+async def test_value_corrected_during_a_failure_arrives_without_a_pass(tmp_path, target):
+    async with synchronized(tmp_path, target) as world:
+        await poll_past_the_overlap(world)
+        world.server.put(fhir.observation("n0", valueInteger=9))
+        fail_requests_for(world.server, target, "n0")
+        await poll_past_the_overlap(world)
+        assert await world.in_sync() == 2
+        world.fail(500, [])
+        await world.confirms()
+        assert (world.shown()[0], await world.in_sync()) == ("9", 3)
+
+
+async def test_card_that_fails_after_its_coverage_has_changed_is_not_in_sync(tmp_path):
+    async with synchronized(tmp_path, "Patient") as world:
+        await poll_past_the_overlap(world)
+        in_sync = (await world.env.states("policy"))["level"]
+        world.server.put(world.server.records["Coverage"]["n1"] | {"status": "cancelled"})
+        fail_requests_for(world.server, "Patient", "n1")
+        await poll_past_the_overlap(world)
+        assert (await world.env.states("policy")).get("level", 0) == in_sync - 1
+
+
+async def test_search_does_not_take_a_failing_card_for_missing():
+    clinic = fhir.Clinic(
+        fhir.patient("other", identifier=[]),
+        fhir.patient("n0", identifier=[]),
+        fhir.coverage("c", identifier=[fhir.policy(fhir.POLICY)], beneficiary=fhir.ref("Patient/n0")),
+    )
+    natural = fhir.MAPPINGS["policy"].write(Side.EMIAS, {"policy_number": fhir.POLICY}, None)
+    assert [card.ref for card in await clinic.system.find("policy", natural=natural)] == ["n0"]
+    fail_requests_for(clinic.server, "Patient", "n0")
+    with pytest.raises(MedmostError):
+        await clinic.system.find("policy", natural=natural)
+
+
+async def test_child_row_changed_during_a_failure_arrives_without_a_pass(tmp_path):
+    file = rest.FILE + "kinds: {result: {depends: [{on: values, parent: result}]}}"
+    async with rest.synchronized(tmp_path, file=file) as started:
+        world = RestWorld(started, "record")
+        world.fail(500, [1])
+        for n in range(2):
+            world.clinic.set_value(str(n), 9)
+            world.clinic.add("values", str(n), {"result": n}, days=0)
+        assert await world.polls()
+        assert (len(world.shown()), await world.in_sync()) == (2, 1)
+        world.fail(500, [])
+        await world.confirms()
+        assert (world.shown(), await world.in_sync()) == ({0: "9", 1: "9"}, 2)
+
+
+async def test_closed_record_does_not_fail_its_patients_list(tmp_path):
+    file = (
+        rest.FILE + 'kinds: {result: {list: {ask: {policy: "{policy_number}"}, personal_data_in_url: true}}}'
+    )
+    async with rest.synchronized(tmp_path, 0, file) as started:
+        world = RestWorld(started, "record")
+        world.poller.system.patients = LinkedPatients(world.env.context, world.env.database)
+        for n in range(2):
+            world.save(n, 1)
+        for numbers in ([], [0], []):
+            world.clinic.failures = {f"/results/{n}": 403 for n in numbers}
+            world.clinic.unlisted = set(world.clinic.failures)
+            assert await world.polls()
+            await world.confirms()
+            assert world.shown() == {0: "1", 1: "1"}
+            assert (await world.in_sync(), await world.in_tasks()) == (2 - len(numbers), len(numbers))
+
+
+@pytest.fixture
+def repair(monkeypatch, tmp_path):
+    initialize = recheck.Rechecker.__init__
+    monkeypatch.setattr(recheck.Rechecker, "__init__", lambda *args, **_: initialize(*args[:5], (0.0, 0.0)))
+    monkeypatch.setattr(Classifier.confirm_copies, "__defaults__", ((0.0,),))
+    request = {"kind": "result", "repair": True, "lang": "en"}
+    return lambda world: operate(app_of(world.env, tmp_path), "audit", request, lambda *_: None)
+
+
+@pytest.mark.parametrize("target", ["declared", "DiagnosticReport"])
+async def test_audit_repairs_the_other_records(tmp_path, repair, target):
+    async with synchronized(tmp_path, target) as world:
+        world.fail(403, [0])
+        world.save(1, 2)
+        code, _ = await repair(world)
+        assert (code, world.shown()) == (1, {0: "1", 1: "2", 2: "1"})
+        await world.confirms()
+        assert (await world.in_sync(), await world.in_tasks()) == (2, 1)
+
+
+async def test_audit_fails_if_no_record_can_be_read(tmp_path, repair):
+    async with synchronized(tmp_path, "declared") as world:
+        world.fail(403, range(3))
+        with pytest.raises(MedmostError):
+            await repair(world)
+        assert (len(world.shown()), await world.in_tasks()) == (3, 0)

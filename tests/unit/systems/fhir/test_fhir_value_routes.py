@@ -147,6 +147,19 @@ async def test_new_observation_waits_for_its_report(tmp_path: Path) -> None:
         assert await app.database.read(lambda tx: tx.execute("SELECT ref FROM recheck").fetchall()) == []
 
 
+async def test_observation_that_fails_after_its_wait_is_read_again(tmp_path: Path) -> None:
+    clinic = strict_clinic(value("failing"), value("alone"))
+    failure = clinic.server.reject(500, "no")
+    async with clinic.synchronized(tmp_path) as app:
+        assert await shown(clinic, app, minutes=50) == {}
+        clinic.server.before = lambda request: (
+            failure if "failing" in f"{request.url}{request.body!r}" else None
+        )
+        assert list(await shown(clinic, app, minutes=11)) == ["Observation:alone"]
+        clinic.server.before = lambda _: None
+        assert "Observation:failing" in await shown(clinic, app, minutes=6)
+
+
 @pytest.mark.parametrize("form", FORMS | UNREADABLE_FORMS)
 @pytest.mark.parametrize("has_history", [True, False])
 async def test_value_does_not_outlive_its_report(tmp_path: Path, form: str, has_history: bool) -> None:

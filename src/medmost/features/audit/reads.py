@@ -1,0 +1,47 @@
+"""Read single records for an audit, so that one that fails does not end it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import TypeVar
+
+from medmost.domain.errors import MedmostError, Transient
+from medmost.domain.placeholders import unreadable_record
+from medmost.domain.record import Observation, Side
+from medmost.store.database import Database
+from medmost.sync.pairs.context import Context
+from medmost.sync.rereads.witnesses import require_witness
+from medmost.systems.contract import System
+from medmost.systems.isolation import may_concern_one_record
+
+_T = TypeVar("_T")
+
+
+async def read_record(
+    context: Context, database: Database, system: System, kind: str, ref: str
+) -> Observation | None:
+    """Return a record, or a placeholder if the clinic fails to return it but returns others of its kind."""
+    try:
+        return await with_retries(partial(system.read, kind, ref))
+    except MedmostError as error:
+        if system.side is not Side.EMIAS or not may_concern_one_record(error):
+            raise
+        try:
+            is_other_kind = await require_witness(context, database, system, kind, {ref}) is not None
+        except Transient:
+            raise error from None
+        if is_other_kind:
+            raise
+    return unreadable_record(system.side, kind, ref)
+
+
+async def with_retries(call: Callable[[], Awaitable[_T]]) -> _T:
+    """Await `call`, retrying up to twice after a transient error."""
+    for delay in (0.5, 2.0):
+        try:
+            return await call()
+        except Transient as error:
+            await asyncio.sleep(min(error.retry_after or delay, 10.0))
+    return await call()

@@ -359,3 +359,41 @@ async def test_audit_fails_if_no_record_can_be_read(tmp_path, repair):
         with pytest.raises(MedmostError):
             await repair(world)
         assert (len(world.shown()), await world.in_tasks()) == (3, 0)
+
+
+async def test_new_label_withdraws_an_unreadable_record(tmp_path):
+    async with synchronized(tmp_path, "Patient") as world:
+        world.server.records["ServiceRequest"]["n0"]["meta"]["security"] = [{"code": "NOPAT"}]
+        world.fail(500, [0])
+        assert await world.verifies()
+        assert world.shown() == {1: "1", 2: "1"}
+
+
+async def test_unannounced_correction_withdraws_the_copy_although_its_card_fails(tmp_path):
+    async with synchronized(tmp_path, "card") as world:
+        world.clinic.set_value("0", 9)
+        world.fail(500, [0])
+        assert await world.verifies()
+        assert world.shown() == {1: "1", 2: "1"}
+
+
+async def test_brief_failure_holds_nothing(tmp_path):
+    async with synchronized(tmp_path, "short row") as world:
+        clinic = world.clinic
+        clinic.calls.clear()
+        clinic.on_call = lambda: world.fail(500, [0] if clinic.calls.count("/results/0") <= 2 else [])
+        world.save(0, 2)
+        assert (await world.poller.poll_once("result")).error is None
+        assert await world.in_tasks() == 0
+        await world.env.synchronize()
+        assert world.shown()[0] == "2"
+
+
+async def test_record_with_an_invalid_value_is_not_read_again(tmp_path):
+    async with synchronized(tmp_path, "record") as world:
+        world.clinic.add("results", "3", rest.sample("result") | {"documentId": None}, days=0)
+        assert await world.polls()
+        assert await world.env.states("result") == {"level": 3, "invalid": 1}
+        world.clinic.calls.clear()
+        await HeldRereads(world.poller, world.poller.system).read_batch("result")
+        assert world.clinic.calls == []

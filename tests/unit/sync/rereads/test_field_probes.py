@@ -207,3 +207,23 @@ async def test_value_that_another_row_has_always_had_is_not_taken_for_moved(tmp_
         clinic.put(organization(0, telecom=[fax]))
         await env.synchronize()
         assert count_at_portal(env, "Телефон") == 2
+
+
+@pytest.mark.parametrize(("orders", "shown"), [(1, 5), (5, 0)])
+async def test_label_that_one_order_loses_restores_all_of_its_results(tmp_path, orders, shown):
+    label = {"system": "http://terminology.hl7.org/CodeSystem/v3-Confidentiality", "code": "R"}
+    plain = [{"resourceType": "ServiceRequest", "id": f"s{n}", "status": "completed"} for n in range(orders)]
+    clinic = fhir.Clinic(fhir.patient(), per_minute=6_000_000)
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(*(order | {"meta": {"security": [label]}} for order in plain))
+        for n in range(5):
+            based_on = [fhir.ref(f"ServiceRequest/s{n % orders}")]
+            clinic.put(fhir.report(id=f"r{n}", conclusion="Норма", basedOn=based_on))
+        await env.synchronize()
+        assert await env.states("result") == {"withheld": 5}
+        for order in plain:
+            await asyncio.sleep(0.003)  # each edit gets its own timestamp
+            clinic.put(order)
+        await env.engine.pollers[Side.EMIAS].read_records([("result", f"r{n}") for n in range(5)])
+        await env.synchronize()
+        assert (len(env.gosuslugi.refs("result")), bool(await held_fields(env))) == (shown, not shown)

@@ -349,7 +349,7 @@ async def _connect(
 
         if isinstance(server := systems[Side.EMIAS], FhirSystem):
             samples = config.environment.name == "stand"
-            server.use_state(FhirState(database, context.cipher, drafts.dictionary_cache, samples=samples))
+            server.use_state(FhirState(database, context, drafts.dictionary_cache, samples=samples))
     settings = config.systems.gosuslugi
 
     def documents() -> KindChannel:

@@ -185,9 +185,7 @@ class Clinic:
         systems: Any = {Side.GOSUSLUGI: portal, Side.EMIAS: self.system}
         options["normalized_kinds"] = frozenset({"result", "vaccination"})
         async with memory_env(folder, overlay=FOLDERS, systems=systems, **options) as app:  # type: ignore[arg-type]  # also accepted
-            self.system.use_state(
-                FhirState(app.database, app.context.cipher, DictionaryCache(), samples=True)
-            )
+            self.system.use_state(FhirState(app.database, app.context, DictionaryCache(), samples=True))
             await app.link(POLICY)
             await app.synchronize()
             yield app

@@ -18,6 +18,10 @@ def add(tx: Transaction, inclusions: Collection[tuple[str, str]]) -> None:
     tx.executemany(query, sorted(inclusions))
 
 
+def remove_members(tx: Transaction, keys: Collection[str]) -> None:
+    query_in(tx, "DELETE FROM membership WHERE member IN (?…)", (), sorted(keys))
+
+
 def by_members(tx: Transaction, keys: Collection[str]) -> set[tuple[str, str]]:
     rows = query_in(tx, "SELECT member, owner FROM membership WHERE member IN (?…)", (), sorted(keys))
     return {(member, owner) for member, owner in rows}

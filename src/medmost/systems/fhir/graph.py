@@ -128,5 +128,5 @@ class Normalized:
     incomplete: bool = False  # a change without a timestamp has affected it, such as the deletion of a part
     quoted: list[Doc] = field(default_factory=list)  # other resources whose restrictions apply
     superseded: bool = False  # it is withdrawn because another record now contains it
-    origins: dict[Lookup, bool] = field(default_factory=dict)  # whether each origin was read, unless deleted
+    origins: dict[Lookup, list[Doc]] = field(default_factory=dict)  # the resources reached through each one
     error: MedmostError | None = None  # the failure of a resource that it needs

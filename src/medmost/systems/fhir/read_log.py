@@ -1,16 +1,13 @@
-"""A persistent set of the resource types and origins that this installation has read.
+"""A persistent set of the resource types that this installation has read.
 
-It distinguishes a resource that the server has stopped returning from one that it never had.
+It distinguishes a type that the server has stopped returning from one that it never had.
 """
 
 from __future__ import annotations
 
-import hashlib
-from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from medmost.systems.fhir.graph import Lookup
     from medmost.systems.fhir.membership import MembershipStore
 
 
@@ -29,21 +26,9 @@ class ReadLog:
     async def has_type(self, type_: str) -> bool:
         return type_ in self._types or await self._has_any([f"read:{type_}"])
 
-    async def add_origins(self, lookups: Collection[Lookup]) -> None:
-        await self._add([_key(lookup) for lookup in lookups])
-
-    async def has_any_origin(self, lookups: Collection[Lookup]) -> bool:
-        return await self._has_any([_key(lookup) for lookup in lookups])
-
     async def _add(self, keys: list[str]) -> None:
         if self.store is not None:
             await self.store.add({(key, key) for key in keys})
 
     async def _has_any(self, keys: list[str]) -> bool:
         return self.store is not None and bool(await self.store.by_members(keys))
-
-
-def _key(lookup: Lookup) -> str:
-    """Return a digest, because an identifier can contain personal data."""
-    text = f"{lookup.type}|{lookup.qualifier}|{lookup.value}"
-    return "read:" + hashlib.blake2b(text.encode(), digest_size=12).hexdigest()

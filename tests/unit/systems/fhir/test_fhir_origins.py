@@ -92,15 +92,16 @@ async def test_label_and_code_reach_the_result(tmp_path: Path, route: str) -> No
             assert version < (version := (await clinic.record("result", "r")).version)
 
 
-async def test_change_to_the_order_alone_is_a_new_version_of_the_result() -> None:
+async def test_change_to_the_order_alone_is_a_new_version_of_the_result(tmp_path: Path) -> None:
     clinic = Clinic(patient(), order(), answer())
-    versions = [(await clinic.record("result", "r")).version]
-    clinic.put(order(**NOPAT))
-    versions.append((await clinic.record("result", "r")).version)
-    clinic.server.remove("ServiceRequest", "s")
-    versions.append((await clinic.record("result", "r")).version)
-    assert versions == sorted(set(versions))
-    assert not await is_restricted(clinic)
+    async with clinic.synchronized(tmp_path):
+        versions = [(await clinic.record("result", "r")).version]
+        clinic.put(order(**NOPAT))
+        versions.append((await clinic.record("result", "r")).version)
+        clinic.server.remove("ServiceRequest", "s")
+        versions.append((await clinic.record("result", "r")).version)
+        assert versions == sorted(set(versions))
+        assert await is_restricted(clinic)
 
 
 async def test_standalone_value_follows_its_source(tmp_path: Path) -> None:
@@ -255,3 +256,56 @@ async def test_order_that_never_existed_does_not_prolong_a_restriction(tmp_path:
         clinic.put(answer())
         await app.synchronize()
         assert await app.states("result") == {"level": 1}
+
+
+@pytest.mark.parametrize(
+    ("route", "mark"), [("order", NOPAT), ("order", LISTED), ("logical", NOPAT), ("parent order", NOPAT)]
+)
+async def test_deleted_order_keeps_its_result_withheld(tmp_path: Path, route: str, mark: Resource) -> None:
+    clinic = Clinic(patient())
+    async with clinic.synchronized(tmp_path) as app:
+        app.context.mappings["result"] = RESULT
+        clinic.put(*ROUTES[route](mark))
+        await app.synchronize()
+        clinic.server.remove("ServiceRequest", "s")
+        for own_label in (NOPAT, {}):
+            clinic.put(ROUTES[route](mark)[-1] | own_label)
+            await app.synchronize()
+            assert await app.states("result") == {"withheld": 1}
+        assert not await is_restricted(restarted(clinic, "ServiceRequest"))
+        clinic.put(*ROUTES[route]({}))
+        await app.synchronize()
+        assert await app.states("result") == {"level": 1}
+
+
+@pytest.mark.parametrize("link", [ref("ServiceRequest/s"), {"identifier": NUMBER}])
+@pytest.mark.parametrize("cause", ["own label", "other order"])
+async def test_deleted_ordinary_order_prolongs_no_restriction(
+    tmp_path: Path, link: Resource, cause: str
+) -> None:
+    result = answer(basedOn=[link, ref("ServiceRequest/other")])
+    other = order("other", identifier=[])
+    labeled = result if cause == "own label" else other
+    clinic = Clinic(patient(), order(**NOPAT), other, result)
+    async with clinic.synchronized(tmp_path) as app:
+        clinic.put(order(), result, labeled | NOPAT)
+        await app.synchronize()
+        clinic.server.remove("ServiceRequest", "s")
+        assert await is_restricted(clinic)
+        for conclusion in ("Норма", "Исправлено"):
+            clinic.put(other, result | {"conclusion": conclusion})
+            await app.synchronize()
+            assert await app.states("result") == {"level": 1}
+            assert conclusion in str(clinic.sent[-1])
+
+
+@pytest.mark.parametrize("by_order", [True, False])
+async def test_order_that_is_deleted_during_an_upgrade(tmp_path: Path, by_order: bool) -> None:
+    resources = [order(**NOPAT), answer()] if by_order else [order(), answer(**NOPAT)]
+    clinic = Clinic(patient(), *resources)
+    async with clinic.synchronized(tmp_path) as app:
+        await app.database.write(lambda tx: tx.execute("DELETE FROM membership"))
+        clinic.server.remove("ServiceRequest", "s")
+        assert await is_restricted(clinic)
+        clinic.put(answer())
+        assert await is_restricted(clinic) == by_order

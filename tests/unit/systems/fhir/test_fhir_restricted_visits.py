@@ -64,9 +64,7 @@ async def test_copy_follows_the_label(tmp_path: Path, booked_by: str, restarts: 
             await unlabel_and_repeat(clinic, app)
     if restarts:
         async with memory_env(tmp_path, overlay=FOLDERS, systems=app.systems) as app:
-            clinic.system.use_state(
-                FhirState(app.database, app.context.cipher, DictionaryCache(), samples=True)
-            )
+            clinic.system.use_state(FhirState(app.database, app.context, DictionaryCache(), samples=True))
             await unlabel_and_repeat(clinic, app)
 
 

@@ -5,23 +5,25 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 
-from medmost.crypto.cipher import Cipher
 from medmost.domain.reasons import Reason, reasons_of
-from medmost.domain.record import Side
+from medmost.domain.record import Doc, Side
 from medmost.features.documents.dictionaries.loader import DictionaryCache
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.store.database import Database
 from medmost.store.records import memberships, pairs
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
 
 
 class FhirState:
     """A `systems.fhir.reader.LocalState`. `samples` allows the simulator's sample dictionaries."""
 
-    def __init__(self, database: Database, cipher: Cipher, cache: DictionaryCache, *, samples: bool) -> None:
+    def __init__(
+        self, database: Database, context: Context, cache: DictionaryCache, *, samples: bool
+    ) -> None:
         self._database = database
-        self._cipher = cipher
+        self._context = context
         self._cache = cache
         self._samples = samples
         self.memberships = StoredMemberships(database)
@@ -38,13 +40,16 @@ class FhirState:
     async def withheld_versions(self, kind: str, refs: Sequence[str]) -> dict[str, int]:
         def read(tx: Transaction) -> dict[str, int]:
             ids = record_refs.pair_ids(tx, kind, Side.EMIAS.value, refs)
-            stored = (row.pair for row in pairs.by_ids(tx, self._cipher, ids.values()).values())
+            stored = (row.pair for row in pairs.by_ids(tx, self._context.cipher, ids.values()).values())
             withheld = {
                 pair.id: pair.emias.version for pair in stored if Reason.RESTRICTED in reasons_of(pair)
             }
             return {ref: withheld[id_] for ref, id_ in ids.items() if id_ in withheld}
 
         return await self._database.read(read)
+
+    def restricts(self, kind: str, doc: Doc) -> bool:
+        return self._context.mappings[kind].read(Side.EMIAS, doc).restricted
 
 
 class StoredMemberships:
@@ -58,6 +63,10 @@ class StoredMemberships:
         if new:
             await self._database.write(partial(memberships.add, inclusions=new))
         return new
+
+    async def remove_members(self, keys: Collection[str]) -> None:
+        if keys:
+            await self._database.write(partial(memberships.remove_members, keys=keys))
 
     async def by_members(self, keys: Collection[str]) -> set[tuple[str, str]]:
         return await self._database.read(partial(memberships.by_members, keys=keys)) if keys else set()

@@ -82,6 +82,13 @@ def keep_withheld(record: Normalized) -> None:
     record.incomplete = True
 
 
+def restrictions_of(resources: list[Doc]) -> Doc:
+    """Return a result that has only the strictest label and the codes of these resources."""
+    level = confidentiality(resources)
+    labels = [{"url": CONFIDENTIALITY, "valueCode": level}] if level else []
+    return {"extension": labels, ADDED: {"codes": service_codes(resources)}}
+
+
 def _add_restrictions(record: Normalized, resource: Doc, graph: Graph) -> None:
     """Add the strictest label and all service and test codes of a record, from which the mapping decides."""
     type_ = record.doc.get("resourceType")

@@ -25,18 +25,19 @@ def restricting_resources(record: Normalized, resource: Doc, graph: Graph) -> tu
     visited = {ref_of(entry) for entry in own}
     owners = other_owners(record, own, visited, graph)
     record.owner_count = len(record.related)
-    pending = [*own, *owners]
-    seen = {(entry.get("resourceType"), entry.get("id")) for entry in pending}
+    pending: list[tuple[Doc, tuple[Lookup, ...]]] = [(entry, ()) for entry in (*own, *owners)]
+    seen = {(entry.get("resourceType"), entry.get("id")) for entry, _ in pending}
     origins: list[Doc] = []
     while pending:
-        for name, query in _queries(pending.pop(), graph):
+        holder, path = pending.pop()
+        for name, query in _queries(holder, graph):
             if query.by == "origin" and (query.type, query.value) in seen:
                 continue
             found = graph.lookup(query)
             if query in graph.deleted or query in graph.denied:
                 record.incomplete = True
-            if query not in graph.deleted:  # a deletion ends a restriction
-                record.origins[query] = bool(found)
+            if query.type == ORDER or query not in graph.deleted:  # a deleted value restricts nothing
+                record.origins.setdefault(query, list(found))
             if query in graph.denied or any(HELD in origin for origin in found):
                 record.unread.append(name)
             for origin in found:
@@ -45,7 +46,9 @@ def restricting_resources(record: Normalized, resource: Doc, graph: Graph) -> tu
                     record.related.append(origin)
                     inherited = [origin, *other_owners(record, [origin], visited, graph)]
                     origins += inherited
-                    pending += inherited
+                    pending += [(entry, (*path, query)) for entry in inherited]
+                    for step in (*path, query):
+                        record.origins[step] += inherited
     return owners, origins
 
 

@@ -1,0 +1,54 @@
+"""Keep a result withheld after the server has hidden or deleted the origin that restricted it.
+
+The facts about each origin of a result are rows of the membership index that include only themselves.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Collection, Iterable
+from typing import Literal
+
+from medmost.domain.record import Doc
+from medmost.systems.fhir.graph import Lookup, Normalized
+from medmost.systems.fhir.normalize import keep_withheld, restrictions_of
+
+
+class ResultOrigins:
+    """The origins of one result, except those whose types are `unavailable`."""
+
+    def __init__(self, ref: str, record: Normalized, unavailable: Collection[str]) -> None:
+        self._ref = ref
+        self._record = record
+        self._origins = {key: found for key, found in record.origins.items() if key.type not in unavailable}
+        self.absent = [lookup for lookup, found in self._origins.items() if not found]
+        self.keys = self._keys("restricts", self._origins) | self._keys("absent", self._origins)
+
+    def apply(
+        self, stored: set[str], restricts: Callable[[Doc], bool], *, is_withheld_as_is: bool
+    ) -> set[str]:
+        """Label the result if an absent origin restricted it, and return the facts to store.
+
+        Args:
+            stored: The facts from earlier reads.
+            restricts: Returns whether the mapping withholds a document.
+            is_withheld_as_is: Whether the result is withheld and none of its readable resources is newer.
+        """
+        causes = []
+        earlier = stored & self._keys("restricts", self._origins)
+        if restricts(self._record.doc):
+            causes = [
+                key for key, found in self._origins.items() if found and restricts(restrictions_of(found))
+            ]
+        elif is_withheld_as_is and not earlier:  # an earlier release or a new setting has withheld it
+            causes = [lookup for lookup in self.absent if stored.isdisjoint(self._keys("absent", [lookup]))]
+        facts = self._keys("restricts", causes) | self._keys("absent", self.absent)
+        if self._keys("restricts", self.absent).isdisjoint(facts | earlier):
+            return facts
+        keep_withheld(self._record)
+        return facts | earlier
+
+    def _keys(self, fact: Literal["restricts", "absent"], lookups: Iterable[Lookup]) -> set[str]:
+        """Return digests, because an identifier can contain personal data."""
+        texts = (f"{fact}|{self._ref}|{key.type}|{key.qualifier}|{key.value}" for key in lookups)
+        return {"origin:" + hashlib.blake2b(text.encode(), digest_size=12).hexdigest() for text in texts}

@@ -152,6 +152,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     is_own_ending: bool = False  # medmost has ended this booking, so its status is not a request
     findings: bytes | None = None  # the digest of a result's `Findings`; None if an earlier release stored it
     unmarked_digest: bytes | None = None  # of a result's clinical content without medmost's marks
+    is_on_unknown_card: bool = False  # the record has moved to a card whose patient cannot be identified
 
 
 class Edit(msgspec.Struct, frozen=True):
@@ -261,6 +262,10 @@ class SideState(msgspec.Struct, kw_only=True, rename=_STORED_NAMES):
     @property
     def has_doc(self) -> bool:
         return self.packed_doc != _NO_DOC
+
+    @property
+    def is_on_unknown_card(self) -> bool:
+        return self.is_unread and self.summary is not None and self.summary.is_on_unknown_card
 
     @property
     def is_unread(self) -> bool:

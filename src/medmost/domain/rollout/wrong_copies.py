@@ -32,7 +32,8 @@ def plan_withdrawal(
     is_paired = copy.presence == Presence.HERE and source.presence != Presence.NEVER
     if not is_paired or not any(state.sent_at or is_created_by_medmost(state) for state in (copy, source)):
         return None  # a booking, or an entry that medmost has only matched
-    if visible.reasons & WRONG_COPY and planned.op == "delete":
+    is_wrong_copy = bool(visible.reasons & WRONG_COPY) or source.is_on_unknown_card
+    if is_wrong_copy and planned.op == "delete":
         return planned
     is_deleted = source.presence == Presence.GONE or source.reread == "other"
     if trial_of(kind.name) is Stage.DOUBLE_ENTRY or kind.is_appointment:

@@ -29,6 +29,7 @@ from medmost.sync.matching.old_records import was_changed_after_pruning
 from medmost.sync.matching.reassignment import awaits_holder_review
 from medmost.sync.pairs.authorization import consent_of, visibility_of
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.patient_cards import is_on_unknown_card
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import update_owner
 from medmost.sync.pairs.rewording import is_rewording, summary_of_read
@@ -171,6 +172,7 @@ def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservati
         update_owner(work, row)
     pair = Pair(id=0, kind=kind.name) if row is None else deepcopy(row.pair)
     for record in filter(None, (copy, source)):
+        record.is_on_unknown_card = is_on_unknown_card(work.context, pair, record)
         is_reworded = is_rewording(work.context, pair, record)
         summary = (
             summary_of_read(work.context, pair, record, is_reworded=is_reworded) if record.reading else None

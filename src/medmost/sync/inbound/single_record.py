@@ -39,6 +39,7 @@ from medmost.sync.matching.reassignment import (
 from medmost.sync.matching.restored_records import reconcile_history
 from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.patient_cards import is_on_unknown_card
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.result_marks import accept_wording
 from medmost.sync.pairs.retained_values import release_explained
@@ -149,6 +150,7 @@ def _ingest_current(work: UnitOfWork, row: PairRow, record: MappedObservation, v
         news = news._replace(is_newer=True)
     if observation.side is Side.EMIAS and (news.is_newer or news.is_revised) and row.pair.emias.sent is None:
         row.pair.unread_fields = unread_fields
+    record.is_on_unknown_card = is_on_unknown_card(work.context, row.pair, record)
     if news.is_revised:  # a version is applied again if its document is missing
         row.pair.side(observation.side).doc = None
     return _store_version(work, row, record, rewording, readable=readable, is_newer=news.is_newer)

@@ -66,7 +66,8 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
         )
     if record.identity_confirmed:
         return True
-    if observation.version <= state.version and not record.silently_moved:
+    has_moved = record.silently_moved or state.is_on_unknown_card
+    if observation.version <= state.version and not has_moved:
         return False
     if state.current is None:  # for an unlinked patient, only the blind index of the key is stored
         return kind.patient in kind.key or row.key_index == record.key_index

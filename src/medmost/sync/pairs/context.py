@@ -65,6 +65,7 @@ class MappedObservation(msgspec.Struct):
     # When the read started, if it was made to verify the record. Such a read is not a delayed response.
     read_at: float = 0.0
     silently_moved: bool = False  # it names another patient at the stored version (rule: content-counts)
+    is_on_unknown_card: bool = False  # see `Summary.is_on_unknown_card`
     requested_at: float = 0.0  # the same for any request, if the content of a known version is compared
     confirms_after: float | None = None  # see `domain.rereads.Reread`
 

@@ -124,6 +124,7 @@ def summary_of_read(context: Context, pair: Pair, record: MappedObservation, *, 
     previous = summary_of(kind, state)
     reading = context.stored_form(pair, observation.side, record.reading)
     summary = summarize(kind, state, observation.version, reading)
+    summary = replace(summary, is_on_unknown_card=record.is_on_unknown_card)
     is_delivered = is_reworded and previous is not None and previous.digest == previous.delivered_digest
     if marks.apply and observation.side is Side.GOSUSLUGI:
         unmarked = without_correction(reading.fields, written_correction(reading.fields))

@@ -26,6 +26,7 @@ from medmost.systems.http.transport import HttpResponse
 from support.console.server import app_of
 from support.memory import fhir_clinic as fhir
 from support.memory import unannounced_clinic as rest
+from support.memory.fhir import BASE
 from support.memory.unannounced_clinic import DAY
 
 INVALID = 200
@@ -77,6 +78,13 @@ class World:
         docs = [portal.doc("result", ref) for ref in portal.refs("result")]
         return {int(doc["Номер документа"][-1]): doc["Показатели"][0]["Значение"] for doc in docs}
 
+    def account_of(self, n):
+        """Return the policy number under which a result is shown, if it is."""
+        portal = self.env.gosuslugi
+        docs = [portal.doc("result", ref) for ref in portal.refs("result")]
+        copies = str([doc for doc in docs if doc["Номер документа"].endswith(str(n))])
+        return "".join(number for number in NUMBERS if number in copies) or None
+
     async def in_sync(self):
         return (await self.env.states("result")).get("level", 0)
 
@@ -97,6 +105,11 @@ class RestWorld(World):
             row["card"] = str(min(n, 1))
         self.clinic.add("results", str(n), row, days=0)
         self.clinic.set_value(str(n), value)
+
+    def move(self, n, card):
+        self.clinic.add(
+            "results", str(n), self.clinic.tables["results"][str(n)] | {"card": str(card)}, days=0
+        )
 
     def fail(self, status, numbers):
         table = "patients" if self.target == "card" else "results"
@@ -119,6 +132,12 @@ class FhirWorld(World):
         self.server.put(fhir.observation(f"n{n}", valueInteger=value))
         links = {"subject": fhir.ref(f"Patient/n{min(n, 1)}"), "basedOn": [fhir.ref(f"ServiceRequest/n{n}")]}
         self.server.put(fhir.report(f"Observation/n{n}", id=f"n{n}", **links))
+        self.server.now += timedelta(minutes=1)
+
+    def move(self, n, card, form="Patient/n{}"):
+        self.server.put(
+            self.server.records["DiagnosticReport"][f"n{n}"] | {"subject": fhir.ref(form.format(card))}
+        )
         self.server.now += timedelta(minutes=1)
 
     def fail(self, status, numbers):
@@ -397,3 +416,102 @@ async def test_record_with_an_invalid_value_is_not_read_again(tmp_path):
         world.clinic.calls.clear()
         await HeldRereads(world.poller, world.poller.system).read_batch("result")
         assert world.clinic.calls == []
+
+
+CARD_FAULTS = [
+    pytest.param(target, status, marks=() if status == 500 else pytest.mark.slow)
+    for target in ("card", "Patient")
+    for status in (403, 404, 500)
+]
+
+
+@pytest.mark.parametrize(("target", "status"), CARD_FAULTS)
+async def test_result_moved_to_an_unreadable_card_is_withdrawn(tmp_path, target, status):
+    async with synchronized(tmp_path, target) as world:
+        world.fail(status, [0])
+        for _ in range(2):
+            world.move(2, card=0)
+            assert await world.polls()
+            assert world.shown() == {0: "1", 1: "1"}
+        assert await world.in_tasks() >= 1
+        world.fail(status, [])
+        assert await world.verifies()
+        assert (world.account_of(2), await world.in_sync(), await world.in_tasks()) == (NUMBERS[0], 3, 0)
+
+
+@pytest.mark.parametrize(("target", "status"), CARD_FAULTS)
+async def test_result_saved_on_the_same_unreadable_card_stays(tmp_path, target, status):
+    async with synchronized(tmp_path, target) as world:
+        world.fail(status, [0])
+        world.move(0, card=0)
+        assert await world.polls()
+        if target == "Patient":
+            world.move(0, card=0, form=BASE + "/Patient/n{}/_history/1")
+        assert await world.verifies()
+        assert world.account_of(0) == NUMBERS[0]
+
+
+@pytest.mark.parametrize(("target", "status"), CARD_FAULTS)
+async def test_copy_returns_if_the_new_card_is_the_same_patients(tmp_path, target, status):
+    async with synchronized(tmp_path, target) as world:
+        if target == "card":
+            cards = world.clinic.tables["patients"]
+            world.clinic.add("patients", "5", cards["1"] | {"id": "5"}, days=0)
+        else:
+            link = {"type": "replaced-by", "other": fhir.ref("Patient/n1")}
+            world.server.put(fhir.patient("n5", identifier=[], link=[link]))
+        world.fail(status, [5])
+        world.move(2, card=5)
+        assert await world.polls()
+        assert world.account_of(2) is None
+        world.fail(status, [])
+        assert await world.verifies()
+        assert (world.account_of(2), await world.in_sync()) == (NUMBERS[1], 3)
+
+
+@pytest.mark.parametrize("status", [404, 500])
+async def test_unannounced_move_to_an_unreadable_card_withdraws_the_copy(tmp_path, status):
+    async with synchronized(tmp_path, "card") as world:
+        world.clinic.tables["results"]["2"]["card"] = "0"
+        world.fail(status, [0])
+        assert await world.verifies()
+        assert world.shown() == {0: "1", 1: "1"}
+        world.fail(status, [])
+        assert await world.verifies()
+        assert world.account_of(2) == NUMBERS[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("target", "status"), CARD_FAULTS)
+@pytest.mark.parametrize("recovery", ["card", "move"])
+async def test_moved_result_recovers_without_a_pass(tmp_path, target, status, recovery):
+    async with synchronized(tmp_path, target) as world:
+        world.fail(status, [0])
+        world.move(2, card=0)
+        assert await world.polls()
+        if recovery == "move":
+            world.move(2, card=1)
+        else:
+            world.fail(status, [])
+            await HeldRereads(world.poller, world.poller.system).read_batch("result")
+        assert await world.polls()
+        await world.confirms()
+        assert world.account_of(2) == NUMBERS[recovery == "move"]
+
+
+async def test_canceled_result_on_an_unreadable_card_is_withdrawn(tmp_path):
+    async with synchronized(tmp_path, "Patient") as world:
+        world.fail(403, [0])
+        world.server.put(world.server.records["DiagnosticReport"]["n2"] | {"status": "cancelled"})
+        world.move(2, card=0)
+        assert await world.polls()
+        assert world.account_of(2) is None
+
+
+async def test_vaccination_moved_to_an_unreadable_card_is_withdrawn(tmp_path):
+    clinic = fhir.Clinic(fhir.patient(), fhir.immunization())
+    async with clinic.synchronized(tmp_path) as env:
+        assert env.gosuslugi.refs("vaccination")
+        clinic.put(fhir.immunization(patient=fhir.ref("Patient/hidden")))
+        await env.synchronize()
+        assert not env.gosuslugi.refs("vaccination")

@@ -159,10 +159,11 @@ async def check_missed_changes_are_repaired(systems: Systems) -> None:
 
 @pytest.mark.slow
 async def test_migration_reports_disabled_writes_and_an_ignored_limit(tmp_path: Path) -> None:
-    async with simulator_process(tmp_path, people=10) as systems, medmost(systems):
+    async with simulator_process(tmp_path, people=10) as systems:
         systems.environ |= {"MEDMOST_LANG": "en"}
-        await command(systems, "stage", "set", "organization", "observe")
-        migrated = await command(systems, "migrate", "--kind", "organization", "--per-minute", "1")
+        assert (await command(systems, "stage", "set", "all", "observe")).code == 0
+        async with medmost(systems):
+            migrated = await command(systems, "migrate", "--kind", "organization", "--per-minute", "1")
         assert "systems.emias.per_minute" in migrated.err
         assert "only read and matched" in migrated.out
         assert "runs sign" not in migrated.out

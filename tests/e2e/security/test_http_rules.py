@@ -69,6 +69,8 @@ async def test_content_type_has_one_charset(env: ConsoleEnv, anonymous: Client) 
 
 
 async def test_only_allowed_stages_are_offered(env: ConsoleEnv) -> None:
+    # A trial that starts at `full` can return there by its cancellation.
+    await env.operate("stage.set", kind="policy", stage="observe", actor="anna")
     await env.operate("stage.set", kind="policy", stage="double-entry", actor="anna")
     _, stages = await env.operate("stage.show", possible=True)
     assert "full" in stages["organization"]["possible"]

@@ -18,7 +18,7 @@ gap_rules clinic_precedence
 domain_texts merge pairing unconfirmed_writes identity safety_stops history values rate_limits traffic
 schedule evidence rollout double_entry bulkheads reassigned_pairs kinds typed paths mapping_row_paths
 stages waiting typos undo_snapshots contact_addresses restore_rules consent_rules xml_text
-consent_periods record_bounds error_messages reasons priorities marks rereads
+consent_periods record_bounds error_messages reasons priorities marks rereads wrong_copies_in_trials
 """.split()
 SLOW_TESTS = """
 every_row_is_needed invariants_hold_in_every

@@ -84,3 +84,9 @@ def test_horizon_counts_from_the_latest_date() -> None:
 )
 def test_pair_id_is_accepted_with_or_without_a_prefix(text: str, expected) -> None:
     assert parse_pair_id(text) == expected
+
+
+def test_unreadable_record_has_its_own_error() -> None:
+    doc = placeholders.unreadable_record(Side.EMIAS, "result", "7").doc
+    assert placeholders.is_unreadable(doc)
+    assert placeholders.problem_of(doc[HELD]).value_class == "MM-RECORD-READ"

@@ -6,8 +6,9 @@ from datetime import UTC, datetime
 
 import pytest
 
+from medmost.domain.read_purposes import VERIFY
 from medmost.domain.reasons import Reason, reasons_of
-from medmost.domain.record import Pair, Problem, Reading, SideState, Summary, Suspicion
+from medmost.domain.record import Pair, Problem, Reading, Retained, Side, SideState, Summary, Suspicion
 from medmost.domain.rereads import (
     MISSING,
     UNKNOWN,
@@ -19,7 +20,8 @@ from medmost.domain.rereads import (
     content_digest,
     judge,
 )
-from medmost.domain.states import Presence
+from medmost.domain.safety_stops import Limit
+from medmost.domain.states import Missing, Presence
 from medmost.domain.summaries import can_mislead
 from support.memory.app import mappings
 
@@ -157,3 +159,14 @@ def test_a_result_is_recent_for_thirty_days_after_its_last_change():
 
 def test_a_visit_without_a_known_start_is_not_upcoming():
     assert StatedTimes().of(mappings()["visit"].kind, Pair(id=1, kind="visit"), DAY) == DAY
+
+
+@pytest.mark.parametrize("status", [Missing.MOVED, Missing.AWAITS_SAMPLE])
+def test_only_a_moved_value_lists_its_record(status):
+    pair = Pair(id=1, kind="policy", retained=(Retained(Side.EMIAS, "snils", status),))
+    assert reasons_of(pair) == ({Reason.MOVED_VALUE} if status is Missing.MOVED else set())
+
+
+def test_a_read_lacks_a_witness_only_if_it_has_its_own_limit():
+    assert not VERIFY.lacks_witness
+    assert VERIFY._replace(unwitnessed_limit=Limit(percent=0, least=3)).lacks_witness

@@ -5,17 +5,23 @@ It distinguishes a type that the server has stopped returning from one that it n
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Collection
+from typing import Protocol
 
-if TYPE_CHECKING:
-    from medmost.systems.fhir.membership import MembershipStore
+
+class RowStore(Protocol):
+    """The part of `membership.MembershipStore` that the log uses."""
+
+    async def add(self, inclusions: Collection[tuple[str, str]]) -> object: ...
+
+    async def by_members(self, keys: Collection[str]) -> set[tuple[str, str]]: ...
 
 
 class ReadLog:
     """Each entry is a row of the membership index that includes only itself."""
 
     def __init__(self) -> None:
-        self.store: MembershipStore | None = None
+        self.store: RowStore | None = None
         self._types: set[str] = set()
 
     async def add_type(self, type_: str) -> None:

@@ -54,8 +54,7 @@ HEADERS = {
     "errors": {"en": ("Code", "Meaning", "Action"), "ru": ("Код", "Описание", "Действия")},
     "metrics": {"en": ("Metric", "Type", "Labels", "Description"),
                 "ru": ("Метрика", "Тип", "Метки", "Описание")},
-    "api": {"en": ("Request", "Description", "Parameters", "Permission"),
-            "ru": ("Запрос", "Описание", "Параметры", "Право")},
+    "api": {"en": ("Request", "Description", "Permission"), "ru": ("Запрос", "Описание", "Право")},
     "limits": {"en": ("Input", "Limit", "If exceeded"), "ru": ("Данные", "Предел", "При превышении")},
     "city": {"en": ("Measurement", "Result"), "ru": ("Показатель", "Результат")},
     "rights": {"en": ("Permission", "Roles"), "ru": ("Право", "Роли")},
@@ -324,7 +323,7 @@ def metrics(lang: str) -> str:
 
 @cache
 def endpoints() -> dict[str, dict[str, Any]]:
-    """Return the OpenAPI operation of each endpoint, with its required permission and body fields."""
+    """Return the OpenAPI operation of each endpoint, with its required permission."""
     auth: Any = SimpleNamespace(passkeys=SimpleNamespace(is_supported=False), secure=False)
     unused: Any = None  # the application is inspected, not served
     console = make_console(
@@ -343,12 +342,8 @@ def endpoints() -> dict[str, dict[str, Any]]:
     for route in console.routes:
         for method, (handler, _) in getattr(route, "route_handler_map", {}).items():
             if operation := schema["paths"].get(route.path_format, {}).get(method.lower()):
-                body = operation.get("requestBody", {}).get("content", {}).get("application/json", {})
-                model = body.get("schema", {}).get("$ref", "").rpartition("/")[2]
-                fields = schema["components"]["schemas"].get(model, {}).get("properties", {})
-                query = [item["name"] for item in operation.get("parameters", ()) if item["in"] == "query"]
                 name = f"{method} {route.path_format.replace('_}', '}')}"
-                found[name] = operation | {"right": handler.opt.get("right"), "inputs": [*query, *fields]}
+                found[name] = operation | {"right": handler.opt.get("right")}
     return found
 
 
@@ -364,7 +359,6 @@ def api(lang: str) -> str:
         return (
             f"`{name}`",
             catalog("api").get(name, summary) if lang == "ru" else summary,
-            ", ".join(f"`{item}`" for item in operation["inputs"]) or "—",
             LABELS["public"][lang] if operation["right"] in (None, Right.OPEN) else f"`{operation['right']}`",
         )
 
@@ -457,7 +451,7 @@ def catalog_problems() -> Iterator[str]:
 
 
 def causes(lang: Lang) -> str:
-    """Return the causes of tasks, with the error code and the next step of each."""
+    """Return the causes of tasks that have an error code or a command, with the next step of each."""
     header = ("Cause", "Code", "What to do", "Command")
     return table(
         ("Причина", "Код", "Что делать", "Команда") if lang == "ru" else header,
@@ -469,6 +463,7 @@ def causes(lang: Lang) -> str:
                 f"`medmost {cause.command}`" if cause.command else "",
             )
             for cause in CAUSES.values()
+            if cause.code or cause.command
         ),
     )
 

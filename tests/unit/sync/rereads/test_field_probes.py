@@ -209,7 +209,7 @@ async def test_value_that_another_row_has_always_had_is_not_taken_for_moved(tmp_
         assert count_at_portal(env, "Телефон") == 2
 
 
-@pytest.mark.parametrize(("orders", "shown"), [(1, 5), (5, 0)])
+@pytest.mark.parametrize(("orders", "shown"), [(1, 5), (2, 5), (3, 0), (5, 0)])
 async def test_label_that_one_order_loses_restores_all_of_its_results(tmp_path, orders, shown):
     label = {"system": "http://terminology.hl7.org/CodeSystem/v3-Confidentiality", "code": "R"}
     plain = [{"resourceType": "ServiceRequest", "id": f"s{n}", "status": "completed"} for n in range(orders)]

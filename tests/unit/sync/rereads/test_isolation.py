@@ -18,7 +18,9 @@ from medmost.domain.record import Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.features.audit import recheck
 from medmost.features.audit.compare import Classifier
+from medmost.store.controls import stages
 from medmost.sync.inbound.linked_patients import LinkedPatients
+from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads import list_ranges, promises
 from medmost.sync.rereads.held_records import HeldRereads
 from medmost.sync.rereads.verification import Verification
@@ -497,6 +499,30 @@ async def test_moved_result_recovers_without_a_pass(tmp_path, target, status, re
         assert await world.polls()
         await world.confirms()
         assert world.account_of(2) == NUMBERS[recovery == "move"]
+
+
+@pytest.mark.parametrize("stage", ["shadow", "roll-out:1"])
+async def test_trial_withdraws_a_canceled_or_unchanged_result_on_an_unreadable_card(tmp_path, stage):
+    async with synchronized(tmp_path, "Patient") as world:
+        await world.env.database.write(lambda tx: stages.set_stage(tx, "result", stage))
+        world.fail(403, [0])
+        world.server.put(world.server.records["DiagnosticReport"]["n2"] | {"status": "cancelled"})
+        for n in range(3):
+            world.move(n, card=0)
+        assert await world.polls()
+        assert world.shown() == {0: "1"}
+
+
+@pytest.mark.parametrize("target", ["card", "Patient"])
+async def test_move_to_an_unreadable_card_withdraws_the_copy_of_a_suspended_link(tmp_path, target):
+    async with synchronized(tmp_path, target) as world:
+        await world.env.database.write(lambda tx: report_death(tx, world.env.context, 1))
+        await world.env.synchronize()
+        assert await world.in_sync() == 1
+        world.fail(403, [0])
+        world.move(2, card=0)
+        assert await world.polls()
+        assert world.shown() == {0: "1", 1: "1"}
 
 
 async def test_canceled_result_on_an_unreadable_card_is_withdrawn(tmp_path):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from contextlib import asynccontextmanager
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from urllib.parse import urlsplit
 
@@ -541,3 +541,18 @@ async def test_vaccination_moved_to_an_unreadable_card_is_withdrawn(tmp_path):
         clinic.put(fhir.immunization(patient=fhir.ref("Patient/hidden")))
         await env.synchronize()
         assert not env.gosuslugi.refs("vaccination")
+
+
+async def test_appointment_moved_to_an_unreadable_card_stays_booked_but_not_in_sync(tmp_path):
+    clinic = fhir.Clinic(fhir.patient(), *fhir.directory())
+    start = datetime.now(UTC).replace(second=0, microsecond=0) + timedelta(days=10)
+    times = {"start": start.isoformat(), "end": (start + timedelta(minutes=15)).isoformat()}
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(fhir.slot(status="busy", **times))
+        for card, state in (("p", "level"), ("hidden", "invalid")):
+            participant = {"actor": fhir.ref(f"Patient/{card}"), "status": "accepted"}
+            clinic.put(fhir.appointment(participant=[participant], **times))
+            await env.synchronize()
+            (ref,) = env.gosuslugi.refs("visit")
+            assert env.gosuslugi.doc("visit", ref)["Статус записи"] == "Записан"
+            assert await env.states("visit") == {state: 1}

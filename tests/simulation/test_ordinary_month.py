@@ -155,7 +155,7 @@ class OrdinaryMonth(SilentSimulation):
             assert self.loop.now - self.log.changed_at[key] < stated_seconds - 1, text
 
 
-@pytest.mark.timeout(900 if DAYS == 1 else 3600)
+@pytest.mark.timeout(900 * DAYS)
 @pytest.mark.parametrize("daily_bookings", [20, 240], ids=["small clinic", "large clinic"])
 def test_ordinary_work_needs_no_operator(monkeypatch, daily_bookings):
     for module, name in ((engine, "WATCH_SECONDS"), (outages, "PROBE_SECONDS"), (deliver, "IDLE_SECONDS")):

@@ -80,6 +80,15 @@ def page(
     return sorted(row[0] for row in tx.execute(query, [value for row in parts for value in row]))[:limit]
 
 
+def invalid_with_detail(tx: Transaction, kind: str, detail: str, *, after: int, limit: int) -> list[int]:
+    """Return the next IDs of the invalid pairs with one error."""
+    query = (
+        "SELECT pair FROM pair_cause WHERE cause IN ('invalid', 'correction_held') "
+        "AND kind = ? AND detail = ? AND pair > ? ORDER BY pair LIMIT ?"
+    )
+    return [row[0] for row in tx.execute(query, (kind, detail, after, limit))]
+
+
 def unclassified(tx: Transaction, kind: str, limit: int) -> list[int]:
     query = "SELECT pair FROM pair_cause WHERE variant = ? AND kind = ? LIMIT ?"
     return [row[0] for row in tx.execute(query, (UNCLASSIFIED, kind, limit))]

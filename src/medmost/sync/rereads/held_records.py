@@ -11,9 +11,10 @@ from functools import partial
 from medmost.domain.pairing import has_become_valid
 from medmost.domain.placeholders import UNREADABLE
 from medmost.domain.read_purposes import READ
-from medmost.domain.record import Observation, SideState
+from medmost.domain.record import Observation
 from medmost.domain.states import PairState
-from medmost.store.records import pairs
+from medmost.store.filters import NO_FILTER
+from medmost.store.records import causes, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_mapped
@@ -58,20 +59,19 @@ class HeldRereads:
                 found.append(record)
         return found
 
-    def _may_recover(self, state: SideState) -> bool:
-        is_composed = isinstance(self._system, ComposesRecords)
-        return any(is_composed or problem.reason == UNREADABLE for problem in state.problems)
+    def _next_ids(self, tx: Transaction, kind: str) -> list[int]:
+        after = self._last_ids.get(kind, 0)
+        if isinstance(self._system, ComposesRecords):
+            return causes.page(tx, [kind], [PairState.INVALID], NO_FILTER, after=after, limit=BATCH_SIZE)
+        detail = f"{self._poller.side} * {UNREADABLE}"
+        return causes.invalid_with_detail(tx, kind, detail, after=after, limit=BATCH_SIZE)
 
     def _next_batch(self, tx: Transaction, kind: str) -> tuple[int, Held]:
-        ids = pairs.ids_in_states(
-            tx, [kind], [PairState.INVALID], BATCH_SIZE, after=self._last_ids.get(kind, 0)
-        )
+        ids = self._next_ids(tx, kind)
         rows = pairs.by_ids(tx, self._context.cipher, ids)
         states = {id_: row.pair.side(self._poller.side) for id_, row in rows.items()}
         held = {
-            state.ref: (id_, state.version)
-            for id_, state in states.items()
-            if state.ref and self._may_recover(state)
+            state.ref: (id_, state.version) for id_, state in states.items() if state.ref and state.problems
         }
         return ids[-1] if len(ids) == BATCH_SIZE else 0, held
 

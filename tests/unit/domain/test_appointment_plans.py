@@ -455,6 +455,13 @@ def test_a_restricted_or_doubtful_booking_gets_no_notice(reason):
     assert not notices.needs_notice(visit({}, NOON), VISIT, UNLINKED | {reason}, BEFORE)
 
 
+@pytest.mark.parametrize(("shown", "restored"), [("7", "7"), ("8", AGREED["room"])])
+def test_a_declined_move_neither_reverts_nor_discloses_the_room_of_the_clinic(shown, restored):
+    pair = visit(NOON | {"room": shown}, {"room": "7"})
+    writes = answer_blocked(pair, VISIT, frozenset({Reason.QUARANTINED}), BEFORE)
+    assert writes[Side.GOSUSLUGI].fields.items() >= (TEN | {"room": restored}).items()
+
+
 def test_a_mapping_that_cannot_reject_has_no_notice():
     assert notices.notice_for(visit({}, NOON), replace(VISIT, on_rejection={}), AGREED, UNLINKED) == {}
 

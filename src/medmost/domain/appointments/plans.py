@@ -348,13 +348,20 @@ def answer_blocked(
         return _rejection(pair, kind, blocked_reason(reasons), now) if is_booking else {}
     baseline = pair.gosuslugi.baseline or {}
     if situation.action is Action.RESTORE and last_agreed(kind, pair.gosuslugi).slot == situation.clinic.slot:
-        slot = {name: baseline[name] for name in kind.slot_fields if name in baseline}
+        # The baseline lacks a new room if the response to that write was quarantined.
+        agreed = baseline | _shared_values(pair)
+        slot = {name: agreed[name] for name in kind.slot_fields if name in baseline}
         if slot:
             return {
                 Side.GOSUSLUGI: PlannedWrite("put", slot, answers.move_note(None, blocked_reason(reasons)))
             }
     # The appointment is not canceled, so its copy is withdrawn (`domain.appointments.notices`).
     return {Side.GOSUSLUGI: PlannedWrite("delete", {})}
+
+
+def _shared_values(pair: Pair) -> Fields:
+    clinic = (pair.emias.current or {}).items()
+    return dict(item for item in (pair.gosuslugi.current or {}).items() if item in clinic)
 
 
 def _is_removal_reviewed(pair: Pair, kind: Kind, now: float) -> bool:

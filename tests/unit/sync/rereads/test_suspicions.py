@@ -62,6 +62,21 @@ async def test_one_missing_response_changes_nothing_but_is_not_in_sync(tmp_path)
         assert await states(world) == {"level": 3}
 
 
+async def test_a_record_that_a_running_pass_has_seen_is_not_removed_by_a_second_outage(tmp_path):
+    async with synchronized(tmp_path, 3) as world:
+        results = world.clinic.tables["results"]
+        row = results.pop("0")
+        await suspect(world)
+        world.env.context.clock.skipped_seconds += MAX_WAIT_SECONDS
+        results["0"] = row
+        poller = world.env.engine.pollers[Side.EMIAS]
+        await current_versions.CurrentVersions(poller, "result", infers_deletes=True).read(["0"])
+        del results["0"]
+        await world.verification.confirm_due()
+        await world.env.synchronize()
+        assert len(world.env.gosuslugi.refs("result")) == 3
+
+
 async def test_an_open_suspicion_keeps_the_age_growing(tmp_path):
     async with synchronized(tmp_path, 3) as world:
         del world.clinic.tables["results"]["0"]

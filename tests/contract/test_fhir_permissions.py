@@ -33,3 +33,21 @@ async def test_denied_order_holds_only_its_own_results() -> None:
         docs = {r.ref: r.doc async for page in system.changes("result", None) for r in page.observations}
     readings = {name: KINDS["result"].read(Side.EMIAS, docs[name]) for name in expected}
     assert {name: [p.field for p in reading.problems] for name, reading in readings.items()} == expected
+
+
+@pytest.mark.parametrize("page_size", [3, 100])
+async def test_denied_report_delays_no_other(page_size: int) -> None:
+    prefix = token_hex(4)
+    ids = [f"{prefix}-{n}" for n in range(9)]
+    denied = ids[4]
+    async with open_fhir_harness() as remote:
+        subject = ref(f"Patient/{(await remote.some_policy()).ref}")
+        # One transaction gives all reports the same timestamp.
+        await remote.store(*(report(id=id_, subject=subject, conclusion="Норма") for id_ in ids))
+        remote.deny(f"DiagnosticReport/{denied}")
+        system = remote.adapter(page_size=page_size)
+        pages = [page async for page in system.changes("result", None)]
+        assert set(ids) - {r.ref for page in pages for r in page.observations} == {denied}
+        await remote._transact([("DELETE", f"DiagnosticReport/{ids[0]}", None)])
+        changes = system.changes("result", pages[-1].cursor)
+        assert ids[0] in {r.ref async for page in changes for r in page.observations if r.gone}

@@ -10,13 +10,18 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from functools import partial
 from typing import Final, TypeVar
 
+import structlog
+
 from medmost.domain.errors import MedmostError, Unusable
+from medmost.domain.record import Side
+from medmost.systems.clock import Clock
 from medmost.systems.error_mapping import may_depend_on_content
 from medmost.systems.http.limits import gather_requests
 
 ATTEMPTS: Final = 3
 MAX_WITNESSES: Final = 3
 TOKEN_REJECTED: Final = "MM-SYS-TOKEN"  # noqa: S105  # an error code
+SKIP_LOG_SECONDS: Final = 600.0
 K = TypeVar("K")
 T = TypeVar("T")
 
@@ -72,6 +77,23 @@ async def reads_any(refs: Iterable[str], read: Callable[[str], Awaitable[object]
         if result and not isinstance(result, MedmostError):
             return True
     return False
+
+
+class SkipLog:
+    """Warnings about skipped entries of lists. Their IDs are unknown, so no task can list them."""
+
+    def __init__(self, side: Side, clock: Clock) -> None:
+        self._side = side
+        self._clock = clock
+        self._next_warnings: dict[str, float] = {}
+
+    def add(self, name: str, count: int) -> None:
+        now = self._clock.monotonic()
+        if count and now >= self._next_warnings.get(name, now):
+            self._next_warnings[name] = now + SKIP_LOG_SECONDS
+            structlog.get_logger().warning(
+                "skipped unreadable records in a list", system=self._side.value, kind=name, count=count
+            )
 
 
 class RecentReads:

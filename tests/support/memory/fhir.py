@@ -17,7 +17,7 @@ PAGE_SIZE = 50
 BASE = "http://127.0.0.1:1/fhir"
 Resource = dict[str, Any]
 _REFERENCE_PARAMETERS = {"has-member": "hasMember", "patient": "participant"} | {
-    name: name for name in ("result", "beneficiary", "schedule", "actor", "slot")
+    name: name for name in ("result", "beneficiary", "schedule", "actor", "slot", "subject")
 }
 
 
@@ -33,6 +33,7 @@ class FhirServer:
         transactions: Whether the server declares transactions.
         atomic: Whether a transaction is all or nothing. Otherwise, its entries are applied one by one.
         lists_updates: Whether a type's history has entries for existing resources too.
+        has_offsets: Whether searches accept `_offset`, and histories accept `_count`.
         tick: The time that passes with each write.
         before: A function that is called before each request.
     """
@@ -46,6 +47,7 @@ class FhirServer:
         self.ignores: set[str] = set()
         self.foreign = self.silent = self.opaque = self.transactions = self.lists_updates = False
         self.atomic = True
+        self.has_offsets = False
         self.page_size = PAGE_SIZE
         self.found_ids: set[str] = set()
         self.hosts: set[str] = set()
@@ -174,19 +176,25 @@ class FhirServer:
             if datetime.fromisoformat(e["response"].get("lastModified", str(self.now))) >= since
         ]
         if self.lists_updates and ref is None:
-            entries += [{"resource": resource} for resource in self.records.get(type_, {}).values()]
+            entries += [
+                {"resource": resource}
+                for resource in self.records.get(type_, {}).values()
+                if since <= self.now
+            ]
         if ref is not None:
             entries = [entry for entry in entries if entry["request"]["url"].endswith(f"/{ref}")]
             entries += [
                 {"resource": resource} for resource in self.versions.get((type_, ref), []) if resource
             ]
         start = int(parameters.get("_offset", 0))
+        count = int(parameters.get("_count", PAGE_SIZE))
+        end = start + (min(count, self.page_size) if self.has_offsets else self.page_size)
         length = len(entries)
         if "_since" not in parameters:
             length = self._history_lengths.setdefault(url.partition("?")[0], length)
-        following = f"{url.partition('&_offset')[0]}&_offset={start + self.page_size}"
-        links = [{"relation": "next", "url": following}] if length > start + self.page_size else []
-        return self.respond(200, {"link": links, "entry": entries[start : start + self.page_size]})
+        following = f"{url.partition('&_offset')[0]}&_offset={end}"
+        links = [{"relation": "next", "url": following}] if length > end else []
+        return self.respond(200, {"link": links, "entry": entries[start:end]})
 
     def _create(self, body: Resource, condition: str) -> HttpResponse:
         assert "id" not in body
@@ -224,8 +232,8 @@ class FhirServer:
         matches = [r for r in stored if all(self._matches(r, *item) for item in parameters.items())]
         if "_sort" in parameters and "sort" not in self.ignores:
             matches.sort(key=lambda r: r["meta"]["lastUpdated"], reverse=parameters["_sort"].startswith("-"))
-        offset_parameter = "_offset" if "links" in self.ignores else "page"
-        start = 0 if "pages" in self.ignores else int(parameters.get(offset_parameter, 0))
+        offset = parameters.get("_offset", 0) if self.has_offsets or "links" in self.ignores else 0
+        start = 0 if "pages" in self.ignores else int(parameters.get("page", offset))
         size = min(int(parameters.get("_count", PAGE_SIZE)), self.page_size)
         self.found_ids.update(resource["id"] for resource in matches[start : start + size])
         page = [{"resource": r, "search": {"mode": "match"}} for r in matches[start : start + size]]
@@ -238,6 +246,20 @@ class FhirServer:
             following = urlencode({**parameters, "page": start + size})
             body["link"] = [{"relation": "next", "url": f"{BASE}/{type_}?{following}"}]
         return self.respond(200, body)
+
+    def reject_pages_with(self, type_: str, ids: set[str], status: int) -> None:
+        """Fail every response that contains one of these resources, as HAPI FHIR's access control does."""
+
+        def respond(request: HttpRequest) -> HttpResponse:
+            response = self._handle(request)
+            body = orjson.loads(response.body or b"{}")
+            resources = [body, *(entry.get("resource", {}) for entry in body.get("entry", []))]
+            is_failed = any(r.get("resourceType") == type_ and r.get("id") in ids for r in resources)
+            return self.reject(status, "no") if is_failed else response
+
+        self.has_offsets = True
+        self.lists_updates = True
+        self.before = respond
 
     def reject(self, status: int, text: str) -> HttpResponse:
         issue = {"severity": "error", "code": "processing", "details": {"text": text}}

@@ -20,7 +20,8 @@ from medmost.systems.adapter.definition.language import FhirOptions, SystemFile
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.templates import filled_all
 from medmost.systems.error_mapping import before_write, invalid_response_error, may_be_rejection, stale_error
-from medmost.systems.fhir.client import FhirClient, member
+from medmost.systems.fhir.bundles import member
+from medmost.systems.fhir.client import FhirClient
 from medmost.systems.fhir.datatypes import instant
 from medmost.systems.fhir.slots import OCCUPYING, UPCOMING, VACATED, Slots, freed
 from medmost.systems.http.calls import Call, SystemResponse

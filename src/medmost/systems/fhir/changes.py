@@ -24,7 +24,8 @@ from medmost.systems.adapter.paging.lists import PageReader
 from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.adapter.templates import filled_all
 from medmost.systems.contract import Cursor, Page
-from medmost.systems.fhir.client import BATCH_SIZE, PER_REQUEST, FhirClient, Parameters, member
+from medmost.systems.fhir.bundles import BATCH_SIZE, Parameters, member
+from medmost.systems.fhir.client import PER_REQUEST, FhirClient
 from medmost.systems.fhir.datatypes import instant
 from medmost.systems.fhir.listing import ListScanner, ScanBatch, version_key
 from medmost.systems.fhir.membership import REPORT

@@ -16,7 +16,8 @@ from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Doc
 from medmost.systems.adapter.paging.guards import EmptyPages, halved
 from medmost.systems.error_mapping import invalid_response_error
-from medmost.systems.fhir.client import BATCH_SIZE, PER_REQUEST, Bundle, FhirClient, Parameters, member
+from medmost.systems.fhir.bundles import BATCH_SIZE, Bundle, Parameters, is_identified, member
+from medmost.systems.fhir.client import PER_REQUEST, FhirClient
 from medmost.systems.fhir.datatypes import instant
 from medmost.translation import gettext as _
 
@@ -33,6 +34,7 @@ class ScanBatch:
     checkpoint: datetime | None  # a scan that resumes from here misses nothing
     time: datetime  # the server's clock
     total: int | None
+    skipped: int = 0  # the number of entries that cannot be read
 
 
 class ListScanner:
@@ -53,28 +55,43 @@ class ListScanner:
             for traversal in range(MAX_TRAVERSALS):
                 known = len(seen)
                 pages = 0
+                is_assembled = False
                 first = None
                 border = None
                 async for bundle, has_more in self._pages(type_, parameters(since)):
-                    resources = bundle.resources(type_)
+                    resources = await self._identified(type_, bundle)
+                    skipped = bundle.skipped + len(bundle.resources(type_)) - len(resources)
+                    is_assembled = is_assembled or bundle.is_assembled
                     stamps = self._stamps(resources, since)
                     started = started or bundle.time
                     pages = pages + 1
                     first = first or min(stamps, default=None)
                     fresh = [resource for resource in resources if version_key(resource) not in seen]
                     seen |= zip(map(version_key, resources), stamps, strict=True)
-                    if fresh or pages + traversal == 1:
-                        yield ScanBatch(fresh, since, bundle.time, None if since else bundle.total)
+                    if fresh or skipped or pages + traversal == 1:
+                        yield ScanBatch(fresh, since, bundle.time, None if since else bundle.total, skipped)
                     advances = bool(first and stamps and stamps[-1] > max(first, since or first))
                     if has_more and advances and await self._is_sorted(type_, parameters(since), stamps):
                         border = stamps[-1]
                         break
-                if pages == 1 or (traversal and len(seen) == known):
+                if (pages == 1 and not is_assembled) or (traversal and len(seen) == known):
                     break
             if border is None or (not to_the_end and started and border > started + SECOND):
                 return
             since = border
             seen = {key: stamp for key, stamp in seen.items() if stamp >= border - SECOND}
+
+    async def _identified(self, type_: str, bundle: Bundle) -> list[Doc]:
+        """Return the resources that have an ID and a timestamp. Raise an error if none of the type does."""
+        client = self._client
+        listed = bundle.resources(type_)
+        resources = list(filter(is_identified, listed))
+        if listed and not resources and not await client.lists_any(type_, PER_REQUEST):
+            if instant(member(listed[0], "meta", "lastUpdated")) is None:
+                raise invalid_response_error(client.side, _("a resource has no meta.lastUpdated"))
+            raise invalid_response_error(client.side, _("a record in the response has no ID or version"))
+        client.skips.add(type_, len(listed) - len(resources))
+        return resources
 
     async def _pages(self, type_: str, parameters: Parameters) -> AsyncIterator[tuple[Bundle, bool]]:
         """Yield each page of a search, and whether another one follows.
@@ -96,11 +113,15 @@ class ListScanner:
     async def _follow(self, type_: str, parameters: Parameters) -> AsyncIterator[tuple[Bundle, bool]]:
         client = self._client
         route = f"/{type_}"
-        bundle = await client.page(route, parameters, PER_REQUEST)
+        bundle = await client.list_page(route, parameters, PER_REQUEST)
         received: set[tuple[str, str]] = set()
         links: set[str] = set()
         offset = 0
+        is_assembled = False
         while True:
+            if bundle.is_assembled and not is_assembled:  # the search has started again
+                is_assembled = True
+                received.clear()
             keys = {version_key(resource) for resource in bundle.resources(type_)}
             if bundle.next in links or (keys and keys <= received):
                 raise invalid_response_error(
@@ -115,9 +136,9 @@ class ListScanner:
             yield bundle, bundle.next is not None or by_offset
             if bundle.next is not None:
                 links.add(bundle.next)
-                bundle = await client.follow(bundle.next, route, PER_REQUEST)
+                bundle = await client.list_page(route, parameters, PER_REQUEST, bundle.next)
             elif by_offset:
-                bundle = await client.page(route, {**parameters, "_offset": offset}, PER_REQUEST)
+                bundle = await client.list_page(route, {**parameters, "_offset": offset}, PER_REQUEST)
             else:
                 return
 
@@ -128,18 +149,16 @@ class ListScanner:
         if type_ not in self._sorted_types:
             descending = {**parameters, "_sort": "-_lastUpdated", "_count": 1}
             try:
-                newest = (await self._client.page(f"/{type_}", descending, PER_REQUEST)).resources(type_)
+                newest = (await self._client.list_page(f"/{type_}", descending, PER_REQUEST)).resources(type_)
             except Refused:
                 return False
-            if newest and self._stamps(newest, None)[0] >= stamps[-1]:
+            if any(stamp >= stamps[-1] for stamp in self._stamps(newest[:1], None)):
                 self._sorted_types.add(type_)
         return type_ in self._sorted_types
 
     def _stamps(self, resources: list[Doc], since: datetime | None) -> list[datetime]:
         side = self._client.side
         stamps = [stamp for r in resources if (stamp := instant(member(r, "meta", "lastUpdated")))]
-        if len(stamps) < len(resources):
-            raise invalid_response_error(side, _("a resource has no meta.lastUpdated"))
         if since is not None and any(stamp < since - SECOND for stamp in stamps):
             raise invalid_response_error(side, _("the server ignores _lastUpdated"))
         return stamps

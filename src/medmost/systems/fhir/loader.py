@@ -10,7 +10,8 @@ from functools import partial
 
 from medmost.domain.errors import MedmostError, Refused
 from medmost.systems.error_mapping import GatewayError, invalid_response_error
-from medmost.systems.fhir.client import BATCH_SIZE, FORBIDDEN, GONE, UNSUPPORTED, FhirClient
+from medmost.systems.fhir.bundles import BATCH_SIZE
+from medmost.systems.fhir.client import FORBIDDEN, GONE, UNSUPPORTED, FhirClient
 from medmost.systems.fhir.graph import ORDER, Graph, Lookup
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.read_log import ReadLog

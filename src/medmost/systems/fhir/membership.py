@@ -7,22 +7,28 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Protocol
 
+from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
 from medmost.systems.adapter.times import BEGINNING
-from medmost.systems.fhir.client import PER_REQUEST, FhirClient, Parameters
+from medmost.systems.fhir.bundles import Parameters, member
+from medmost.systems.fhir.client import PER_REQUEST, FhirClient
 from medmost.systems.fhir.datatypes import instant
 from medmost.systems.fhir.graph import Graph
 from medmost.systems.fhir.listing import ListScanner
 from medmost.systems.fhir.loader import GraphLoader
 from medmost.systems.fhir.normalize.owners import REF_PREFIX, keys_of, logical_members, member_keys, ref_of
+from medmost.systems.isolation import attempt
 
 REPORT = "DiagnosticReport"
 MAX_CATCH_UP_PAGES = 20
 """Pages of reports for each call of `catch_up`, so that a long history does not delay new results."""
 PAGE_SIZE = 200
 END = "end"
+SKIPPED = "skipped"
+"""The member of the position which records that a report could not be indexed."""
 OVERLAP = timedelta(minutes=5)
 
 Inclusion = tuple[str, str]
@@ -121,6 +127,27 @@ class MembershipIndex:
         indexed_until = instant((await self.store.position()).get("until"))
         return indexed_until is not None and indexed_until >= moment
 
+    async def add_skipped(self, observations: list[Doc], graph: Graph, until: float) -> tuple[set[str], bool]:
+        """Index the reports of these Observations' patients, if a list has ever skipped a report.
+
+        Return the record IDs of those whose patient has an unreadable report, and whether the index changed.
+        """
+        if not observations or SKIPPED not in await self.store.position():
+            return set(), False
+        by_patient: dict[str, set[str]] = {}
+        for observation in observations:
+            if target := graph.target({"reference": str(member(observation, "subject", "reference"))}):
+                by_patient.setdefault(f"{target.type}/{target.id}", set()).add(ref_of(observation))
+        doubtful: set[str] = set()
+        added: set[Inclusion] = set()
+        for patient, refs in by_patient.items():
+            reports = await attempt(partial(self._client.search, REPORT, until=until), {"subject": patient})
+            if isinstance(reports, MedmostError):
+                doubtful |= refs
+            else:
+                added |= await self.add(reports, graph, until)
+        return doubtful, bool(added)
+
     async def is_catching_up(self) -> bool:
         return "started" in await self.store.position()
 
@@ -141,7 +168,8 @@ class MembershipIndex:
             if resumable_pages == MAX_CATCH_UP_PAGES:
                 await self.store.save_position(position)
                 return
-        await self.store.save_position({"until": position["started"]})
+        skipped = {SKIPPED: "yes"} if SKIPPED in position else {}
+        await self.store.save_position({"until": position["started"]} | skipped)
 
     async def _reports(self, position: dict[str, str], history_path: str | None) -> AsyncIterator[list[Doc]]:
         """Yield the pages of current reports and then those of the history, updating `position`."""
@@ -152,6 +180,8 @@ class MembershipIndex:
             async for batch in self._scanner.scan(REPORT, _changed_since, start, to_the_end=False):
                 position.setdefault("started", batch.time.isoformat())
                 position["from"] = batch.checkpoint.isoformat() if batch.checkpoint else ""
+                if batch.skipped:
+                    position[SKIPPED] = "yes"
                 yield batch.resources
             position["link"] = ""
         if history_path is not None and position["link"] != END:

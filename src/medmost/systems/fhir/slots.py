@@ -13,7 +13,8 @@ from datetime import timedelta
 from medmost.domain.errors import Refused, Stale
 from medmost.domain.record import Doc, Side
 from medmost.systems.error_mapping import RemoteError, rejection_error, retry_later_error
-from medmost.systems.fhir.client import PER_REQUEST, FhirClient, member
+from medmost.systems.fhir.bundles import member
+from medmost.systems.fhir.client import PER_REQUEST, FhirClient
 from medmost.systems.fhir.datatypes import descendants, instant
 from medmost.systems.fhir.graph import Target, parse_reference
 from medmost.translation import gettext as _

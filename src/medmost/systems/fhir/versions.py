@@ -13,7 +13,7 @@ from typing import Any
 
 from medmost.domain.record import Doc
 from medmost.systems.adapter.times import BEGINNING
-from medmost.systems.fhir.client import member
+from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.datatypes import instant
 
 _COUNTER = re.compile(r"0|[1-9][0-9]{0,6}")

@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 
 import orjson
 import pytest
+from structlog.testing import capture_logs
 
 from medmost.config.settings import AuditSettings
 from medmost.dispatch import operate
@@ -267,6 +268,98 @@ async def test_many_closed_records_do_not_fail_a_pass(tmp_path):
         world.fail(403, range(25))
         assert await world.verifies()
         assert (await world.in_sync(), await world.in_tasks()) == (1, 25)
+
+
+async def assert_only_result_0_is_skipped(world):
+    with capture_logs() as lines:
+        assert await world.polls()
+    assert "skipped unreadable records in a list" in [line["event"] for line in lines]
+    for n in (1, 3):
+        world.save(n, 2)
+    assert await world.polls()
+    assert world.shown() == {0: "1", 1: "2", 2: "1", 3: "2"}
+    assert await world.verifies()
+    assert world.shown() == {0: "1", 1: "2", 2: "1", 3: "2"}
+    assert (await world.in_sync(), await world.in_tasks()) == (3, 1)
+
+
+@pytest.mark.parametrize("status", [403, 500])
+async def test_page_rejected_for_one_record_delays_no_other(tmp_path, status):
+    async with synchronized(tmp_path, "DiagnosticReport") as world:
+        world.save(0, 2)
+        world.server.reject_pages_with("DiagnosticReport", {"n0"}, status)
+        await assert_only_result_0_is_skipped(world)
+        world.save(4, 1)
+        world.server.reject_pages_with("DiagnosticReport", {"n0", "n4"}, status)
+        world.server.remove("DiagnosticReport", "n2")
+        await poll_past_the_overlap(world)
+        assert world.shown() == {0: "1", 1: "2", 3: "2"}
+        world.fail(status, [])
+        assert await world.verifies()
+        assert (world.shown(), await world.in_tasks()) == ({0: "2", 1: "2", 3: "2", 4: "1"}, 0)
+
+
+def strip_member(world, name, numbers):
+    """Remove a member of these results from every response."""
+    ids = [f"{prefix}{n}" for n in numbers for prefix in ("", "n")]
+    http = world.poller.system._http
+    transport = http._transport
+
+    async def send(request):
+        response = await transport(request)
+        body = orjson.loads(response.body or b"{}")
+        for row in (body, *body.get("rows", []), *(e.get("resource", {}) for e in body.get("entry", []))):
+            if row.get("id") in ids and (
+                "documentId" in row or row.get("resourceType") == "DiagnosticReport"
+            ):
+                del row[name]
+        return HttpResponse(response.status, response.headers, orjson.dumps(body))
+
+    send.close = transport.close
+    http._transport = send
+
+
+MISSING_MEMBERS = [
+    ("record", "id"),
+    ("record", "saved"),
+    ("short row", "id"),
+    ("DiagnosticReport", "id"),
+    ("DiagnosticReport", "meta"),
+]
+
+
+@pytest.mark.parametrize(("target", "name"), MISSING_MEMBERS)
+async def test_row_without_id_or_version_delays_no_other(tmp_path, target, name):
+    async with synchronized(tmp_path, target) as world:
+        world.save(0, 2)
+        if name == "meta":  # otherwise, its Observation and its order give the report a version
+            world.server.put(fhir.report(id="n0", subject=fhir.ref("Patient/n0"), conclusion="Норма"))
+        strip_member(world, name, [0])
+        await assert_only_result_0_is_skipped(world)
+
+
+@pytest.mark.parametrize(("target", "name"), MISSING_MEMBERS)
+async def test_list_without_any_id_or_version_is_an_outage(tmp_path, target, name):
+    async with synchronized(tmp_path, target) as world:
+        strip_member(world, name, range(3))
+        assert not await world.verifies()
+        assert (len(world.shown()), await world.in_tasks()) == (3, 0)
+
+
+@pytest.mark.parametrize("link", [fhir.ref("Observation/v7"), {"identifier": {"system": "s", "value": "7"}}])
+async def test_value_of_a_skipped_report_is_no_standalone_result(tmp_path, link):
+    async with synchronized(tmp_path, "DiagnosticReport") as world:
+        server = world.server
+        for n, card in ((7, "Patient/n0"), (8, "Patient/n1")):
+            members = {"category": [fhir.coded("LAB")], "identifier": [{"system": "s", "value": str(n)}]}
+            server.put(fhir.observation(f"v{n}", valueInteger=n, subject=fhir.ref(card), **members))
+        server.put(fhir.report(id="n4", subject=fhir.ref("Patient/n0"), result=[link]))
+        for denied in ({"n4"}, set()):
+            server.reject_pages_with("DiagnosticReport", denied, 403)
+            for _ in range(2):
+                server.now += timedelta(hours=2)
+                assert await world.polls()
+            assert world.shown().keys() - {4} == {0, 1, 2, 8}
 
 
 def fail_requests_for(server, type_, id_):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 from email.utils import parsedate_to_datetime
@@ -10,8 +11,9 @@ from typing import Any
 import msgspec
 import structlog
 
+from medmost.domain.errors import Transient
 from medmost.domain.placeholders import UNREADABLE, placeholder
-from medmost.domain.record import Doc, ListedVersions, Observation, epoch_ms
+from medmost.domain.record import Doc, ListedVersions, Observation, Side, epoch_ms
 from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.definition.language import ROOT_PATH, Body, SystemFile
 from medmost.systems.adapter.id_lookups import NamedRecords
@@ -26,7 +28,7 @@ from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.contract import Cursor, KnownRecords, Page
 from medmost.systems.error_mapping import invalid_response_error
-from medmost.systems.isolation import RecentReads
+from medmost.systems.isolation import RecentReads, SkipLog
 from medmost.systems.settings import SystemSettings
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -83,6 +85,7 @@ class PageReader:
         self._seconds = settings.list_deadline
         self._read = read
         self._recent = RecentReads()
+        self._skips = SkipLog(self.side, self.clock)
         self._time = path_reader(system.list.clock) if system.list.clock is not None else None
         more = system.list.pages.more
         self._more = sign_reader(more) if more is not None else None
@@ -108,11 +111,12 @@ class PageReader:
         )
         known = KNOWN.get()
         page = None if known is None else self._header_reader.page(response)
+        listed = None
         if known is not None and page is not None:
             body, records, headers, skipped = page
             body = requests.with_headers(body, response)
             listed = await self._read_new(kind, records, headers, known, until)
-        else:
+        if listed is None:
             body = requests.page_of(response)
             rows = requests.rows(kind, body, config.items, config.record)
             skipped = (
@@ -120,10 +124,7 @@ class PageReader:
                 if config.skip is None
                 else len(requests.items(kind, body, config.items, config.record)) - len(rows)
             )
-            if config.rows == "whole":
-                listed = _rows_of(await self._observations(kind, rows, until))
-            else:
-                listed = _rows_of(await self._read_each(kind, rows, until))
+            listed = await self._read_rows(kind, rows, values, until)
         try:
             server_time = self._server_time(body, response.headers.get("Date"))
         except (TypeError, ValueError):
@@ -134,6 +135,51 @@ class PageReader:
         total = likely_total if config.pages.total is not None else None
         return ListPage(listed, body, server_time, skipped, total, likely_total)
 
+    async def _read_rows(
+        self, kind: str, rows: list[Any], values: Mapping[str, Any], until: float
+    ) -> list[Row]:
+        """Return the rows of a page. One without an ID or version keeps its position, for the offsets."""
+        read = self._observations if self.definition.rows == "whole" else self._read_each
+        valid = list(filter(self._is_identified, rows))
+        # Only the clinic has verification passes, which try a skipped row again.
+        may_skip = len(valid) < len(rows) and self.side is Side.EMIAS
+        if not may_skip or not (valid or await self._lists_any(kind, values, until)):
+            return _rows_of(await read(kind, rows, until))
+        self._skips.add(kind, len(rows) - len(valid))
+        records = iter(_rows_of(await read(kind, valid, until)))
+        stamps = [self._record.stamp(row) for row in rows]
+        stamp = next(filter(None, stamps), None) or self._record.parse_time(values.get("since")) or BEGINNING
+        listed = []
+        for row, own_stamp in zip(rows, stamps, strict=True):
+            stamp = own_stamp or stamp
+            if self._is_identified(row):
+                listed.append(next(records))
+            elif isinstance(row, dict) and (ref := self._record.ref_of(row)):
+                doc = placeholder(row, UNREADABLE)
+                record = Observation(side=self.side, kind=kind, ref=ref, version=0, doc=doc, stamp=own_stamp)
+                listed.append((stamp, ref, 0, record))
+            else:
+                listed.append((stamp, hashlib.sha256(repr(row).encode()).hexdigest(), 0, None))
+        return listed
+
+    def _is_identified(self, row: Any) -> bool:
+        form = self._record
+        needs_version = self.definition.rows == "whole"
+        return form.ref_of(row) is not None and not (needs_version and form.version_in(row) is None)
+
+    async def _lists_any(self, kind: str, values: Mapping[str, Any], until: float) -> bool:
+        """Return whether the first page of the full list has a valid row."""
+        requests = self._requests
+        config = self.definition
+        first = config.pages.first
+        since = None if config.since is None else self.form.write(BEGINNING)
+        start = {"since": since, "size": self.page_size, "page": first, "offset": first, "token": None}
+        response = await requests.search(
+            kind, until, at=config.at, method=config.method, parameters=config.ask, values={**values, **start}
+        )
+        rows = requests.rows(kind, requests.page_of(response), config.items, config.record)
+        return any(map(self._is_identified, rows))
+
     async def _observations(self, kind: str, rows: list[Any], until: float) -> list[Observation]:
         if isinstance(self._references, NamedRecords):
             rows = await self._references.expand(rows, until, is_list=True)
@@ -143,13 +189,19 @@ class PageReader:
 
     async def _read_new(
         self, kind: str, records: list[msgspec.Raw], headers: list[Any], known: KnownRecords, until: float
-    ) -> list[Row]:
-        """Return the rows of a page, fully decoding only the records whose version is not yet stored."""
+    ) -> list[Row] | None:
+        """Return the rows of a page, fully decoding only the records whose version is not yet stored.
+
+        Return None if a row has no ID or version.
+        """
         form = self._head_form
-        rows: list[Row] = [
-            (form.parse_time(changed), ref, version, None)
-            for changed, ref, version, __ in map(form.header, headers)
-        ]
+        try:
+            rows: list[Row] = [
+                (form.parse_time(changed), ref, version, None)
+                for changed, ref, version, __ in map(form.header, headers)
+            ]
+        except Transient:
+            return None
         versions = ListedVersions()
         for (stamp, ref, version, __), head in zip(rows, headers, strict=True):
             if not form.is_deleted(head):

@@ -21,7 +21,7 @@ def test_mass_deletion_is_stopped(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, clinics: int, held: list[str]
 ) -> None:
     build = documents._BUILDERS["results"]
-    suspect_clinics = safety_stops.suspect_clinics
+    clinics_to_hold = safety_stops.clinics_to_hold
     scopes = []
 
     def result_of_a_clinic(is_gosuslugi: bool, patient: str, key: str) -> dict[str, object]:
@@ -29,11 +29,11 @@ def test_mass_deletion_is_stopped(
         return build(is_gosuslugi, patient, key) | {"OID организации" if is_gosuslugi else "lpuOid": clinic}
 
     def record_scope(*arguments: object) -> list[str]:
-        scopes.append(suspect_clinics(*arguments))
+        scopes.append(clinics_to_hold(*arguments))
         return scopes[-1]
 
     monkeypatch.setitem(documents._BUILDERS, "results", result_of_a_clinic)
-    monkeypatch.setattr(safety_stops, "suspect_clinics", record_scope)
+    monkeypatch.setattr(safety_stops, "clinics_to_hold", record_scope)
     for seed in range(3):
         plan = replace(PLANTED.plan, seed=seed, collections=("policies", "results"))
         assert run_plan(plan, tmp_path).problems == []

@@ -12,8 +12,8 @@ from simulation.restores import RecoveringProcess
 from simulation.runner import silent_plan
 from simulation.silent_oracle import key_of
 from simulation.silent_runs import SilentProcess
+from simulation.silent_scenario import UPCOMING, Scenario
 from simulation.system_model import Response
-from simulation.test_silent_scenarios import UPCOMING, Scenario
 
 pytestmark = pytest.mark.smoke
 CANCELED = {STATUS["gosuslugi"]: "Отменена"}

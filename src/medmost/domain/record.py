@@ -192,6 +192,10 @@ _STORED_NAMES = {
 """The keys under which the fields of `SideState` are stored. Changing one requires a migration."""
 
 
+OTHER_ONCE: Final = "suspect"
+"""The stored `SideState.reread` for another patient's record that no later version has confirmed."""
+
+
 class SideState(msgspec.Struct, kw_only=True, rename=_STORED_NAMES):
     """The state of one side of a pair, including its current values and its baseline.
 
@@ -328,7 +332,8 @@ class Suspicion(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     opened_at: float  # since when the record has been in doubt, possibly because of another read
     stated_seconds: float
     pass_started_at: float  # only a worker of release 0.6.0 reads it
-    is_counted: bool = False  # the safety stop for older versions has already counted this record
+    # The record has returned to an older version, and has been counted toward `MM-BRAKE-VERSIONS`.
+    is_counted: bool = False
     is_accepted: bool = False  # an operator has accepted that it undoes a citizen's request
     is_listed: bool = False  # it has a task: it would undo one of medmost's writes, or the ID is unknown
 
@@ -414,7 +419,9 @@ class Pair(msgspec.Struct, kw_only=True):
     note: str | None = None  # the explanation to add to an appointment's copy when it is created again
     # The values of the rejected record that replaces a blocked booking (`domain.appointments.notices`).
     notice: Fields | None = None
-    has_notice: bool = False  # medmost has replaced the booking, so an ended record is not the citizen's
+    # medmost has replaced the portal's booking with a rejected record (`appointments.notices`). That
+    # record's status or deletion must not reach the clinic as the citizen's cancellation.
+    has_notice: bool = False
     is_new_booking: bool = False  # the citizen booked it while medmost was in use, so it is not history
     may_follow: int | None = None  # a linked policy that may be the same patient's, pending review
     requested: bool = False  # the citizen requested this record, so it is synchronized without a link

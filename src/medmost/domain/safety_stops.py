@@ -30,7 +30,7 @@ class SafetyStopVerdict(msgspec.Struct, frozen=True):
 PASSED = SafetyStopVerdict()
 
 
-class Suspect(StrEnum):
+class ChangeType(StrEnum):
     """A sort of external change that has a threshold."""
 
     DELETES = "deletes"
@@ -58,7 +58,7 @@ DELETES = Limit(percent=5, least=20, most=500)
 """Limit for deletions of one kind on one side in one polling cycle."""
 CHANGES = Limit(percent=30, least=200)
 """Limit for changes to known records of a kind on a side in one polling cycle (rule: stops-count-others)."""
-MAX_SUSPECT_CLINICS = 3
+MAX_HELD_CLINICS = 3
 """The number of clinics above which an excess counts as spread, so that a stop holds all clinics."""
 MIN_KNOWN_RECORDS = 20
 """Minimum number of known records at which a full listing must contain at least half of them."""
@@ -88,22 +88,22 @@ def mass_change(changed: int, known: int, limit: Limit = CHANGES) -> SafetyStopV
     )
 
 
-def suspect_clinics(counts: Mapping[str, int], allowed: int, held: Collection[str] = ()) -> list[str]:
+def clinics_to_hold(counts: Mapping[str, int], allowed: int, held: Collection[str] = ()) -> list[str]:
     """Return the clinics that caused an excess, or an empty list if the stop must hold all clinics.
 
-    A clinic is suspect if it has used more than a third of the limit. The other clinics together must stay
-    within the limit, and must not outweigh the suspects (rule: stops-hold-suspects).
+    A clinic is held if it has used more than a third of the limit. The other clinics together must stay
+    within the limit, and must not outweigh the held ones (rule: stops-hold-their-trigger).
 
     Args:
         counts: The number of deletes or changes by clinic. The key is empty for records without a known
             clinic, which count among the others.
         held: The clinics that the stop already holds.
     """
-    suspects = {*held, *(clinic for clinic, count in counts.items() if clinic and 3 * count > allowed)}
-    others = sum(count for clinic, count in counts.items() if clinic not in suspects)
+    clinics = {*held, *(clinic for clinic, count in counts.items() if clinic and 3 * count > allowed)}
+    others = sum(count for clinic, count in counts.items() if clinic not in clinics)
     is_concentrated = others <= min(allowed, sum(counts.values()) - others)
-    is_few = len(suspects) <= MAX_SUSPECT_CLINICS
-    return sorted(suspects) if is_concentrated and is_few else []
+    is_few = len(clinics) <= MAX_HELD_CLINICS
+    return sorted(clinics) if is_concentrated and is_few else []
 
 
 def emptied(listed: int, known: int) -> SafetyStopVerdict:

@@ -55,7 +55,7 @@ def defer_rows(
 
     `clauses` is the rest of the statement after the table name, such as WHERE and ORDER BY.
     """
-    names = struct.__struct_fields__
+    names = struct.__struct_encode_fields__
     rows = tx.execute(f"SELECT {', '.join(names)} FROM {table} {clauses}", values)
     return lambda: [msgspec.convert(dict(zip(names, row, strict=True)), struct) for row in rows]
 

@@ -324,10 +324,10 @@ async def test_audit_fails_if_system_is_unreachable(env: MemoryEnv, monkeypatch:
         await run_audit(env, "policy")
 
 
-async def test_rechecks_are_limited_if_there_are_many_differences(
+async def test_confirmations_are_limited_if_there_are_many_differences(
     env: MemoryEnv, monkeypatch: pytest.MonkeyPatch
 ):
-    monkeypatch.setattr(compare, "MAX_RECHECKS", 3)
+    monkeypatch.setattr(compare, "MAX_CANDIDATES", 3)
     for number in range(10):
         env.emias.put("policy", E_POLICY | {"policyNumber": f"775641083412{number:04}"})
     report = await run_audit(env, "policy")

@@ -33,8 +33,8 @@ NUMBER = "7756410834123459"
 
 
 @pytest.fixture(autouse=True)
-def immediate_rechecks(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Make audits recheck a difference without a delay, because no record changes in the meantime."""
+def immediate_confirmations(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make audits confirm a difference without a delay, because no record changes in the meantime."""
     monkeypatch.setattr(sliced, "audit", partial(sliced.audit, pauses=(0.0, 0.0, 0.0)))
 
 

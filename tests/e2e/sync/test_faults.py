@@ -30,7 +30,7 @@ only an audit can repair the result.
 """
 SEED = int(os.environ.get("MEDMOST_FAULTS_SEED") or 5)
 SHORT_READ_BACK = prefork.setup(
-    "from medmost.sync.outbound import results; results.WRONG_RECORD_RECHECK_SECONDS /= 10"
+    "from medmost.sync.outbound import results; results.WRONG_RECORD_RETRY_SECONDS /= 10"
 )
 """Shortens the minute that a write waits for its read-back after a response for the wrong record."""
 

@@ -168,16 +168,16 @@ def test_fingerprint_ignores_only_line_ending_style() -> None:
         ({"a": 16, "": 8}, [], ["a"]),
     ],
 )
-def test_only_a_concentrated_excess_has_suspect_clinics(counts, held, suspects) -> None:
-    assert safety_stops.suspect_clinics(counts, 20, held) == suspects
+def test_only_a_concentrated_excess_has_clinics_to_hold(counts, held, suspects) -> None:
+    assert safety_stops.clinics_to_hold(counts, 20, held) == suspects
 
 
 def test_trigger_names_the_system_and_the_change() -> None:
-    assert safety_stops.Suspect.DELETES.at("emias") == "emias:deletes"
+    assert safety_stops.ChangeType.DELETES.at("emias") == "emias:deletes"
 
 
 def test_clinic_that_has_used_exactly_a_third_of_the_limit_is_not_suspect() -> None:
-    assert safety_stops.suspect_clinics({"a": 20, "b": 7}, 21) == ["a"]
+    assert safety_stops.clinics_to_hold({"a": 20, "b": 7}, 21) == ["a"]
 
 
 def test_flip_records_the_side_that_was_written() -> None:

@@ -7,7 +7,7 @@
 3. `known_state` filters out the differences that are already waiting for an operator, except the wrong
    copies that `copies` finds.
 4. `documents` compares the registered documents with the document registry.
-5. `recheck` reads the remaining records again to rule out concurrent changes.
+5. `confirmation` reads the remaining records again to rule out concurrent changes.
 
 `sliced` runs the nightly audit instead: `coverage` chooses ranges of modification times, and `verify_range`
 replaces the first two steps for each.

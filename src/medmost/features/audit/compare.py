@@ -15,6 +15,7 @@ from pathlib import Path
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import PairState
+from medmost.features.audit.confirmation import CONFIRMATION_DELAYS, Candidate, CandidateVerdict, Confirmer
 from medmost.features.audit.copies import CopyChecker
 from medmost.features.audit.digest import Digester
 from medmost.features.audit.documents import document_findings
@@ -29,7 +30,6 @@ from medmost.features.audit.known_state import (
     refine_finding_type,
     under_previous_numbers,
 )
-from medmost.features.audit.recheck import RECHECK_DELAYS, Rechecker, RecheckVerdict, Suspect
 from medmost.features.audit.reservations import leaked_slot_findings
 from medmost.features.audit.scan import RecordLoader
 from medmost.features.audit.schemas import (
@@ -51,8 +51,8 @@ Progress = Callable[[str, int, int | None], None]
 """A callback that receives the kind, the number of records read and the total, if the systems report one."""
 DIGEST_VERSION = 3
 """The version of the digest format. Increment it when the format changes, to invalidate cached digests."""
-MAX_RECHECKS = 2_000
-"""The maximum number of pending suspects. If most of so many persist, the systems are clearly out of sync."""
+MAX_CANDIDATES = 2_000
+"""The maximum number of pending candidates. If most of so many persist, the systems are out of sync."""
 
 
 async def audit(
@@ -63,7 +63,7 @@ async def audit(
     progress: Progress,
     *,
     mapping: str = "",
-    pauses: Sequence[float] = RECHECK_DELAYS,
+    pauses: Sequence[float] = CONFIRMATION_DELAYS,
     memory: int = 512,
     notes: Path | None = None,
 ) -> AuditReport:
@@ -73,7 +73,7 @@ async def audit(
 
     Args:
         mapping: The hash of the mappings, which is stored in the report.
-        pauses: The delay before each round of rechecks, in seconds.
+        pauses: The delay before each round of reads, in seconds.
         memory: The memory limit of the scratch database, in megabytes.
         notes: The file that caches the digests of records that need no consent, so that the next audit maps
             only changed records.
@@ -83,7 +83,7 @@ async def audit(
         auditor.report.mapping = mapping
         for kind in kinds:
             await auditor.compare(context.kind(kind), pauses)
-    return await auditor.recheck(pauses)
+    return await auditor.confirm(pauses)
 
 
 def _now(context: Context) -> str:
@@ -105,7 +105,7 @@ def digest_cache_key(context: Context, kind: Kind) -> str:
 
 
 class Classifier:
-    """The report of an audit in progress, and the suspects that need a recheck."""
+    """The report of an audit in progress, and the candidates that need confirmation."""
 
     def __init__(self, context: Context, database: Database, systems: Mapping[Side, System]) -> None:
         self._context = context
@@ -113,26 +113,26 @@ class Classifier:
         self._systems = systems
         self.report = AuditReport(started=_now(context))
         self.digesters: dict[str, Digester] = {}
-        self.suspects: list[Suspect] = []
+        self.candidates: list[Candidate] = []
         self._is_out_of_sync = False
         self.copies = {
             name: CopyChecker(context, database, systems, context.kind(name)) for name in context.mappings
         }
 
-    async def confirm_copies(self, pauses: Sequence[float] = RECHECK_DELAYS) -> None:
-        """Report the suspect copies that are outdated or misplaced."""
+    async def confirm_copies(self, pauses: Sequence[float] = CONFIRMATION_DELAYS) -> None:
+        """Report the candidate copies that are outdated or misplaced."""
         for checker in self.copies.values():
             for finding in await checker.confirm(pauses):
                 self.report.find(finding)
 
-    async def recheck(self, pauses: Sequence[float] = RECHECK_DELAYS) -> AuditReport:
-        """Read the suspects again, and return the finished report."""
+    async def confirm(self, pauses: Sequence[float] = CONFIRMATION_DELAYS) -> AuditReport:
+        """Read the candidates again, and return the finished report."""
         await self.confirm_copies(pauses)
         if self._is_out_of_sync:  # the first round has already run
             pauses = pauses[1:] or pauses
-        rechecker = Rechecker(self._context, self._database, self._systems, self.digesters, pauses)
-        for suspect, verdict in await rechecker.recheck(self.suspects):
-            self.add_verdict(suspect, verdict)
+        confirmer = Confirmer(self._context, self._database, self._systems, self.digesters, pauses)
+        for candidate, verdict in await confirmer.confirm(self.candidates):
+            self.add_verdict(candidate, verdict)
         self.report.finished = _now(self._context)
         return self.report
 
@@ -149,16 +149,16 @@ class Classifier:
             else:
                 self.report.find(finding)
 
-    def suspect_again(self, finding: AuditFinding) -> None:
-        """Add the finding of an earlier audit to the suspects."""
+    def add_earlier_finding(self, finding: AuditFinding) -> None:
+        """Add the finding of an earlier audit to the candidates."""
         if finding.kind not in self.digesters:
             self.report.kinds[finding.kind] = KindCounts()
             self.digesters[finding.kind] = Digester(self._context.kind(finding.kind))
         if finding.what in WRONG_COPIES:
             copy_ref, source_ref = (finding.refs.get(side.value) or "" for side in BOTH)
-            self.copies[finding.kind].suspects.add((copy_ref, source_ref))
+            self.copies[finding.kind].candidates.add((copy_ref, source_ref))
             return
-        suspect = Suspect(
+        candidate = Candidate(
             kind=finding.kind,
             what=finding.what,
             refs={side: finding.refs.get(side.value) for side in BOTH},
@@ -166,15 +166,15 @@ class Classifier:
             others=tuple(finding.others),
             fields=finding.fields,
         )
-        self._add_suspect(suspect, foreign=False)
+        self._add_candidate(candidate, foreign=False)
 
     async def classify_batch(self, kind: Kind, counts: KindCounts, batch: Sequence[ComparedObject]) -> None:
-        """Count the mismatches that the stored pairs explain, and add the others to the suspects."""
+        """Count the mismatches that the stored pairs explain, and add the others to the candidates."""
         locations = [location for mismatch in batch for location in _locations(mismatch)]
         known = await self._database.read(partial(find_known_pairs, kind=kind.name, locations=locations))
         for mismatch in batch:
-            if len(self.suspects) >= MAX_RECHECKS and not self._is_out_of_sync:
-                await self._dismiss_suspects()
+            if len(self.candidates) >= MAX_CANDIDATES and not self._is_out_of_sync:
+                await self._dismiss_candidates()
             wrong_copy = next(
                 filter(None, map(self.copies[kind.name].reported.get, _locations(mismatch))), None
             )
@@ -184,17 +184,17 @@ class Classifier:
                 counts.increment(mismatch.what)
                 wrong_copy.is_level &= mismatch.what == "orphan"
 
-    async def _dismiss_suspects(self) -> None:
-        """Make room for more suspects. Any number can be harmless, such as records that just changed."""
-        rechecker = Rechecker(self._context, self._database, self._systems, self.digesters)
-        suspects = self.suspects
-        self.suspects = []
-        for suspect, verdict in zip(suspects, await rechecker.check_once(suspects), strict=True):
+    async def _dismiss_candidates(self) -> None:
+        """Make room for more candidates. Any number can be harmless, such as records that just changed."""
+        confirmer = Confirmer(self._context, self._database, self._systems, self.digesters)
+        candidates = self.candidates
+        self.candidates = []
+        for candidate, verdict in zip(candidates, await confirmer.check_once(candidates), strict=True):
             if verdict is None or verdict.finding is not None:
-                self.suspects.append(suspect)
+                self.candidates.append(candidate)
             else:
-                self.add_verdict(suspect, verdict)
-        self._is_out_of_sync = 2 * len(self.suspects) > MAX_RECHECKS
+                self.add_verdict(candidate, verdict)
+        self._is_out_of_sync = 2 * len(self.candidates) > MAX_CANDIDATES
 
     def _classify(
         self,
@@ -203,7 +203,7 @@ class Classifier:
         mismatch: ComparedObject,
         known: Mapping[RecordLocation, KnownPair],
     ) -> None:
-        """Count a mismatch as a replaced record or a known difference, or add it to the suspects."""
+        """Count a mismatch as a replaced record or a known difference, or add it to the candidates."""
         owners = [known[location] for location in _locations(mismatch) if location in known]
         known_pair = owners[0] if owners else None
         what = refine_finding_type(mismatch.what, mismatch.versions, known_pair)
@@ -225,7 +225,7 @@ class Classifier:
         if state is not None and not foreign:
             counts.enter_known(what, state)
             return
-        suspect = Suspect(
+        candidate = Candidate(
             kind=kind.name,
             what=what,
             refs=mismatch.refs,
@@ -233,17 +233,17 @@ class Classifier:
             others=mismatch.others,
             fields=unexplained,
         )
-        self._add_suspect(suspect, foreign)
+        self._add_candidate(candidate, foreign)
 
-    def _add_suspect(self, suspect: Suspect, foreign: bool) -> None:
-        if len(self.suspects) < MAX_RECHECKS:
-            self.suspects.append(suspect)
+    def _add_candidate(self, candidate: Candidate, foreign: bool) -> None:
+        if len(self.candidates) < MAX_CANDIDATES:
+            self.candidates.append(candidate)
         else:
-            self.add_verdict(suspect, _verdict_without_recheck(suspect, foreign))
+            self.add_verdict(candidate, _verdict_without_confirmation(candidate, foreign))
 
-    def add_verdict(self, suspect: Suspect, verdict: RecheckVerdict) -> None:
+    def add_verdict(self, candidate: Candidate, verdict: CandidateVerdict) -> None:
         """Add a verdict to the counts and findings of the report."""
-        counts = self.report.kinds[suspect.kind]
+        counts = self.report.kinds[candidate.kind]
         if verdict.account == "foreign" and verdict.finding is not None:
             self.report.list_foreign(verdict.finding)
         elif verdict.finding is not None:
@@ -337,15 +337,15 @@ class _Audit(Classifier):
         return [orphan for location, orphan in located.items() if location not in explained]
 
 
-def _verdict_without_recheck(suspect: Suspect, foreign: bool) -> RecheckVerdict:
+def _verdict_without_confirmation(candidate: Candidate, foreign: bool) -> CandidateVerdict:
     finding = AuditFinding(
-        kind=suspect.kind,
-        what=suspect.what,  # type: ignore[arg-type]  # a mismatch from the SQL comparison is always a What
-        refs={side.value: suspect.refs.get(side) for side in BOTH},
-        fields=suspect.fields,
-        others=list(suspect.others),
+        kind=candidate.kind,
+        what=candidate.what,  # type: ignore[arg-type]  # a mismatch from the SQL comparison is always a What
+        refs={side.value: candidate.refs.get(side) for side in BOTH},
+        fields=candidate.fields,
+        others=list(candidate.others),
     )
-    return RecheckVerdict(account="foreign" if foreign else suspect.what, finding=finding)
+    return CandidateVerdict(account="foreign" if foreign else candidate.what, finding=finding)
 
 
 def _locations(mismatch: ComparedObject) -> list[RecordLocation]:
@@ -354,7 +354,7 @@ def _locations(mismatch: ComparedObject) -> list[RecordLocation]:
 
 
 def _initial_counts(kind: Kind, comparison: SqlComparison) -> KindCounts:
-    """Return the counts that do not depend on a recheck."""
+    """Return the counts that do not depend on confirmation."""
     counts = KindCounts()
     for (side, category), count in comparison.records().items():
         counts.listed[side.value] = counts.listed.get(side.value, 0) + count
@@ -362,6 +362,6 @@ def _initial_counts(kind: Kind, comparison: SqlComparison) -> KindCounts:
             counts.increment(side.value, count)
         if category in ("no_consent", "expired"):
             counts.increment(category, count)
-    for category, count in comparison.count_without_recheck().items():
+    for category, count in comparison.count_without_confirmation().items():
         counts.increment(one_sided_category(kind) if category == "rejected" else category, count)
     return counts

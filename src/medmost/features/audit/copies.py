@@ -1,7 +1,7 @@
 """Audit of the copies that ordinary deliveries no longer update: those of held, unlinked and pruned records.
 
 A hold explains why a copy is missing, but not why a wrong one is on display. The stored state selects the
-suspects. Both records of each are then read, and `domain.visibility` decides what the citizen should see.
+candidates. Both records of each are then read, and `domain.visibility` decides what the citizen should see.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from medmost.domain.record import BOTH, Observation, Pair, Side
 from medmost.domain.retractions import plan_retractions, was_synchronized
 from medmost.domain.summaries import apply_summary, summary_of
 from medmost.domain.visibility import Consent, visibility
+from medmost.features.audit.confirmation import MAX_CONCURRENT_READS
 from medmost.features.audit.reads import read_record
-from medmost.features.audit.recheck import MAX_CONCURRENT_READS
 from medmost.features.audit.schemas import AuditFinding, What
 from medmost.store.database import Database
 from medmost.store.records import counterparts, links, pair_queries, refs
@@ -41,7 +41,7 @@ Refs = tuple[str, str]
 
 
 class CopyChecker:
-    """A collector and checker of one kind's suspect copies."""
+    """A collector and checker of one kind's candidate copies."""
 
     def __init__(
         self, context: Context, database: Database, systems: Mapping[Side, System], kind: Kind
@@ -50,11 +50,11 @@ class CopyChecker:
         self._database = database
         self._systems = systems
         self._kind = kind
-        self.suspects: set[Refs] = set()
+        self.candidates: set[Refs] = set()
         self.reported: dict[tuple[Side, str], AuditFinding] = {}
 
     async def collect(self, page: Sequence[Observation], restricted: Collection[str]) -> None:
-        """Add the suspects in a page of either system. `restricted` has the IDs of its restricted records."""
+        """Add the candidates in a page of either system. `restricted` lists its restricted records."""
         kind = self._kind
         if not (
             page and kind.personal and Side.GOSUSLUGI in kind.creates and kind.source is not Side.GOSUSLUGI
@@ -64,17 +64,17 @@ class CopyChecker:
         def select(tx: Transaction) -> set[Refs]:
             work = WorkingSet(tx, self._context)
             return (
-                _suspect_copies(work, page)
+                _candidate_copies(work, page)
                 if page[0].side is Side.GOSUSLUGI
-                else _suspect_sources(work, page, restricted)
+                else _candidate_sources(work, page, restricted)
             )
 
-        self.suspects.update(await self._database.read(select))
+        self.candidates.update(await self._database.read(select))
 
     async def confirm(self, pauses: Sequence[float]) -> list[AuditFinding]:
-        """Return the suspects that are wrong in every round of reads, so no retraction was in transit."""
-        pending = sorted(item for item in self.suspects if (Side.GOSUSLUGI, item[0]) not in self.reported)
-        self.suspects.clear()
+        """Return the candidates that are wrong in every round of reads, so no retraction was in transit."""
+        pending = sorted(item for item in self.candidates if (Side.GOSUSLUGI, item[0]) not in self.reported)
+        self.candidates.clear()
         found: dict[Refs, AuditFinding] = {}
         for pause in pauses:
             if not pending:
@@ -90,8 +90,8 @@ class CopyChecker:
             self.reported |= dict.fromkeys(zip(BOTH, item, strict=True), finding)
         return list(found.values())
 
-    async def _check(self, suspect: Refs) -> AuditFinding | None:
-        copy, source = [await self._read(side, ref) for side, ref in zip(BOTH, suspect, strict=True)]
+    async def _check(self, candidate: Refs) -> AuditFinding | None:
+        copy, source = [await self._read(side, ref) for side, ref in zip(BOTH, candidate, strict=True)]
         if copy is None or copy.reading is None:
             return None
         if source is not None and is_unreadable(source.observation.doc):
@@ -99,7 +99,7 @@ class CopyChecker:
         what = await self._database.read(lambda tx: _classify(WorkingSet(tx, self._context), copy, source))
         if what is None:
             return None
-        ids = {Side.GOSUSLUGI.value: suspect[0], Side.EMIAS.value: suspect[1] or None}
+        ids = {Side.GOSUSLUGI.value: candidate[0], Side.EMIAS.value: candidate[1] or None}
         key = self._kind.masked_key(copy.reading.fields)
         # The fields of a linked patient's records are compared next, and a mismatch clears `is_level`.
         patients = {source.patient_index} if source and source.patient_index else set()
@@ -113,12 +113,12 @@ class CopyChecker:
         return self._context.map_observation(record) if record is not None and record.ref == ref else None
 
 
-def _suspect_copies(work: WorkingSet, page: Sequence[Observation]) -> set[Refs]:
+def _candidate_copies(work: WorkingSet, page: Sequence[Observation]) -> set[Refs]:
     """Return the listed copies of blocked pairs, and the pruned ones that were or became out of sync."""
     kind = page[0].kind
     live = {record.ref: record for record in page if not record.gone}
     rows = work.open_pairs(pair_queries.ids_out_of_sync(work.tx, kind, Side.GOSUSLUGI, list(live)))
-    suspects = {
+    candidates = {
         (row.pair.gosuslugi.ref or "", row.pair.emias.ref or "") for row in rows if _may_be_wrong(work, row)
     }
     pruned = counterparts.find(work.tx, kind, Side.GOSUSLUGI, list(live))
@@ -128,8 +128,8 @@ def _suspect_copies(work: WorkingSet, page: Sequence[Observation]) -> set[Refs]:
     for ref, previous in pruned.items():
         was_blocked = previous.version is not None and not previous.in_sync and live[ref].origin
         if was_blocked or previous.other_ref in known_sources:
-            suspects.add((ref, previous.other_ref))
-    return suspects
+            candidates.add((ref, previous.other_ref))
+    return candidates
 
 
 def _may_be_wrong(work: WorkingSet, row: PairRow) -> bool:
@@ -146,7 +146,9 @@ def _may_be_wrong(work: WorkingSet, row: PairRow) -> bool:
     return is_unknown or is_doubtful or plan_pair(work, row).retracts
 
 
-def _suspect_sources(work: WorkingSet, page: Sequence[Observation], restricted: Collection[str]) -> set[Refs]:
+def _candidate_sources(
+    work: WorkingSet, page: Sequence[Observation], restricted: Collection[str]
+) -> set[Refs]:
     """Return the copies of the listed records that are restricted, or have changed since they were pruned."""
     kind = page[0].kind
     pruned = counterparts.find(work.tx, kind, Side.EMIAS, [record.ref for record in page])

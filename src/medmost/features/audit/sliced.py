@@ -126,7 +126,7 @@ async def audit_in_slices(app: App, kinds: Sequence[str], scope: Scope, run: Run
         kind_counts.level = max(0, kind_counts.level)
     if scope == "nightly":
         report.partial = [kind for kind in kinds if any(part.kind == kind and part.side for part in finished)]
-        await _recheck_earlier_findings(app, report)
+        await _confirm_earlier_findings(app, report)
     await database.write(partial(_record_coverage, parts=finished, scope=scope, at=started_at))
     report.slices = await database.read(partial(coverage.verified_slices, kinds=kinds))
     report.finished = coverage.iso_time(clock.now())
@@ -234,7 +234,7 @@ async def execute_slice(app: App, part: Slice, progress: Progress = no_progress)
         classifier = Classifier(app.context, app.database, app.systems)
         classifier.report.kinds[part.kind] = KindCounts()
         await classifier.check_side_effects(part.kind)
-        report = await classifier.recheck()
+        report = await classifier.confirm()
     else:
         report = await _verify(app, part)
     part.result = msgspec.to_builtins(report)
@@ -250,21 +250,21 @@ async def _verify(app: App, part: Slice) -> AuditReport:
         app.context, app.database, app.systems[side], classifier, part, covers_all=covers_all
     )
     await verifier.verify(lists.sorted_lists(app)[side])
-    report = await classifier.recheck()
+    report = await classifier.confirm()
     # The other system's slice compared these pairs with an outdated stored record, and found them in sync.
     report.kinds[part.kind].level -= len(verifier.recounted)
     return report
 
 
-async def _recheck_earlier_findings(app: App, report: AuditReport) -> None:
+async def _confirm_earlier_findings(app: App, report: AuditReport) -> None:
     """Add the findings of earlier audits that still exist, although their ranges were not read this time."""
     classifier = Classifier(app.context, app.database, app.systems)
     known = {finding.identity for finding in report.findings}
     for finding in await app.database.read(partial(_latest_findings, kinds=report.partial)):
         if finding.identity not in known and finding.what not in ("document_lost", "slot_leaked"):
-            classifier.suspect_again(finding)
-    rechecked = await classifier.recheck()
-    for finding in rechecked.findings:
+            classifier.add_earlier_finding(finding)
+    confirmed = await classifier.confirm()
+    for finding in confirmed.findings:
         if finding.identity not in known:
             report.find(finding)
 

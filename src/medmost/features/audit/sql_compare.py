@@ -349,8 +349,8 @@ class SqlComparison:
             counts[SIDES[side], str(category)] = counts.get((SIDES[side], str(category)), 0) + count
         return counts
 
-    def count_without_recheck(self) -> dict[str, int]:
-        """Count the objects that need no recheck: those in sync, and those valid on one side only."""
+    def count_without_confirmation(self) -> dict[str, int]:
+        """Count the objects that need no confirmation: those in sync, and those valid on one side only."""
         (plain,) = self._run("SELECT count(*) FROM {seen} {once} WHERE {plain}")
         (irregular,) = self._run("SELECT count(*) FROM record {once} WHERE {plain}")
         query = "SELECT what, count(*) FROM classified WHERE what IN ('level', 'rejected') GROUP BY what"

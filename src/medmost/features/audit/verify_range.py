@@ -32,11 +32,11 @@ from medmost.systems.contract import System
 from medmost.systems.http.limits import request_purpose
 
 Verdict = str | ComparedObject | None
-"""A report category, a difference that needs a recheck, or None for a deleted record that is in sync."""
+"""A report category, a difference that needs confirmation, or None for a deleted record that is in sync."""
 
 
 class RangeVerifier:
-    """A checker for one slice. It adds its counts and suspects to `classifier`."""
+    """A checker for one slice. It adds its counts and candidates to `classifier`."""
 
     def __init__(
         self,

@@ -391,7 +391,7 @@ class PostgresqlDatabase(Database):
     def _check_old_releases(self, connection: psycopg.Connection) -> postgresql_releases.OldReleases:
         if self._old_releases.allowed and time.monotonic() >= self._next_release_check:
             self._old_releases = postgresql_releases.check(connection)
-            self._next_release_check = time.monotonic() + postgresql_releases.RECHECK_SECONDS
+            self._next_release_check = time.monotonic() + postgresql_releases.CHECK_INTERVAL_SECONDS
         return self._old_releases
 
     async def use_compact_format(self) -> None:

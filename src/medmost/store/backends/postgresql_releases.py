@@ -14,7 +14,7 @@ import psycopg
 from medmost.store.schema.upgrade import COMPACT_MIN_REVISION, REVISION_LOCK_CLASS
 from medmost.store.transaction import Transaction
 
-RECHECK_SECONDS: Final = 1.0
+CHECK_INTERVAL_SECONDS: Final = 1.0
 """A process needs longer than this between connecting and its first write of a record."""
 _ALLOWED = f"SELECT obj_description('alembic_version'::regclass) < '{COMPACT_MIN_REVISION}'"
 _CONNECTED = (

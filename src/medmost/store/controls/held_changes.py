@@ -48,7 +48,7 @@ class Selection(NamedTuple):
             "FROM delivery JOIN pair ON pair.id = delivery.pair WHERE delivery.state IN ('due', 'waiting') "
             f"AND delivery.kind IN ({','.join('?' * len(self.kinds)) or 'NULL'}){_FILTERS[self.which]}"
         )
-        if self.safety_stop is None or not self.safety_stop.suspect:
+        if self.safety_stop is None or not self.safety_stop.change_type:
             return query, [*self.kinds]
         clinics = self.safety_stop.held_clinics
         query += " AND delivery.triggers LIKE ?"

@@ -58,7 +58,7 @@ class Stages(dict[str, KindStage]):
         return not self[kind].paused and kind not in self.read_again
 
     def _stop_ids(self, kind: str) -> list[int]:
-        return [stop.id for stop in self.stops if stop.holds(kind) and not stop.suspect]
+        return [stop.id for stop in self.stops if stop.holds(kind) and not stop.change_type]
 
 
 def defer_stages(tx: Transaction) -> Deferred[Stages]:

@@ -53,7 +53,7 @@ def record_entry(
     for comparison in comparisons.unresolved_for_pair(work.tx, row.pair.id):
         if comparison.verdict != WAITING:
             names = _uncovered_fields(names, comparison, comparison.differing)
-            _recheck(work, row, comparison, observation)
+            _compare_again(work, row, comparison, observation)
         elif comparison.source is observation.side:
             pending = comparison
         else:
@@ -191,7 +191,9 @@ def _handle_second_entry(work: UnitOfWork, row: PairRow, comparison: EntryCompar
         comparisons.save(work.tx, replace(comparison, answered=True))
 
 
-def _recheck(work: UnitOfWork, row: PairRow, comparison: EntryComparison, observation: Observation) -> None:
+def _compare_again(
+    work: UnitOfWork, row: PairRow, comparison: EntryComparison, observation: Observation
+) -> None:
     """Compare again after a record with a known difference was entered late or corrected."""
     result = compare_entry(work.context, row, comparison)
     if result is None:

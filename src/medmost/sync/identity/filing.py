@@ -26,7 +26,7 @@ def file_record(work: WorkingSet, row: PairRow, record: MappedObservation, *, re
         return  # the clinic's record takes precedence
     if state.version >= 0 and row.patient_index is not None:
         if number == row.patient_index or not readable:
-            return
+            return  # an edit of other fields does not change when the record was filed under its number
         if is_owner_unclear(work, row):  # renumbering a card also moves the records that were misfiled on it
             pair.holds.add(Hold.IDENTITY)
         is_next_version = state.current is not None and observation.version == state.version + 1

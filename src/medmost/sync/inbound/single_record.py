@@ -61,7 +61,7 @@ class _News(NamedTuple):
     is_newer: bool
     is_revised: bool  # the stored version has different content
     is_mixed_up: bool  # the stored version names another patient
-    is_rechecked: bool  # a retraction may need the summary of a version whose values are not stored
+    needs_summary: bool  # a retraction may need the summary of a version whose values are not stored
 
 
 class _Previous(NamedTuple):
@@ -173,7 +173,7 @@ def _news_in(
         is_newer=is_newer,
         is_revised=is_stored_version and state.presence == Presence.HERE and has_other_content,
         is_mixed_up=is_stored_version and other_patient and not is_renumbered(work, row, record),
-        is_rechecked=state.is_unread and (is_repaired or lacks_summary(work, row, record)),
+        needs_summary=state.is_unread and (is_repaired or lacks_summary(work, row, record)),
     )
 
 

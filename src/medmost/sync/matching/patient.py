@@ -16,7 +16,7 @@ from medmost.domain.identity import (
     same_person,
 )
 from medmost.domain.kinds import Kind
-from medmost.domain.record import BOTH, Doc, Fields, Reading, Side
+from medmost.domain.record import BOTH, OTHER_ONCE, Doc, Fields, Reading, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
@@ -176,7 +176,7 @@ def quarantine(work: UnitOfWork, row: PairRow, side: Side) -> None:
     Unconfirmed writes remain unconfirmed.
     """
     row.pair.side(side).mismatched = row.pair.is_policy
-    row.pair.side(side).reread = "suspect"
+    row.pair.side(side).reread = OTHER_ONCE
     if row.pair.hold != Hold.QUARANTINED:
         row.pair.holds.add(Hold.QUARANTINED)
         row.pair.side(side.other).reread = None
@@ -221,7 +221,7 @@ def record_reread(work: UnitOfWork, row: PairRow, mapped: MappedObservation, *, 
         state.reread = "expected"
     elif previous != "other":
         state.reread = (
-            "other" if is_direct and previous == "suspect" and version > state.version else "suspect"
+            "other" if is_direct and previous == OTHER_ONCE and version > state.version else OTHER_ONCE
         )
     if state.reread != previous:
         replan(work, row)

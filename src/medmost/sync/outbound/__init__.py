@@ -10,7 +10,7 @@ token. The same transaction runs the three-way merge and stores the planned writ
 request is recorded before it is sent (rule: recorded-before-sent). If the worker dies, the lease ends and the
 delivery can be claimed again. A response that belongs to a lost lease is ingested as an observation, but it
 cannot confirm the write (rule: one-request-at-a-time). A write that the rate limit has delayed is checked
-again just before it is sent (`recheck`).
+again just before it is sent (`send_guard`).
 
 Writes are idempotent (`send`). Every write has an idempotency key. Updates and deletes are conditional on the
 expected version of the record. A create includes an origin ID that identifies its pair, and it is preceded by

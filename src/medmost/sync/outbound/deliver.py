@@ -26,9 +26,9 @@ from medmost.sync.outbound.broker_consumer import BrokerFeed, ClaimFilter
 from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed, claim
 from medmost.sync.outbound.failed_deliveries import hold_delivery
 from medmost.sync.outbound.patient_turns import start_turns
-from medmost.sync.outbound.recheck import Rechecks
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import MatchType, OutboundRequest, Outcome, not_sent, send
+from medmost.sync.outbound.send_guard import SendGuard
 from medmost.sync.outbound.send_slots import SendSlots
 from medmost.sync.outbound.wrong_slots import reject_wrong_slot
 from medmost.sync.pairs.context import Context
@@ -67,7 +67,7 @@ class Deliverer:
         self.side: Side = system.side
         self.topic = f"deliver.{self.side}"
         self._slots = SendSlots(in_flight)
-        self._rechecks = Rechecks(context, database, self.side)
+        self._send_guard = SendGuard(context, database, self.side)
         self._rotation = Rotation()
         self._commit_batch_size = in_flight // 2  # enough results to commit without waiting
         self._schema_check = SchemaCheck(system, context.clock.now)
@@ -156,7 +156,7 @@ class Deliverer:
             is_history=request.priority.is_history,
             on_wait=lambda waiting: self._slots.set_waiting(request, waiting, self.context.clock.now()),
             was_queued=partial(self._slots.may_have_been_delayed, request),
-            check_write=partial(self._rechecks.allows, request),
+            check_write=partial(self._send_guard.allows, request),
         )
         try:
             with calling_as(caller):

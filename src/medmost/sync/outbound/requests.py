@@ -44,7 +44,7 @@ from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.stops.ping_pong import detect_ping_pong
 
 CHURN = "MM-BRAKE-CHURN"
-FIRST_POLL_RECHECK_SECONDS = 30.0  # seconds; completing the first polling cycle ends the wait early
+FIRST_POLL_RETRY_SECONDS = 30.0  # seconds; completing the first polling cycle ends the wait early
 NON_RETRY_REASONS = frozenset(
     {
         "",
@@ -68,7 +68,7 @@ NON_RETRY_REASONS = frozenset(
 
 Either no request reached the system, or the wait does not indicate a failure of the system.
 """
-STAGE_RECHECK_SECONDS = 60.0
+STAGE_RETRY_SECONDS = 60.0
 
 
 class Claim:
@@ -114,7 +114,7 @@ def prepare_request(
     if not stages[row.pair.kind].writes(row.bucket):
         return _prepare_in_trial(claim, plan, polls, search)
     if (reason := wait_for_policy(work, row, side, plan)) is not None:
-        claim.postpone(STAGE_RECHECK_SECONDS, reason)
+        claim.postpone(STAGE_RETRY_SECONDS, reason)
         return None
     return _prepare_planned(claim, plan, polls, search)
 
@@ -130,7 +130,7 @@ def _prepare_in_trial(
     else:
         permitted = plan.in_trial(pair) if sent is None else plan
     if permitted is None:
-        claim.postpone(STAGE_RECHECK_SECONDS, WaitReason.STAGE)
+        claim.postpone(STAGE_RETRY_SECONDS, WaitReason.STAGE)
         return None
     request = _prepare_planned(claim, permitted, polls, search)
     if request is not None:
@@ -148,7 +148,7 @@ def _prepare_planned(
     pair = row.pair
     merged = plan.merged
     if polls.has_outdated_source(row):
-        claim.postpone(STAGE_RECHECK_SECONDS, WaitReason.FIRST_READING)
+        claim.postpone(STAGE_RETRY_SECONDS, WaitReason.FIRST_READING)
         return None
     if pair.side(side).sent is not None:
         return _prepare_read_back(claim, plan)
@@ -189,10 +189,10 @@ def _defers_write(claim: Claim, plan: Plan, polls: FirstPolls) -> bool:
     if op == "delete" and _revoke_exemption(claim):
         return True
     if not plan.retracts and must_wait(claim.work.context, claim.row.pair.kind, claim.side, write):
-        claim.postpone(STAGE_RECHECK_SECONDS, WaitReason.HELD_FIELD)
+        claim.postpone(STAGE_RETRY_SECONDS, WaitReason.HELD_FIELD)
         return True
     if polls.may_miss_counterpart(claim.row, op):
-        claim.postpone(FIRST_POLL_RECHECK_SECONDS, WaitReason.FIRST_READING)
+        claim.postpone(FIRST_POLL_RETRY_SECONDS, WaitReason.FIRST_READING)
         return True
     return op == "create" and claim.side is Side.GOSUSLUGI and _defers_copy(claim, polls)
 

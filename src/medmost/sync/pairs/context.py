@@ -66,7 +66,8 @@ class MappedObservation(msgspec.Struct):
     read_at: float = 0.0
     silently_moved: bool = False  # it names another patient at the stored version (rule: content-counts)
     is_on_unknown_card: bool = False  # see `Summary.is_on_unknown_card`
-    requested_at: float = 0.0  # the same for any request, if the content of a known version is compared
+    # When the request was sent. If it is set, the content is compared even if the version is known.
+    requested_at: float = 0.0
     confirms_after: float | None = None  # see `domain.rereads.Reread`
 
 

@@ -1,7 +1,7 @@
 """Label the deliveries of a planned pair, so that claims and safety stops can select them without the pair.
 
 A *trigger* names the external change that makes a write necessary, such as `emias:deletes`. A threshold stop
-counts and holds only the deliveries with its trigger (rule: stops-hold-suspects).
+counts and holds only the deliveries with its trigger (rule: stops-hold-their-trigger).
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.merge import changed
 from medmost.domain.reasons import FORBIDDING, Reason
 from medmost.domain.record import BOTH, Pair, Side
-from medmost.domain.safety_stops import Suspect
+from medmost.domain.safety_stops import ChangeType
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.visibility import is_on_display
 from medmost.domain.wait_reasons import WaitReason
@@ -54,19 +54,19 @@ def _triggers(pair: Pair, kind: Kind, side: Side, plan: Plan) -> list[str]:
     write = plan.merged.writes.get(side)
     reasons = plan.visibility.reasons if plan.retracts and plan.visibility else ()
     if not FORBIDDING.isdisjoint(reasons):
-        return []  # the copy must be withdrawn even if the suspect change is a mistake
+        return []  # the copy must be withdrawn even if the change is a mistake
     if source.presence == Presence.GONE or Hold.REASSIGNED in pair.holds or Reason.OUTDATED in reasons:
-        return [Suspect.DELETES.at(side.other)]
+        return [ChangeType.DELETES.at(side.other)]
     if write is None or plan.retracts or source.presence != Presence.HERE:
         return []
     if write.op == "create":
         restores_copy = target.incarnation > 0 and not (kind.is_appointment and side is Side.EMIAS)
-        return [Suspect.DELETES.at(side)] if restores_copy else []
+        return [ChangeType.DELETES.at(side)] if restores_copy else []
     # An edit of the target is reverted, but for an appointment this rejects a citizen's request.
     editors = (side.other,) if kind.is_appointment else BOTH
     names = write.fields or source.current or {}  # a copy can be deleted in order to create it again
     return [
-        Suspect.CHANGES.at(editor)
+        ChangeType.CHANGES.at(editor)
         for editor in editors
         if (state := pair.side(editor)).baseline is not None and any(changed(state, name) for name in names)
     ]

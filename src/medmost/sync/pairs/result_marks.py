@@ -88,7 +88,7 @@ class ResultMarks:
             return
         is_current = corrections.has_same_content(delivered, source.current)
         if pair.shown.findings is not None and not is_current:
-            return
+            return  # an edit is undelivered, so the stored document is not what the citizen sees
         doc = source.doc if source.current is not None else None
         is_same_version = True
         if (statement := self.statement(doc)) is None and new is not None:
@@ -101,7 +101,7 @@ class ResultMarks:
         difference = None
         if any(copy.get(name) != reading.fields.get(name) for name in _WORDED):
             if self._is_held or _has_retained_value(pair.shown, copy, reading.fields, statement):
-                return
+                return  # the copy differs because it keeps a missing value, which is not a correction
             difference = compare_wordings(copy, reading.fields, statement, is_edit=not is_same_version)
         if difference is Change.EXTENDED and self._is_normalized and is_same_version:
             difference = None  # the source has always had it

@@ -28,10 +28,10 @@ class Tally(NamedTuple):
 def _new_findings(work: UnitOfWork) -> dict[Tally, Counter[str]]:
     """Count by clinic the external deletes and changes that cause a write, and the older versions."""
     found: defaultdict[Tally, Counter[str]] = defaultdict(Counter)
-    for pair, side, suspect in work.suspects:
+    for pair, side, change_type in work.counted_changes:
         pending = filter(None, (work.delivery(pair, target) for target in BOTH))
-        if delivery := next((item for item in pending if suspect.at(side) in item.triggers), None):
-            found[Tally(side, delivery.kind, suspect.value, work.groups.get(pair, "all"))][
+        if delivery := next((item for item in pending if change_type.at(side) in item.triggers), None):
+            found[Tally(side, delivery.kind, change_type.value, work.groups.get(pair, "all"))][
                 delivery.clinic
             ] += 1
     for record in work.older_versions:

@@ -120,20 +120,20 @@ class Slots:
 
     async def leaked(self, slots: list[Doc]) -> list[Doc]:
         """Return the Slots that medmost keeps busy although no Appointment uses them."""
-        suspects = [
+        candidates = [
             slot
             for slot in slots
             if slot.get("status") == "busy"
             and (_mark(slot, UNCONFIRMED) == RELEASE or (_mark(slot, RESERVATION) and self._is_expired(slot)))
         ]
-        references = [f"Slot/{slot['id']}" for slot in suspects]
+        references = [f"Slot/{slot['id']}" for slot in candidates]
         used = {
             target.id
             for appointment in await self._client.search_any("Appointment", "slot", references, PER_REQUEST)
             if appointment.get("status") not in VACATED
             for target in self._targets(appointment.get("slot"), "Slot")
         }
-        return [slot for slot in suspects if slot["id"] not in used]
+        return [slot for slot in candidates if slot["id"] not in used]
 
     def _is_expired(self, slot: Doc) -> bool:
         changed = instant(member(slot, "meta", "lastUpdated"))

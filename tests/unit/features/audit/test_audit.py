@@ -74,7 +74,7 @@ def compare(
         )
         comparison.add(Side.EMIAS, [make_digest(digester, ref, fields) for ref, fields in emias.items()])
         comparison.classify()
-        return comparison.count_without_recheck(), [
+        return comparison.count_without_confirmation(), [
             mismatch for batch in comparison.mismatches() for mismatch in batch
         ]
 
@@ -174,7 +174,7 @@ def test_newest_version_of_a_record_is_used():
         )
         comparison.add(Side.EMIAS, [make_digest(digester, "e", POLICY)])
         comparison.classify()
-        assert comparison.count_without_recheck() == {"level": 1}
+        assert comparison.count_without_confirmation() == {"level": 1}
 
 
 def test_later_tombstone_removes_a_record():
@@ -185,7 +185,7 @@ def test_later_tombstone_removes_a_record():
     with open_comparison(digester) as comparison:
         comparison.add(Side.GOSUSLUGI, [make_digest(digester, "g", POLICY), tombstone])
         comparison.classify()
-        assert comparison.count_without_recheck() == {}
+        assert comparison.count_without_confirmation() == {}
         assert list(comparison.mismatches()) == []
 
 

@@ -51,7 +51,7 @@ async def sliced_findings(env: MemoryEnv) -> set[str]:
     for side in BOTH:
         part = Slice(task="verify", kind="result", side=side.value, since_ms=0, until_ms=2**42)
         await RangeVerifier(env.context, env.database, env.systems[side], classifier, part).verify(0)
-    return {finding.what for finding in (await classifier.recheck((0,))).findings}
+    return {finding.what for finding in (await classifier.confirm((0,))).findings}
 
 
 async def repair_and_send(env: MemoryEnv, report: AuditReport) -> None:

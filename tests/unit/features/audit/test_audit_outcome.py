@@ -10,7 +10,7 @@ import pytest
 from medmost.dispatch import operate
 from medmost.domain.record import Side
 from medmost.features.audit.compare import Classifier
-from medmost.features.audit.recheck import Rechecker
+from medmost.features.audit.confirmation import Confirmer
 from medmost.features.audit.schemas import AuditResult
 from medmost.features.migration.cli import print_audit
 from medmost.store.controls import stages
@@ -23,8 +23,8 @@ from support.memory.horizon import dated, started
 @pytest.fixture(autouse=True)
 def english_without_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("MEDMOST_LANG", "en")
-    initialize = Rechecker.__init__
-    monkeypatch.setattr(Rechecker, "__init__", lambda *args, **_: initialize(*args[:5], (0.0,)))
+    initialize = Confirmer.__init__
+    monkeypatch.setattr(Confirmer, "__init__", lambda *args, **_: initialize(*args[:5], (0.0,)))
     monkeypatch.setattr(Classifier.confirm_copies, "__defaults__", ((0.0,),))
 
 

@@ -18,7 +18,7 @@ from support.memory.patients import result
 async def test_previous_numbers_cost_no_requests(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, count: int
 ) -> None:
-    monkeypatch.setattr(compare, "MAX_RECHECKS", 3)
+    monkeypatch.setattr(compare, "MAX_CANDIDATES", 3)
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
         clinic = Clinic(env, clock)

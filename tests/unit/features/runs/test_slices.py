@@ -71,7 +71,7 @@ def small_slices(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sliced, "SLICE_RECORDS", 30)
     monkeypatch.setattr(migration_slices, "PAGES_BETWEEN_SPLITS", 2)
     monkeypatch.setattr(scheduler, "SLICE_INTERVAL_SECONDS", 0.01)
-    monkeypatch.setattr(compare.Classifier.recheck, "__defaults__", ((0.0, 0.0),))
+    monkeypatch.setattr(compare.Classifier.confirm, "__defaults__", ((0.0, 0.0),))
 
 
 @asynccontextmanager

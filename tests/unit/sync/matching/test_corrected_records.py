@@ -217,7 +217,7 @@ def reassign(bench: Bench, record: MappedObservation, change: Callable[[Any], No
     def action(work: UnitOfWork) -> tuple[int, int]:
         change(work.rows[1])
         right = reassign_record(work, work.rows[1], record)
-        return right.pair.id, len(work.suspects)
+        return right.pair.id, len(work.counted_changes)
 
     right, deletes = in_work(bench, action, keep=True)
     rows = {row.pair.id: row.pair for row in bench.rows()}

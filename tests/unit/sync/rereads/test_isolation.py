@@ -17,7 +17,7 @@ from medmost.dispatch import operate
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS
-from medmost.features.audit import recheck
+from medmost.features.audit import confirmation
 from medmost.features.audit.compare import Classifier
 from medmost.store.controls import stages
 from medmost.sync.inbound.linked_patients import LinkedPatients
@@ -449,8 +449,10 @@ async def test_closed_record_does_not_fail_its_patients_list(tmp_path):
 
 @pytest.fixture
 def repair(monkeypatch, tmp_path):
-    initialize = recheck.Rechecker.__init__
-    monkeypatch.setattr(recheck.Rechecker, "__init__", lambda *args, **_: initialize(*args[:5], (0.0, 0.0)))
+    initialize = confirmation.Confirmer.__init__
+    monkeypatch.setattr(
+        confirmation.Confirmer, "__init__", lambda *args, **_: initialize(*args[:5], (0.0, 0.0))
+    )
     monkeypatch.setattr(Classifier.confirm_copies, "__defaults__", ((0.0,),))
     request = {"kind": "result", "repair": True, "lang": "en"}
     return lambda world: operate(app_of(world.env, tmp_path), "audit", request, lambda *_: None)

@@ -37,8 +37,8 @@ async def with_checked_total(
                 yield page if warning is None else msgspec.structs.replace(page, warning=warning)
         except MedmostError as error:
             # A total that is too large also leads to a request for a page that does not exist.
-            is_suspect = isinstance(error, IncompleteList) or (has_rows and may_be_rejection(error))
-            if not is_suspect or kind in lists.constant_totals or not await _ignores_filter(lists, kind):
+            is_doubtful = isinstance(error, IncompleteList) or (has_rows and may_be_rejection(error))
+            if not is_doubtful or kind in lists.constant_totals or not await _ignores_filter(lists, kind):
                 raise
             lists.constant_totals.add(kind)
             lists.warn(

@@ -1,4 +1,4 @@
-"""Rechecking of suspected differences, because records continue to change during an audit.
+"""Confirmation of possible differences, because records continue to change during an audit.
 
 A difference is confirmed only if the records still differ when they are read again, and neither has changed
 since the previous check. Changes that medmost is delivering or has not yet received get a short grace period.
@@ -36,14 +36,14 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import System
 
-RECHECK_DELAYS = (0.0, 2.0, 5.0)
+CONFIRMATION_DELAYS = (0.0, 2.0, 5.0)
 """The delay before each round of checks, in seconds."""
 RECENT_CHANGE_SECONDS = 900.0
 """The time in seconds within which a change may not have been received yet: the maximum polling interval."""
 MAX_CONCURRENT_READS = 16
 
 
-class Suspect(msgspec.Struct, kw_only=True):
+class Candidate(msgspec.Struct, kw_only=True):
     """An object that appears to be out of sync and is not already waiting for an operator."""
 
     kind: str
@@ -59,8 +59,8 @@ class Suspect(msgspec.Struct, kw_only=True):
         return [(side, ref) for side in BOTH if (ref := self.refs.get(side))] + duplicates
 
 
-class RecheckVerdict(msgspec.Struct, kw_only=True):
-    """The result of rechecking a suspect.
+class CandidateVerdict(msgspec.Struct, kw_only=True):
+    """The result of checking a candidate.
 
     `account` is the report category. `state` is set if an open pair state explains the difference, and
     `finding` is set if the difference is confirmed or the record is foreign.
@@ -82,8 +82,8 @@ class _CheckResult(msgspec.Struct, kw_only=True):
     known: KnownPair | None = None
 
 
-class Rechecker:
-    """A checker that reads suspects again until each is confirmed or dismissed."""
+class Confirmer:
+    """A checker that reads candidates again until each is confirmed or dismissed."""
 
     def __init__(
         self,
@@ -91,7 +91,7 @@ class Rechecker:
         database: Database,
         systems: Mapping[Side, System],
         digesters: Mapping[str, Digester],
-        pauses: Sequence[float] = RECHECK_DELAYS,
+        pauses: Sequence[float] = CONFIRMATION_DELAYS,
     ) -> None:
         self._context = context
         self._database = database
@@ -100,51 +100,51 @@ class Rechecker:
         self._pauses = pauses
         self._semaphore = asyncio.Semaphore(MAX_CONCURRENT_READS)
 
-    async def recheck(self, suspects: Sequence[Suspect]) -> list[tuple[Suspect, RecheckVerdict]]:
-        """Return a verdict for each suspect. Errors from the systems are propagated."""
-        verdicts: list[tuple[Suspect, RecheckVerdict]] = []
-        pending = list(suspects)
+    async def confirm(self, candidates: Sequence[Candidate]) -> list[tuple[Candidate, CandidateVerdict]]:
+        """Return a verdict for each candidate. Errors from the systems are propagated."""
+        verdicts: list[tuple[Candidate, CandidateVerdict]] = []
+        pending = list(candidates)
         for attempt, pause in enumerate(self._pauses, 1):
             if not pending:
                 break
             await asyncio.sleep(pause)
             checks = await self._check_all(pending)
-            undecided: list[Suspect] = []
-            for suspect, check in zip(pending, checks, strict=True):
-                verdict = self._decide(suspect, check, last=attempt == len(self._pauses))
+            undecided: list[Candidate] = []
+            for candidate, check in zip(pending, checks, strict=True):
+                verdict = self._decide(candidate, check, last=attempt == len(self._pauses))
                 if verdict is not None:
-                    verdicts.append((suspect, verdict))
+                    verdicts.append((candidate, verdict))
                 else:
-                    undecided.append(_updated_suspect(suspect, check))
+                    undecided.append(_updated_candidate(candidate, check))
             pending = undecided
         return verdicts
 
-    async def check_once(self, suspects: Sequence[Suspect]) -> list[RecheckVerdict | None]:
-        """Return the verdict of a single round for each suspect, or None if it is undecided."""
-        checks = zip(suspects, await self._check_all(suspects), strict=True)
-        return [self._decide(suspect, check, last=False) for suspect, check in checks]
+    async def check_once(self, candidates: Sequence[Candidate]) -> list[CandidateVerdict | None]:
+        """Return the verdict of a single round for each candidate, or None if it is undecided."""
+        checks = zip(candidates, await self._check_all(candidates), strict=True)
+        return [self._decide(candidate, check, last=False) for candidate, check in checks]
 
-    def _decide(self, suspect: Suspect, check: _CheckResult, *, last: bool) -> RecheckVerdict | None:
-        """Return the verdict for a check, or None if the suspect must be checked again."""
-        kind = self._context.kind(suspect.kind)
+    def _decide(self, candidate: Candidate, check: _CheckResult, *, last: bool) -> CandidateVerdict | None:
+        """Return the verdict for a check, or None if the candidate must be checked again."""
+        kind = self._context.kind(candidate.kind)
         if check.what not in get_args(What):
-            return RecheckVerdict(
-                account=check.what, finding=_finding(suspect, check) if check.what == "foreign" else None
+            return CandidateVerdict(
+                account=check.what, finding=_finding(candidate, check) if check.what == "foreign" else None
             )
         state, fields = explain_difference(kind, check.what, check.fields, check.known)
         if state is not None:
-            return RecheckVerdict(account=check.what, state=state)
+            return CandidateVerdict(account=check.what, state=state)
         check.fields = fields
-        unchanged = check.what == suspect.what and check.versions == suspect.versions
+        unchanged = check.what == candidate.what and check.versions == candidate.versions
         if unchanged and (last or not _may_be_in_transit(check)):
-            return RecheckVerdict(account=check.what, finding=_finding(suspect, check))
-        return RecheckVerdict(account="moving") if last else None
+            return CandidateVerdict(account=check.what, finding=_finding(candidate, check))
+        return CandidateVerdict(account="moving") if last else None
 
     # ------------------------------------------------------------ checks
-    async def _check_all(self, suspects: Sequence[Suspect]) -> list[_CheckResult]:
+    async def _check_all(self, candidates: Sequence[Candidate]) -> list[_CheckResult]:
         locations: dict[str, list[RecordLocation]] = {}
-        for suspect in suspects:
-            locations.setdefault(suspect.kind, []).extend(suspect.locations)
+        for candidate in candidates:
+            locations.setdefault(candidate.kind, []).extend(candidate.locations)
 
         def query(tx: Transaction) -> dict[str, dict[RecordLocation, KnownPair]]:
             return {
@@ -153,24 +153,24 @@ class Rechecker:
 
         known = await self._database.read(query)
         return list(
-            await asyncio.gather(*(self._check(suspect, known[suspect.kind]) for suspect in suspects))
+            await asyncio.gather(*(self._check(candidate, known[candidate.kind]) for candidate in candidates))
         )
 
-    async def _check(self, suspect: Suspect, known: Mapping[RecordLocation, KnownPair]) -> _CheckResult:
-        if suspect.what == "duplicate" and suspect.others:
-            return await self._check_duplicates(suspect, known)
-        if suspect.what == "orphan":
-            return await self._check_orphan(suspect, known)
-        known_pair = next((known[location] for location in suspect.locations if location in known), None)
-        refs = dict(suspect.refs)
+    async def _check(self, candidate: Candidate, known: Mapping[RecordLocation, KnownPair]) -> _CheckResult:
+        if candidate.what == "duplicate" and candidate.others:
+            return await self._check_duplicates(candidate, known)
+        if candidate.what == "orphan":
+            return await self._check_orphan(candidate, known)
+        known_pair = next((known[location] for location in candidate.locations if location in known), None)
+        refs = dict(candidate.refs)
         if known_pair is not None:
             refs = {side: refs.get(side) or known_pair.refs[side] for side in BOTH}
-        records = {side: await self._read(suspect.kind, side, ref) for side, ref in refs.items()}
-        return await self._compare_records(suspect, known_pair, records, refs)
+        records = {side: await self._read(candidate.kind, side, ref) for side, ref in refs.items()}
+        return await self._compare_records(candidate, known_pair, records, refs)
 
     async def _compare_records(
         self,
-        suspect: Suspect,
+        candidate: Candidate,
         known_pair: KnownPair | None,
         records: dict[Side, MappedObservation | None],
         refs: dict[Side, str | None],
@@ -178,7 +178,7 @@ class Rechecker:
         for side in BOTH:
             counterpart = records.get(side.other)
             if records.get(side) is None and counterpart is not None and not refs.get(side):
-                records[side] = await self._find_counterpart(suspect.kind, side, counterpart)
+                records[side] = await self._find_counterpart(candidate.kind, side, counterpart)
         present = {side: record for side, record in records.items() if record is not None}
         versions = {
             side: record.observation.version if (record := records.get(side)) else None for side in BOTH
@@ -189,9 +189,9 @@ class Rechecker:
         check = _CheckResult(what="gone", refs=current_refs, versions=versions, known=known_pair)
         if present:
             record = next(iter(present.values()))
-            check.key = self._context.kind(suspect.kind).masked_key(_fields(record))
+            check.key = self._context.kind(candidate.kind).masked_key(_fields(record))
             check.is_recent = any(self._is_recent(record.observation) for record in present.values())
-            check.what, check.fields = await self._classify(suspect.kind, present, known_pair)
+            check.what, check.fields = await self._classify(candidate.kind, present, known_pair)
             check.what = refine_finding_type(check.what, versions, known_pair)
         return check
 
@@ -238,12 +238,12 @@ class Rechecker:
         return MISSING_AT[side.other], []
 
     async def _check_duplicates(
-        self, suspect: Suspect, known: Mapping[RecordLocation, KnownPair]
+        self, candidate: Candidate, known: Mapping[RecordLocation, KnownPair]
     ) -> _CheckResult:
-        """Recheck records on one side that had the same key. They are duplicates if two still hold it."""
-        kind = self._context.kind(suspect.kind)
-        side = next(side for side in BOTH if suspect.refs.get(side))
-        locations = [location for location in suspect.locations if location[0] is side]
+        """Check records on one side that had the same key. They are duplicates if two still hold it."""
+        kind = self._context.kind(candidate.kind)
+        side = next(side for side in BOTH if candidate.refs.get(side))
+        locations = [location for location in candidate.locations if location[0] is side]
         records = [
             record for _, ref in locations if (record := await self._read(kind.name, side, ref)) is not None
         ]
@@ -256,7 +256,12 @@ class Rechecker:
             )
             recent = any(self._is_recent(record.observation) for record in key_holders)
             return _CheckResult(
-                what="duplicate", refs=suspect.refs, versions={}, key=key, is_recent=recent, known=known_pair
+                what="duplicate",
+                refs=candidate.refs,
+                versions={},
+                key=key,
+                is_recent=recent,
+                known=known_pair,
             )
         remaining_ref = (
             key_holders[0].observation.ref
@@ -265,33 +270,33 @@ class Rechecker:
         )
         return await self._check(
             msgspec.structs.replace(
-                suspect, what="", others=(), refs={side: remaining_ref, side.other: None}
+                candidate, what="", others=(), refs={side: remaining_ref, side.other: None}
             ),
             known,
         )
 
     async def _check_orphan(
-        self, suspect: Suspect, known: Mapping[RecordLocation, KnownPair]
+        self, candidate: Candidate, known: Mapping[RecordLocation, KnownPair]
     ) -> _CheckResult:
         """Search for an orphan's parent, which may have been created after the parent kind was read."""
-        side = next(side for side in BOTH if suspect.refs.get(side))
-        kind = self._context.kind(suspect.kind)
-        (field,) = suspect.fields
+        side = next(side for side in BOTH if candidate.refs.get(side))
+        kind = self._context.kind(candidate.kind)
+        (field,) = candidate.fields
         parent = self._context.mappings[kind.parents[field]]
-        known_pair = next((known[location] for location in suspect.locations if location in known), None)
-        record = await self._read(kind.name, side, suspect.refs[side])
+        known_pair = next((known[location] for location in candidate.locations if location in known), None)
+        record = await self._read(kind.name, side, candidate.refs[side])
         parent_key = _fields(record).get(field) if record is not None else None
         if record is None or parent_key is None:
-            return _CheckResult(what="gone", refs=suspect.refs, versions={})
+            return _CheckResult(what="gone", refs=candidate.refs, versions={})
         if field == kind.patient and await self._has_renumbered_policy(record):
-            return _CheckResult(what="gone", refs=suspect.refs, versions={})
+            return _CheckResult(what="gone", refs=candidate.refs, versions={})
         natural = parent.write(side, {parent.kind.key[0]: parent_key}, None)
         async with self._semaphore:
             matches = await with_retries(partial(self._systems[side].find, parent.kind.name, natural=natural))
         return _CheckResult(
             what="orphan" if all(match.gone for match in matches) else "gone",
-            refs=suspect.refs,
-            versions=suspect.versions,
+            refs=candidate.refs,
+            versions=candidate.versions,
             fields=[field],
             key=kind.masked_key(_fields(record)),
             is_recent=self._is_recent(record.observation),
@@ -355,20 +360,20 @@ def _may_be_in_transit(check: _CheckResult) -> bool:
     return check.is_recent and not received
 
 
-def _updated_suspect(suspect: Suspect, check: _CheckResult) -> Suspect:
+def _updated_candidate(candidate: Candidate, check: _CheckResult) -> Candidate:
     if check.what == "duplicate":
-        return suspect
-    return Suspect(
-        kind=suspect.kind, what=check.what, refs=check.refs, versions=check.versions, fields=check.fields
+        return candidate
+    return Candidate(
+        kind=candidate.kind, what=check.what, refs=check.refs, versions=check.versions, fields=check.fields
     )
 
 
-def _finding(suspect: Suspect, check: _CheckResult) -> AuditFinding:
-    what = cast(What, suspect.what if check.what == "foreign" else check.what)
+def _finding(candidate: Candidate, check: _CheckResult) -> AuditFinding:
+    what = cast(What, candidate.what if check.what == "foreign" else check.what)
     refs = {side.value: check.refs.get(side) for side in BOTH}
-    others = list(suspect.others) if check.what == "duplicate" else []
+    others = list(candidate.others) if check.what == "duplicate" else []
     return AuditFinding(
-        kind=suspect.kind, what=what, refs=refs, key=check.key, fields=check.fields, others=others
+        kind=candidate.kind, what=what, refs=refs, key=check.key, fields=check.fields, others=others
     )
 
 

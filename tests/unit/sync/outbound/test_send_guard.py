@@ -11,12 +11,12 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
-from medmost.domain.safety_stops import Suspect
+from medmost.domain.safety_stops import ChangeType
 from medmost.store import settings
 from medmost.store.controls import safety_stops, stages
 from medmost.store.transaction import Transaction
 from medmost.sync.matching.link_checks import report_death
-from medmost.sync.outbound import recheck
+from medmost.sync.outbound import send_guard
 from medmost.sync.pairs.context import Context
 from medmost.sync.rereads.patient_links import close_link
 from medmost.systems.http.pacing import Caller, calling_as
@@ -55,14 +55,14 @@ async def apply(env: MemoryEnv, change: Change) -> None:
 def checks(monkeypatch: pytest.MonkeyPatch) -> Checks:
     """The numbers of checked and of allowed requests in each read."""
     counts: Checks = []
-    allowed_pairs = recheck._allowed_pairs
+    allowed_pairs = send_guard._allowed_pairs
 
     def count(tx: Transaction, **arguments: Any) -> set[int]:
         allowed = allowed_pairs(tx, **arguments)
         counts.append((len(arguments["requests"]), len(allowed)))
         return allowed
 
-    monkeypatch.setattr(recheck, "_allowed_pairs", count)
+    monkeypatch.setattr(send_guard, "_allowed_pairs", count)
     return counts
 
 
@@ -162,7 +162,7 @@ def test_waiting_retraction_is_sent_although_new_data_is_not(
 
 def stop_deletions(tx: Transaction, context: Context) -> None:
     safety_stops.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="result", at=context.clock.now())
-    safety_stops.set_scope(tx, *safety_stops.active(tx), Suspect.DELETES, [], "deletes:21/20")
+    safety_stops.set_scope(tx, *safety_stops.active(tx), ChangeType.DELETES, [], "deletes:21/20")
 
 
 @pytest.mark.parametrize("stage", ["full", "shadow"])

@@ -28,7 +28,7 @@ from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
 
 
-class Rechecks:
+class SendGuard:
     """The checks for one side. Simultaneous checks, such as those of a batch, share one read."""
 
     def __init__(self, context: Context, database: Database, side: Side) -> None:
@@ -83,12 +83,12 @@ def _controls_allow(stages: Stages, row: PairRow, delivery: Delivery, request: O
     stop_ids = stages.stopped_kinds([kind]).get(kind, ())
     is_exempted = bool(stop_ids) and set(map(str, stop_ids)) <= set(delivery.let_through.split())
     is_open = is_exempted or kind in stages.open_kinds([kind])
-    is_suspected = any(stop.suspects(delivery) for stop in stages.stops)
+    is_stopped = any(stop.holds_delivery(delivery) for stop in stages.stops)
     if request.passes_trial:
         is_permitted = is_open or kind in stages.trial_kinds([kind])
     else:
         is_permitted = is_open and stages[kind].stage.writes(row.bucket)
-    return is_permitted and not is_suspected
+    return is_permitted and not is_stopped
 
 
 def _record_allows(work: WorkingSet, row: PairRow, request: OutboundRequest) -> bool:

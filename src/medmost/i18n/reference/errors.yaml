@@ -1826,11 +1826,11 @@ records:
         - Выполните `medmost failed-deliveries list`, затем `medmost failed-deliveries retry` или `medmost failed-deliveries drop`.
     MM-UNVERIFIED:
       en:
-        - Some records have not been read again within the stated time, so an unannounced change may be unnoticed.
-        - Run `medmost check`, and look for failed verifications or audits in the log. Increase `audit.verify_share` or the time.
+        - Some records have not been read again within the stated time, or an unreadable record in a list was skipped, so a record or a change may be missing.
+        - Run `medmost check`, and look for failed verifications or audits in the log. If it shows `skipped unreadable records in a list`, ask the clinic to correct them. Otherwise, increase `audit.verify_share` or the time.
       ru:
-        - Часть записей не перечитана в заявленный срок, поэтому необъявленное изменение могло остаться незамеченным.
-        - Выполните `medmost check` и поищите в журнале ошибки проверки или сверки. Увеличьте `audit.verify_share` или срок.
+        - Часть записей не перечитана в заявленный срок или в списке пропущена нечитаемая запись, поэтому запись или изменение могли остаться незамеченными.
+        - Выполните `medmost check` и поищите в журнале ошибки проверки или сверки. Если там есть `skipped unreadable records in a list`, попросите клинику исправить записи. Иначе увеличьте `audit.verify_share` или срок.
     MM-STALE:
       en:
         - A data type has not been read for too long, although the system is responding.

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager
 from functools import partial
 from typing import Literal
 
@@ -24,6 +26,7 @@ from medmost.store.records.pair_queries import count_at_side
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.failed_records import IsolatedIngest
 from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_list_page, ingest_mapped, sample
+from medmost.sync.inbound.skipped_entries import SkipRetries, record_skip
 from medmost.sync.matching.patient import quarantine_ref
 from medmost.sync.pairs.context import Context
 from medmost.sync.stops.safety_stops import check_emptied
@@ -31,9 +34,10 @@ from medmost.systems.adapter.dependencies import STORED
 from medmost.systems.adapter.kind_router import lists_per_patient
 from medmost.systems.adapter.paging.guards import EmptyPages
 from medmost.systems.adapter.record_headers import headers_only_for
-from medmost.systems.contract import Page, System
+from medmost.systems.contract import Cursor, Page, System
 from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS, set_temporarily
 from medmost.systems.http.pacing import as_history
+from medmost.systems.isolation import SKIPPED_LISTS
 
 READ_BATCH_SIZE = 200
 MAX_CONCURRENT_READS = 16
@@ -90,6 +94,7 @@ class Poller:
         self.wakeup = wakeup
         self.side: Side = system.side
         self.read_backoff = ReadBackoff(context)
+        self._skip_retries: dict[str, SkipRetries] = defaultdict(SkipRetries)
         self.on_records: Callable[[Sequence[Observation]], None] | None = None  # receives every listed record
 
     async def poll_once(
@@ -162,7 +167,14 @@ class Poller:
             await self.database.read(partial(count_at_side, side=self.side, kind=kind)) if full_read else None
         )
         correlation = self.context.new_correlation_id()
-        pages = self.system.changes(kind, position) if mode == "changes" else self.system.everything(kind)
+        is_incremental = mode == "changes" and finish_times.get((side, kind)) is not None
+        can_retry = is_incremental and position is not None and not lists_per_patient(self.system, kind)
+        earlier = self._skip_retries[kind].take_due(now()) if can_retry else None
+        pages = (
+            self.system.changes(kind, earlier or position)
+            if mode == "changes"
+            else self.system.everything(kind)
+        )
         if mode == "everything" or finish_times.get((side, kind)) is None:
             pages = as_history(pages)
         age = await self.database.read(partial(journal.age_seconds, now=now())) if known else None
@@ -171,20 +183,37 @@ class Poller:
             set_temporarily(KNOWN_FOR_SECONDS, age),
             set_temporarily(STORED, self._stored_documents),
         ):
-            await self._ingest_pages(
-                kind,
-                pages,
-                result,
-                f"poll.{mode}",
-                correlation,
-                save_cursor=mode == "changes",
-                leadership=leadership,
-                on_progress=on_progress,
-            )
+            async with self.noting_skips(kind, position if can_retry else None) as skipped:
+                await self._ingest_pages(
+                    kind,
+                    pages,
+                    result,
+                    f"poll.{mode}",
+                    correlation,
+                    save_cursor=mode == "changes",
+                    leadership=leadership,
+                    on_progress=on_progress,
+                )
+        if earlier and not skipped:
+            self._skip_retries[kind].clear()
         if await self._write(
             leadership, partial(self._finish_cycle, kind=kind, listed=result.live, known=known)
         ):
             self.wakeup.notify(*delivery_topics(BOTH))
+
+    @asynccontextmanager
+    async def noting_skips(self, kind: str, retry_from: Cursor | None = None) -> AsyncIterator[set[str]]:
+        """Record whether the lists that are read in the block skip an entry, and yield their names."""
+        skipped: set[str] = set()
+        now = self.context.clock.now
+        try:
+            with set_temporarily(SKIPPED_LISTS, skipped):
+                yield skipped
+        finally:
+            if skipped and retry_from is not None:
+                self._skip_retries[kind].add(retry_from, now())
+        if skipped:
+            await self.database.write(partial(record_skip, kind=kind, now=now()))
 
     async def _write(self, leadership: Leadership, work: Work[T]) -> T:
         """Run a write transaction if this process holds the lease, or raise `PollLeaseLost`.

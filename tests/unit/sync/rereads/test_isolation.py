@@ -651,3 +651,66 @@ async def test_appointment_moved_to_an_unreadable_card_stays_booked_but_not_in_s
             (ref,) = env.gosuslugi.refs("visit")
             assert env.gosuslugi.doc("visit", ref)["Статус записи"] == "Записан"
             assert await env.states("visit") == {state: 1}
+
+
+async def poll_for_minutes(world, minutes, step=5):
+    for _ in range(minutes // step):
+        world.server.now += timedelta(minutes=step)
+        world.env.context.clock.skipped_seconds += 60 * step
+        assert await world.polls()
+
+
+@pytest.mark.parametrize(("target", "status"), [("DiagnosticReport", 500), ("Observation", 403)])
+async def test_briefly_skipped_change_arrives_without_a_pass(tmp_path, target, status):
+    async with synchronized(tmp_path, target) as world:
+        await poll_for_minutes(world, 10)
+        world.server.put(fhir.observation("n0", valueInteger=9))
+        world.save(3, 1)
+        world.server.reject_pages_with(target, {"n0" if target == "Observation" else "n3"}, status)
+        await poll_for_minutes(world, 15)
+        world.server.before = lambda _: None
+        await poll_for_minutes(world, 5)
+        assert world.shown() == {0: "9", 1: "1", 2: "1", 3: "1"}
+
+
+async def test_retries_of_a_skipped_record_end_and_its_alert_stays(tmp_path):
+    async def has_alert():
+        await world.verification.run_due("recent")
+        await world.verification.check_ages()
+        query = "SELECT 1 FROM trouble WHERE code = 'MM-UNVERIFIED' AND kind = 'result' AND until IS NULL"
+        return bool(await world.env.database.read(lambda tx: tx.execute(query).fetchall()))
+
+    async with synchronized(tmp_path, "DiagnosticReport") as world:
+        assert not await has_alert()
+        world.save(3, 1)
+        world.server.reject_pages_with("DiagnosticReport", {"n3"}, 403)
+        world.server.lists_updates = False
+        assert await world.polls()
+        assert await has_alert()
+        await poll_for_minutes(world, 180, step=30)
+        world.server.requested_urls.clear()
+        await poll_for_minutes(world, 5)
+        assert not any("_offset" in url for url in world.server.requested_urls)
+        assert await world.verifies()
+        assert await has_alert()
+        world.fail(403, [])
+        assert await world.verifies()
+        assert not await has_alert()
+
+
+@pytest.mark.parametrize("name", ["id", "saved"])
+async def test_skipped_row_hides_no_later_page(tmp_path, name):
+    async with rest.synchronized(tmp_path, 0, rest.SORTED) as base:
+        world = RestWorld(base, "record")
+        world.clinic.page_rows = 2
+        for n in range(7):
+            row = rest.sample("result") | {"documentId": f"doc-{n}"}
+            world.clinic.add("results", str(n), row, days=10 / DAY)
+        strip_member(world, name, [1, 2, 3])
+        assert await world.polls()
+        assert world.shown().keys() == {0, 4, 5, 6}
+        assert await world.polls()
+        world.poller.system._http._transport = world.clinic
+        world.env.context.clock.skipped_seconds += MAX_WAIT_SECONDS
+        assert await world.polls()
+        assert world.shown().keys() == set(range(7))

@@ -5,7 +5,16 @@ from datetime import timedelta
 import pytest
 
 from medmost.domain.errors import MedmostError
-from support.memory.fhir_clinic import Clinic, immunization, patient
+from support.memory.fhir_clinic import (
+    Clinic,
+    appointment,
+    coverage,
+    directory,
+    immunization,
+    patient,
+    ref,
+    slot,
+)
 
 IDS = [f"i{n}" for n in range(30)]
 
@@ -52,3 +61,17 @@ async def test_change_between_two_ranges_loses_no_resource():
     server.before = delete_an_earlier_one
     assert await listed(clinic) == set(IDS) - {"i25"}
     assert server.deleted
+
+
+@pytest.mark.parametrize(
+    ("kind", "type_"), [("policy", "Patient"), ("policy", "Coverage"), ("visit", "Appointment")]
+)
+async def test_rejected_lists_of_other_types(kind, type_):
+    clinic = Clinic(patient(), coverage(), *directory(), slot(), per_minute=6_000_000)
+    pages = [page async for page in clinic.system.changes(kind, None)]
+    for id_ in IDS[:3]:
+        clinic.put(patient(id_), coverage(id_, beneficiary=ref(f"Patient/{id_}")), appointment(id=id_))
+    clinic.server.reject_pages_with(type_, {"i1"}, 403)
+    records = [r async for page in clinic.system.changes(kind, pages[-1].cursor) for r in page.observations]
+    assert {r.ref for r in records} >= {"i0", "i2"}
+    assert not any(r.gone for r in records)

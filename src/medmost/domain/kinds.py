@@ -46,6 +46,10 @@ class Style(StrEnum):
     GROW = "grow"  # an append-only list of rows
 
 
+SLOT_DESCRIPTION = ("ends_at", "schedule_id", "room", "doctor_name", "speciality_name")
+"""The fields that say nothing about the patient. The owner cannot tell: a clinic may own the comment too."""
+
+
 class Field(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     owner: Owner = Owner.EMIAS
@@ -60,6 +64,7 @@ class Field(msgspec.Struct, frozen=True, kw_only=True):
     amounts: tuple[str, ...] = ()
     is_clinical: bool = True  # False for identifying, contact and administrative data
     omissible: bool = False  # the record is delivered without an unusable value
+    required: bool = False
 
     def same(self, value: Any, other: Any) -> bool:
         """Return whether two values are equivalent, ignoring trailing zeros in numeric amounts."""
@@ -197,6 +202,17 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
             if field.name not in (*self.key, *self.releases_key) and field.source is None
         )
         return (*self.slot_key, *details)
+
+    @property
+    def detail_fields(self) -> tuple[str, ...]:
+        """The clinic's optional fields other than an appointment's key, slot, status and reason."""
+        kept = {*self.key, self.patient, *SLOT_DESCRIPTION, self.status_field, self.reason_field}
+        return tuple(
+            field.name
+            for field in self.fields
+            if field.name not in kept and not field.required and field.style is not Style.GROW
+            if field.only is None and field.source is not Side.GOSUSLUGI
+        )
 
     @property
     def decisive_fields(self) -> tuple[str, ...]:

@@ -150,6 +150,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     )
     number: bytes | None = None  # the blind index of the policy number under which the version is filed
     is_own_ending: bool = False  # medmost has ended this booking, so its status is not a request
+    has_details: bool = False  # a booking that medmost has ended still has one of `Kind.detail_fields`
     findings: bytes | None = None  # the digest of a result's `Findings`; None if an earlier release stored it
     unmarked_digest: bytes | None = None  # of a result's clinical content without medmost's marks
     is_on_unknown_card: bool = False  # the record has moved to a card whose patient cannot be identified

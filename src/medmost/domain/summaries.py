@@ -49,16 +49,22 @@ def summarize(kind: Kind, state: SideState, version: int, reading: Reading) -> S
         was_cancelled = _is_cancelled(kind, state.baseline)
     is_booked = STATUS not in invalid and kind.has_initial_status(fields)
     start = UNKNOWN_START if kind.start_field in invalid else starts_at(kind, fields)
+    is_ended_by_medmost = kind.is_appointment and is_own_ending(kind, fields)
     return Summary(
         version=version,
         digest=digest_of(kind, fields | invalid),
         is_cancelled=_is_cancelled(kind, fields),
-        is_own_ending=kind.is_appointment and is_own_ending(kind, fields),
+        is_own_ending=is_ended_by_medmost,
+        has_details=is_ended_by_medmost and bool(filled_details(kind, fields)),
         booked_until=start if is_booked else None,
         is_unconfirmed=_puts_status_in_question(kind, reading.problems),
         delivered_digest=delivered,
         was_cancelled=was_cancelled or bool(previous and (previous.is_cancelled or previous.was_cancelled)),
     )
+
+
+def filled_details(kind: Kind, fields: Fields) -> list[str]:
+    return [name for name in kind.detail_fields if fields.get(name) not in (None, [])]
 
 
 def is_cancelled(kind: Kind, state: SideState) -> bool:

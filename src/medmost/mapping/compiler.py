@@ -280,6 +280,7 @@ def _field_of(rule: FieldRule, kind: KindRule) -> Field:
         amounts=_amounts(rule),
         is_clinical=rule.data in (None, "health"),
         omissible=is_omissible(rule),
+        required=rule.required,
     )
 
 

@@ -43,6 +43,7 @@ TEN, DOCTOR = ({name: AGREED[name]} for name in ("starts_at", "doctor_snils"))
 OTHER_DOCTOR = {"doctor_snils": "11223344595"}
 BOOKED, CANCELLED, DONE = ({"status": status} for status in ("booked", "cancelled", "fulfilled"))
 ENDED_BY_CLINIC = CANCELLED | {"cancel_reason": answers.CANCELLED_BY_CLINIC.ru}
+CLEARED = {"comment": None, "booked_by": None}
 DECLINED = Decline(ref=None, version=2, code="X", detail="unique set", meaning="slot_taken")
 
 
@@ -105,11 +106,11 @@ def with_field(name, **changes):
         (CANCELLED | ELEVEN, CANCELLED, {Side.GOSUSLUGI: TEN}),
         (CANCELLED, {"status": "noshow"}, {Side.GOSUSLUGI: {"status": "noshow"}}),
         (ENDED_BY_CLINIC, {}, {Side.GOSUSLUGI: BOOKED | {"cancel_reason": None}}),
-        (CANCELLED, DELETED, {}),
-        ({}, DELETED, {Side.GOSUSLUGI: ENDED_BY_CLINIC}),
+        (CANCELLED, DELETED, {Side.GOSUSLUGI: CLEARED}),
+        ({}, DELETED, {Side.GOSUSLUGI: ENDED_BY_CLINIC | CLEARED}),
         (DONE, DELETED, {Side.GOSUSLUGI: "delete"}),
-        (ELEVEN, DELETED, {Side.GOSUSLUGI: ENDED_BY_CLINIC}),
-        ({"comment": "a"}, DELETED, {Side.GOSUSLUGI: ENDED_BY_CLINIC}),
+        (ELEVEN, DELETED, {Side.GOSUSLUGI: ENDED_BY_CLINIC | CLEARED}),
+        ({"comment": "a"}, DELETED, {Side.GOSUSLUGI: ENDED_BY_CLINIC | CLEARED}),
         (DELETED, {}, {Side.EMIAS: "delete"}),
         (DELETED, {"room": "1"}, {Side.EMIAS: CANCELLED}),
         (DELETED, CANCELLED, {}),
@@ -476,11 +477,11 @@ def test_an_ending_by_medmost_is_no_request_without_stored_values(portal, flags)
 
 @pytest.mark.parametrize(
     ("portal", "now", "writes"),
-    [({}, BEFORE, {Side.GOSUSLUGI: ENDED_BY_CLINIC}), ({}, AFTER, {Side.GOSUSLUGI: "delete"})],
+    [({}, BEFORE, {Side.GOSUSLUGI: ENDED_BY_CLINIC | CLEARED}), ({}, AFTER, {Side.GOSUSLUGI: "delete"})],
 )
 def test_only_an_upcoming_booking_outlives_the_clinics_deletion(portal, now, writes):
     assert outcome(visit(portal, DELETED), now=now) == (writes, [])
-    ended = visit(portal, DELETED, agreed=ENDED_BY_CLINIC)
+    ended = visit(portal, DELETED, agreed=ENDED_BY_CLINIC | CLEARED)
     assert outcome(ended, now=now) == ({}, [])
     assert plan_retractions(ended, VISIT, visibility(ended, VISIT, Consent.MISSING), now) == {}
 
@@ -496,9 +497,9 @@ def test_reason_is_removed_although_the_baseline_has_it():
     assert outcome(pair) == ({Side.GOSUSLUGI: BOOKED | {"cancel_reason": None}}, [])
 
 
-@pytest.mark.parametrize(("baseline", "conflicts"), [(None, []), (ENDED_BY_CLINIC, ["*"])])
+@pytest.mark.parametrize(("baseline", "conflicts"), [(None, []), (CLEARED, []), (ENDED_BY_CLINIC, ["*"])])
 def test_answered_deletion_is_reviewed_only_if_it_was_uncertain(baseline, conflicts):
-    pair = visit(ENDED_BY_CLINIC, DELETED)
+    pair = visit(ENDED_BY_CLINIC | CLEARED, DELETED)
     pair.gosuslugi.baseline = baseline
     assert outcome(pair) == ({}, conflicts)
 
@@ -823,3 +824,55 @@ def test_unconfirmed_comment_delays_a_request_only_if_it_may_explain_a_deletion(
 def test_clinics_record_is_not_read_again_if_it_is_known_or_the_booking_has_ended():
     assert unknown_sides(visit(), VISIT, is_linked=True) == []
     assert unknown_sides(with_state(visit(CANCELLED), Side.EMIAS, current=None), VISIT, is_linked=True) == []
+
+
+@pytest.mark.parametrize("clinic", [OTHER_DOCTOR, {"organization_oid": "1.2.3"}])
+def test_a_notice_does_not_deny_a_visit_with_the_same_start(clinic):
+    notice = notices.notice_for(unstore(visit({}, clinic), Side.EMIAS), VISIT, AGREED, UNLINKED)
+    assert notice["cancel_reason"] == answers.UNDER_REVIEW.ru
+
+
+@pytest.mark.parametrize(
+    ("side", "reason"), [(Side.EMIAS, answers.UNDER_REVIEW), (Side.GOSUSLUGI, answers.INVALID)]
+)
+def test_a_booking_is_called_invalid_only_if_it_is(side, reason):
+    pair = visit()
+    pair.side(side).problems = (Problem("status", "code", "X"),)
+    assert notices.notice_for(pair, VISIT, AGREED, frozenset({Reason.INVALID}))["cancel_reason"] == reason.ru
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_cleared"),
+    [({"owner": Owner.EMIAS}, True), ({"required": True}, False), ({"source": Side.GOSUSLUGI}, False)],
+)
+def test_the_mapping_decides_what_a_deleted_booking_can_lose(changes, is_cleared):
+    writes, _ = outcome(visit({}, DELETED), with_field("comment", **changes))
+    assert ("comment" in writes[Side.GOSUSLUGI]) == is_cleared
+
+
+def test_clearing_records_the_citizens_undelivered_comment():
+    merged = merge_appointment(visit({"comment": "a"}, DELETED), VISIT, BEFORE)
+    assert merged.decided == [AutoResolution("comment", Side.EMIAS, "a")]
+
+
+def test_a_copy_whose_details_the_portal_does_not_clear_is_deleted():
+    assert outcome(visit(ENDED_BY_CLINIC, DELETED, review_fields=["comment"])) == (
+        {Side.GOSUSLUGI: "delete"},
+        [],
+    )
+
+
+@pytest.mark.parametrize(
+    ("portal", "is_cleared"), [({}, True), (ENDED_BY_CLINIC, True), (ENDED_BY_CLINIC | CLEARED, False)]
+)
+def test_details_are_cleared_without_stored_values(portal, is_cleared):
+    pair = unstore(visit(portal, DELETED), Side.GOSUSLUGI)
+    writes = writes_of(answer_blocked(pair, VISIT, UNLINKED, BEFORE))
+    assert (writes.get(Side.GOSUSLUGI, {}).items() >= CLEARED.items()) == is_cleared
+
+
+@pytest.mark.parametrize("move", [{}, NOON])
+def test_cleared_details_never_reach_the_clinic(move):
+    writes, _ = outcome(visit(ENDED_BY_CLINIC | CLEARED | move))
+    restored = {name: AGREED[name] for name in (*CLEARED, *ENDED_BY_CLINIC)}
+    assert writes == ({Side.EMIAS: NOON} if move else {Side.GOSUSLUGI: restored})

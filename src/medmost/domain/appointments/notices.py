@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from medmost.domain.appointments import answers
 from medmost.domain.appointments.plans import DOUBTS, blocked_reason, rejection_values
-from medmost.domain.appointments.table import Phase
 from medmost.domain.appointments.values import is_upcoming_booking, last_agreed, value_of
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Kind
@@ -17,6 +16,8 @@ from medmost.domain.merge import PlannedWrite
 from medmost.domain.reasons import FORBIDDING, Reason
 from medmost.domain.record import Fields, Pair, Side
 from medmost.domain.states import Presence
+from medmost.domain.summaries import UNKNOWN_START, summary_of
+from medmost.translation import Message
 
 
 def may_explain(pair: Pair, kind: Kind, reasons: frozenset[Reason]) -> bool:
@@ -35,15 +36,20 @@ def needs_notice(pair: Pair, kind: Kind, reasons: frozenset[Reason], now: float)
 
 def notice_for(pair: Pair, kind: Kind, booking: Fields, reasons: frozenset[Reason]) -> Fields:
     """Return the rejected record for a booking, or no values if the mapping cannot reject one."""
-    clinic = value_of(kind, pair.emias)
-    is_moved_by_clinic = (
-        clinic is not None and clinic.phase is Phase.BOOKED and clinic != last_agreed(kind, pair.emias)
-    )
-    reason = answers.NOT_AT_CLINIC if is_moved_by_clinic else blocked_reason(reasons)
+    reason = _reason_for(pair, kind, booking, reasons)
     if (values := rejection_values(kind, "", "slot_taken")) is None:
         return {}
     shown = {name: booking[name] for name in (*kind.key, *kind.slot_fields) if booking.get(name) is not None}
     return shown | {name: reason.ru if value is None else value for name, value in values.items()}
+
+
+def _reason_for(pair: Pair, kind: Kind, booking: Fields, reasons: frozenset[Reason]) -> Message:
+    """Deny the visit only if it has another start, and not if it only has another doctor."""
+    visit = summary_of(kind, pair.emias)
+    if visit is None or visit.booked_until is None or visit.digest == last_agreed(kind, pair.emias).slot:
+        return blocked_reason(pair, reasons)
+    has_other_start = visit.booked_until not in (starts_at(kind, booking), UNKNOWN_START)
+    return answers.NOT_AT_CLINIC if has_other_start else answers.UNDER_REVIEW
 
 
 def plan_notice(pair: Pair, kind: Kind, reasons: frozenset[Reason], now: float) -> dict[Side, PlannedWrite]:

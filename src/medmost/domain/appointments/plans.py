@@ -11,6 +11,7 @@ from enum import Enum, auto
 from msgspec.structs import replace
 
 from medmost.domain.appointments import answers
+from medmost.domain.appointments.details import clear_details, cleared_details, values_to_clear
 from medmost.domain.appointments.table import ENDED, NONE, Action, Flow, Phase
 from medmost.domain.appointments.values import (
     Situation,
@@ -128,6 +129,7 @@ def _governed_fields(pair: Pair, kind: Kind, situation: Situation) -> list[str]:
         return [name for name in reviewed if _differs(pair, kind, name)]
     names = [*reviewed, *(field.name for field in kind.fields if kind.describes_status(field.name))]
     names += kind.slot_fields if {*differing} - {kind.status_field} else kind.slot_key
+    names += cleared_details(kind, portal)
     is_contested = (
         situation.has_request
         and situation.portal.stands
@@ -173,7 +175,8 @@ def _is_requested(pair: Pair, kind: Kind, name: str, action: Action) -> bool:
     """Return whether a field is part of the request. A room that only the clinic has changed is not."""
     if action is Action.CANCEL:
         return kind.describes_status(name)
-    if kind.describes_status(name) and answers.is_own_ending(kind, pair.gosuslugi.current or {}):
+    is_own_value = kind.describes_status(name) or name in kind.detail_fields
+    if is_own_value and answers.is_own_ending(kind, pair.gosuslugi.current or {}):
         return False
     return name in kind.decisive_fields or changed(pair.gosuslugi, name)
 
@@ -261,7 +264,7 @@ class _Deletion(Enum):
 def _deletion_of(pair: Pair, kind: Kind, now: float) -> _Deletion:
     # Without a baseline, the deletion may concern another record that had the same ID.
     # A withdrawal of consent also erases the baseline, but that deletion has been answered.
-    baseline = pair.gosuslugi.baseline or {}
+    baseline = (pair.gosuslugi.baseline or {}).keys() - kind.detail_fields  # clearing them proves nothing
     is_answered = shows_reason(kind, pair.gosuslugi)
     is_same_record = kind.start_field in baseline if baseline else is_answered
     if is_same_record and not (
@@ -295,6 +298,11 @@ def _follow_deletion(pair: Pair, kind: Kind, situation: Situation, now: float, r
             ]
     if deletion is _Deletion.CERTAIN:
         result.conflicts.pop(WHOLE_RECORD, None)
+    write = result.writes.get(Side.GOSUSLUGI)
+    stays_ended = write.op == "put" if write else situation.portal == ENDED
+    # During a review, the copy is the only record from which an operator can restore the visit.
+    if stays_ended and deletion in (_Deletion.ANSWERED, _Deletion.CERTAIN):
+        clear_details(pair, kind, result)
 
 
 def _plan_clinic_record(
@@ -335,26 +343,29 @@ def answer_blocked(
         return {}
     if situation.action is Action.CANCEL:
         return {} if _is_removal_reviewed(pair, kind, now) else {Side.EMIAS: _cancellation(kind)}
-    if situation.action in (Action.NOTHING, Action.READ_BACK):
+    if situation.action is Action.READ_BACK:
         return {}
+    cleared = values_to_clear(pair, kind)
+    if situation.action is Action.NOTHING:
+        return {Side.GOSUSLUGI: PlannedWrite("put", cleared)} if cleared else {}
     is_booking = situation.portal.phase is Phase.BOOKED
     if situation.clinic == ENDED and is_booking:
-        return {Side.GOSUSLUGI: _cancellation(kind, answers.CANCELLED_BY_CLINIC)}
+        cancellation = _cancellation(kind, answers.CANCELLED_BY_CLINIC)
+        return {Side.GOSUSLUGI: PlannedWrite("put", cancellation.fields | cleared)}
     if not kind.is_remote(
         Side.GOSUSLUGI
     ):  # the hub was told the result of each request, and has no copy to delete
         return {}
     if situation.clinic == NONE:
-        return _rejection(pair, kind, blocked_reason(reasons), now) if is_booking else {}
+        return _rejection(pair, kind, blocked_reason(pair, reasons), now) if is_booking else {}
     baseline = pair.gosuslugi.baseline or {}
     if situation.action is Action.RESTORE and last_agreed(kind, pair.gosuslugi).slot == situation.clinic.slot:
         # The baseline lacks a new room if the response to that write was quarantined.
         agreed = baseline | _shared_values(pair)
         slot = {name: agreed[name] for name in kind.slot_fields if name in baseline}
         if slot:
-            return {
-                Side.GOSUSLUGI: PlannedWrite("put", slot, answers.move_note(None, blocked_reason(reasons)))
-            }
+            note = answers.move_note(None, blocked_reason(pair, reasons))
+            return {Side.GOSUSLUGI: PlannedWrite("put", slot, note)}
     # The appointment is not canceled, so its copy is withdrawn (`domain.appointments.notices`).
     return {Side.GOSUSLUGI: PlannedWrite("delete", {})}
 
@@ -372,7 +383,9 @@ def _is_removal_reviewed(pair: Pair, kind: Kind, now: float) -> bool:
     return pair.gosuslugi.presence == Presence.GONE and (is_past or is_reviewed)
 
 
-def blocked_reason(reasons: frozenset[Reason]) -> Message:
+def blocked_reason(pair: Pair, reasons: frozenset[Reason]) -> Message:
+    if not pair.gosuslugi.problems:
+        reasons -= {Reason.INVALID}  # only the clinic's record is invalid
     by_priority = (
         (Reason.ORPHANED, answers.NOT_AT_CLINIC),
         (Reason.NO_CONSENT, answers.NOT_LINKED),

@@ -15,7 +15,8 @@ from medmost.domain.placeholders import is_unreadable
 from medmost.domain.reasons import HOLDS, WRONG_COPY, Reason, reasons_of
 from medmost.domain.record import BOTH, Observation, Pair, Side
 from medmost.domain.retractions import plan_retractions, was_synchronized
-from medmost.domain.summaries import apply_summary, summary_of
+from medmost.domain.states import PairState, Presence
+from medmost.domain.summaries import apply_summary, filled_details, summary_of
 from medmost.domain.visibility import Consent, visibility
 from medmost.features.audit.confirmation import MAX_CONCURRENT_READS
 from medmost.features.audit.reads import read_record
@@ -117,9 +118,12 @@ def _candidate_copies(work: WorkingSet, page: Sequence[Observation]) -> set[Refs
     """Return the listed copies of blocked pairs, and the pruned ones that were or became out of sync."""
     kind = page[0].kind
     live = {record.ref: record for record in page if not record.gone}
-    rows = work.open_pairs(pair_queries.ids_out_of_sync(work.tx, kind, Side.GOSUSLUGI, list(live)))
+    rows = work.open_pairs(pair_queries.ids_out_of_sync_or_deleted(work.tx, kind, Side.GOSUSLUGI, list(live)))
     candidates = {
-        (row.pair.gosuslugi.ref or "", row.pair.emias.ref or "") for row in rows if _may_be_wrong(work, row)
+        (row.pair.gosuslugi.ref or "", row.pair.emias.ref or "")
+        for row in rows
+        if _may_be_wrong(work, row)
+        or _keeps_deleted_details(work, row, live.get(row.pair.gosuslugi.ref or ""))
     }
     pruned = counterparts.find(work.tx, kind, Side.GOSUSLUGI, list(live))
     known_sources = refs.find(
@@ -130,6 +134,16 @@ def _candidate_copies(work: WorkingSet, page: Sequence[Observation]) -> set[Refs
         if was_blocked or previous.other_ref in known_sources:
             candidates.add((ref, previous.other_ref))
     return candidates
+
+
+def _keeps_deleted_details(work: WorkingSet, row: PairRow, copy: Observation | None) -> bool:
+    """Return whether the ended copy of a deleted visit has its details, as release 0.6.0 left them."""
+    kind = work.context.declared_kind(row.pair.kind)
+    is_deleted = row.pair.emias.presence == Presence.GONE and row.state != PairState.CONFLICT
+    if copy is None or not (is_deleted and kind.is_appointment and kind.is_remote(Side.GOSUSLUGI)):
+        return False
+    fields = work.context.mappings[kind.name].read(Side.GOSUSLUGI, copy.doc or {}).fields
+    return kind.key_released(fields) and bool(filled_details(kind, fields))
 
 
 def _may_be_wrong(work: WorkingSet, row: PairRow) -> bool:
@@ -193,6 +207,8 @@ def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservati
         pair, kind, Consent.MISSING if row is None else consent_of(work, row.patient_index, pair)
     )
     releases.end_quarantine(pair)  # both records have been read again, and they name the same patient
-    if not visible.is_blocked or Side.GOSUSLUGI not in plan_retractions(pair, kind, visible, work.now):
+    if not visible.is_blocked:
+        return "outdated_copy" if row and _keeps_deleted_details(work, row, copy.observation) else None
+    if Side.GOSUSLUGI not in plan_retractions(pair, kind, visible, work.now):
         return None
     return "misplaced_copy" if visible.reasons & WRONG_COPY else "outdated_copy"

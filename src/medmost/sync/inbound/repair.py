@@ -123,7 +123,7 @@ def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
     unresolved = [] if merged.writes or merged.conflicts else _differing_fields(pair, task.fields)
     if unresolved:
         discard_baseline(pair, unresolved)
-    if unresolved or lost:
+    if unresolved or lost or merged.writes:
         replan(work, row)
 
 

@@ -27,6 +27,7 @@ from simulation.system_model import Effect
 
 RecordKey = tuple[str, str, str]
 """(side, collection, ref)"""
+DETAILS = ("Комментарий", "Кем записан")
 
 
 def identity(side: str, collection: str, doc: Doc) -> Any:
@@ -91,10 +92,24 @@ class RecordHistory:
         if effect.collection == "results":
             is_cancelled = any((source[-1].after or {}).get("status") == "CANCELLED" for source in sources)
             return is_cancelled and _changed_fields(effect.before, effect.after) == {"Статус"}
+        cleared = self.cleared_details(effect)
+        before = effect.before | {name: effect.after.get(name) for name in cleared}
         return effect.collection == "visits" and (
-            _ends_visit(effect.side, effect.before, effect.after, sources)
+            (bool(cleared) and not _changed_fields(before, effect.after))
+            or _ends_visit(effect.side, before, effect.after, sources)
             or _restores_slot(self.versions[record], sources)
         )
+
+    def cleared_details(self, effect: Effect) -> set[str]:
+        """Return the details that a write empties in the ended copy of a visit that staff have deleted."""
+        if (effect.side, effect.collection, effect.op) != ("gosuslugi", "visits", "put"):
+            return set()
+        related = self.related(("gosuslugi", "visits", effect.ref))
+        versions = (version for other in related for version in self.versions[other])
+        is_deleted = any((e.side, e.op, e.by) == ("emias", "delete", "person") for e in versions)
+        if not is_deleted or status_of("gosuslugi", effect.after) not in ENDED:
+            return set()
+        return {name for name in DETAILS if effect.before.get(name) and not effect.after.get(name)}
 
     def is_notice(self, effect: Effect) -> bool:
         """Return whether a create only repeats, as rejected, a booking that medmost has deleted."""

@@ -25,8 +25,9 @@ from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import Fields, Observation, Side
 from medmost.features.booking.book import BookingHandler
 from medmost.features.booking.codes import load_codes
-from medmost.features.booking.directory import Directory, load_posts
+from medmost.features.booking.directory import Directory
 from medmost.features.booking.endpoint import FerEndpoint
+from medmost.features.booking.posts import load_posts
 from medmost.features.booking.protocol import ResponseRenderer
 from medmost.mapping import load_mappings
 from medmost.queue.embedded import Wakeup

@@ -45,6 +45,21 @@ _CHANNELS = {
 _HUB = """
 [gosuslugi.fer]
 hub_url = "{portal}/fer/ErWebService"
+attached_only = true
+"""
+_POSTS = """\
+code,gosuslugi,emias,title,min_age,max_age,sex
+110,110,602|200|2017,Врач-терапевт участковый,18,,
+59,59,201,Врач-педиатр участковый,,17,
+122,122,3,Врач-хирург,,,
+54,54,6,Врач-офтальмолог,,,
+53,53,603,Врач-оториноларинголог,,,
+117,117,2,Врач-уролог,,,
+45,45,18,Врач-невролог,,,
+34,34,11,Врач-кардиолог,,,
+125,125,8,Врач-эндокринолог,,,
+24,24,2028,Врач-дерматовенеролог,,,
+13,13,46,Врач-акушер-гинеколог,,,female
 """
 _DOCUMENTS = """
 [gosuslugi.remd]
@@ -154,6 +169,7 @@ def write_config(
         systems += "\n".join(("", "[gosuslugi.channels]", *lines, ""))
     if hub:
         systems += _HUB.format(portal=addresses.gosuslugi)
+        _write_posts(folder / "kinds" / "crosswalks")
     if documents:
         console = addresses.console.rstrip("/")
         systems += _DOCUMENTS.format(portal=addresses.gosuslugi, console=console, python=sys.executable)
@@ -167,6 +183,13 @@ def write_config(
     described = [kind for kind in kinds if (folder / "kinds" / f"{kind}.yaml").is_file()]
     if not settings.exists():  # the user may have edited an existing file
         settings.write_text(_settings(addresses, described), encoding="utf-8")
+
+
+def _write_posts(folder: Path) -> None:
+    """Write the job positions with their ages and sex, unless the user already has such a table."""
+    if not any(folder.glob("post.*")):
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / "post.csv").write_text(_POSTS, encoding="utf-8")
 
 
 def _read_secret(path: Path) -> str:

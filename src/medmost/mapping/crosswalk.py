@@ -65,16 +65,26 @@ def load_crosswalks(overlay: Path | None = None) -> dict[str, CrosswalkTable]:
 
 def read_crosswalk(path: Path) -> CrosswalkTable:
     """Parse one CSV or XLSX file."""
+    return parse_crosswalk(path, read_rows(path, {}))
+
+
+def read_rows(path: Path, extra_columns: Mapping[str, str]) -> Table:
+    """Read a crosswalk's file. `extra_columns` maps normalized headers to the names of optional columns."""
+    columns = {**_HEADERS, **extra_columns}
     try:
-        table = read_table(path, _column, ("code", *SIDES), remark="#")
+        return read_table(path, lambda header: columns.get(plain_name(header)), ("code", *SIDES), remark="#")
     except OSError as error:
-        raise _table_error(path, 1, reason(path, error, internal=True)) from error
+        raise table_error(path, 1, reason(path, error, internal=True)) from error
     except TableError as error:
         raise Fatal("MM-MAP-CROSSWALK", verbatim("{path}, {error}").format(path=path, error=error)) from error
+
+
+def parse_crosswalk(path: Path, table: Table) -> CrosswalkTable:
+    """Return one code for each row of a table, in the order of the rows."""
     for header in table.unknown:  # extra columns are allowed, but a misspelled header would lose data
         if close := get_close_matches(plain_name(header), _HEADERS, 1, 0.8):
             name = _HEADERS[close[0]]
-            raise _table_error(
+            raise table_error(
                 path,
                 table.head.number,
                 _('the column "{header}" looks like {name}: rename it to {name} or remove it').format(
@@ -88,15 +98,10 @@ def read_crosswalk(path: Path) -> CrosswalkTable:
     for line in table.lines:
         code, rule = _row(path, table, line, taken, numbers)
         if code in codes:
-            raise _table_error(path, line.number, _('the code "{code}" appears twice').format(code=code))
+            raise table_error(path, line.number, _('the code "{code}" appears twice').format(code=code))
         codes[code] = rule
         titles[code] = " ".join(table.cell(line, "title").split())
     return CrosswalkTable(path.stem, path, codes, titles, tuple(sheet.name for sheet in table.other_sheets))
-
-
-def _column(header: str) -> str | None:
-    """Return the column for a header. The suffix ` number` indicates numeric codes."""
-    return _HEADERS.get(plain_name(header))
 
 
 def _has_numbers_only(table: Table, column: str) -> bool:
@@ -115,7 +120,7 @@ def _row(
 ) -> tuple[str, CodeRule]:
     number = line.number
     if mismatch := table.width_mismatch(line):
-        raise _table_error(
+        raise table_error(
             path,
             number,
             _("the row has {mismatch} columns; expected {other_mismatch}").format(
@@ -125,7 +130,7 @@ def _row(
     for column in ("code", *SIDES):
         for cell in _codes(table, line, column, numbers):
             if corruption := corruption_of(cell):
-                raise _table_error(
+                raise table_error(
                     path,
                     number,
                     _("column {column}: {corruption}").format(column=column, corruption=corruption),
@@ -137,7 +142,7 @@ def _row(
         codes = _codes(table, line, side, numbers)
         for value in codes:
             if not value or not code or (as_number and not value.isdigit()):
-                raise _table_error(
+                raise table_error(
                     path,
                     number,
                     _('missing or invalid code in the column {system}: "{value}"').format(
@@ -146,7 +151,7 @@ def _row(
                 )
             if (side, value) in taken:
                 other = taken[side, value]
-                raise _table_error(
+                raise table_error(
                     path,
                     number,
                     _('"{value}" ({system}) is already mapped to "{other}"').format(
@@ -212,7 +217,7 @@ def _with_table(field: F, source: YamlSource, where: str, tables: Mapping[str, C
     return msgspec.structs.replace(field, codes=tables[name].codes)
 
 
-def _table_error(path: Path, line: int, message: Message) -> Fatal:
+def table_error(path: Path, line: int, message: Message) -> Fatal:
     return Fatal(
         "MM-MAP-CROSSWALK", _("{path}, line {line}: {reason}").format(path=path, line=line, reason=message)
     )

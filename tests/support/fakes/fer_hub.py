@@ -26,9 +26,10 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.booking.book import BookingHandler
 from medmost.features.booking.channel import FerChannel
 from medmost.features.booking.codes import load_codes
-from medmost.features.booking.directory import Directory, load_posts
+from medmost.features.booking.directory import Directory
 from medmost.features.booking.endpoint import FerEndpoint
 from medmost.features.booking.local_visits import LocalRecords
+from medmost.features.booking.posts import load_posts
 from medmost.features.booking.protocol import ResponseRenderer
 from medmost.systems.channels import ChannelRouter
 from medmost.systems.settings import FerSettings
@@ -164,9 +165,11 @@ def connect_hub(
     within: float = 5.0,
     forward: Any = None,
     settings: FerSettings | None = None,
+    kinds: Path | None = None,
 ) -> HubCalls:
     """Create the booking endpoint for `env` and return a client for it."""
-    directory = Directory(env.context, load_posts())
+    settings = settings or FerSettings(answer_within=within)
+    directory = Directory(env.context, load_posts(kinds), attached_only=settings.attached_only)
     bookings = BookingHandler(
         env.context, env.database, directory, env.engine.deliverers[Side.EMIAS], env.engine.wakeup
     )
@@ -175,7 +178,7 @@ def connect_hub(
     endpoint = FerEndpoint(
         env.context,
         env.database,
-        settings or FerSettings(answer_within=within),
+        settings,
         directory=directory,
         bookings=bookings,
         dialect=renderer,

@@ -174,6 +174,10 @@ class BookingHandler:
         existing = self._find_existing(tx, fields)
         if existing is not None:
             return existing
+        eligibility = self._directory.eligibility(tx, person)
+        offers = availability.by_names(tx, "schedule", [schedule])
+        if not any(eligibility.allows(offer.under, offer.speciality) for offer in offers):
+            return BookingReply("not_found")
         if at <= self._context.clock.now():
             return BookingReply("time_passed")
         if availability.slot_at(tx, schedule, at) is None:

@@ -13,6 +13,7 @@ Reason = Literal[
     "not_found",
     "session_over",
     "unknown_patient",
+    "too_many_attempts",
     "no_time",
     "slot_taken",
     "time_passed",
@@ -22,6 +23,8 @@ Reason = Literal[
     "unsupported",
 ]
 """The reasons for rejecting a request from the hub."""
+_FALLBACKS: Final = {"time_passed": "slot_taken", "too_many_attempts": "later"}
+"""The optional rows of `fer-codes.csv`, each with the row that replaces it."""
 STATUSES: Final = ("booked", "arrived", "fulfilled", "noshow", "cancelled", "rejected")
 
 
@@ -49,10 +52,10 @@ def load_codes(own: Path | None = None) -> Codes:
     error_code = "MM-FER-TABLE"
     statuses = read_codes("fer-status.csv", ("status", "code"), own, error_code, STATUSES)
     columns = ("reason", "code", "text")
-    required = [name for name in get_args(Reason) if name != "time_passed"]
+    required = [name for name in get_args(Reason) if name not in _FALLBACKS]
     rejections = read_codes("fer-codes.csv", columns, own, error_code, required)
-    # The error code that earlier releases returned.
-    rejections.setdefault("time_passed", rejections["slot_taken"])
+    for reason, fallback in _FALLBACKS.items():
+        rejections.setdefault(reason, rejections[fallback])
     booking_statuses = rejections | read_codes("fer-booking-status.csv", columns, own, error_code)
     return Codes(
         {status: code for status, (code,) in statuses.items()},

@@ -6,21 +6,22 @@ whose names appear in a response are decrypted.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, date, datetime, timedelta
-from pathlib import Path
 from typing import Final
 
 import msgspec
 
-from medmost.domain.identity import name_key
+from medmost.domain.consent import age
+from medmost.domain.identity import name_key, person_of, same_person
 from medmost.domain.reasons import is_held
-from medmost.domain.record import Fields, Side
+from medmost.domain.record import Fields
 from medmost.domain.states import PairState, Presence
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.booking.periods import QueryPeriod
-from medmost.mapping.crosswalk import CrosswalkTable, load_crosswalks, read_crosswalk
+from medmost.features.booking.posts import Post
 from medmost.store.channels import availability
 from medmost.store.channels.availability import Offer
 from medmost.store.records import pairs, patients
@@ -30,9 +31,11 @@ from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
 from medmost.sync.pairs.working_set import WorkingSet
-from medmost.systems.soap.envelope import BUILTIN_TEMPLATES_DIR
 
+_BRANCH_OID: Final = re.compile(r"^(1\.2\.643\.5\.1\.13\.13\.12\.2\.\d+\.\d+)\.0\.\d+$")
 FIRST_DAY: Final = date(1970, 1, 1)
+DISTRICT_POSTS: Final = frozenset({"49", "59", "110"})
+"""The general practitioner, district pediatrician and district internist, who serve attached patients."""
 MAX_CACHED_ROWS: Final = 20_000
 """The cache size limit for decrypted schedules and organizations. An entry is reloaded when it changes."""
 
@@ -55,10 +58,14 @@ class DirectoryOrganization(msgspec.Struct, frozen=True):
     phone: str
 
 
-class Post(msgspec.Struct, frozen=True):
-    id: str
-    name: str
-    clinic: str = ""
+class Eligibility(msgspec.Struct, frozen=True):
+    """The schedules that one patient may book."""
+
+    specialities: frozenset[str]
+    excluded_clinics: frozenset[str]
+
+    def allows(self, clinic: str, speciality: str) -> bool:
+        return speciality in self.specialities and clinic not in self.excluded_clinics
 
 
 class DirectoryDoctor(msgspec.Struct, frozen=True, kw_only=True):
@@ -79,24 +86,19 @@ class FreeSlot(msgspec.Struct, frozen=True):
 
 
 class Directory:
-    """Availability queries. `posts` is the crosswalk from EMIAS specialties to official job positions."""
+    """Availability queries. `posts` maps EMIAS specialties to official job positions."""
 
-    def __init__(self, context: Context, posts: CrosswalkTable) -> None:
+    def __init__(self, context: Context, posts: Mapping[str, Post], *, attached_only: bool = False) -> None:
         self._context = context
-        self._posts: dict[str, Post] = {}
-        for code, rule in posts.codes.items():
-            official = str(rule.wire(Side.GOSUSLUGI)[0])
-            title = posts.titles[code]
-            self._posts |= {
-                str(emias_code): Post(official, title or official) for emias_code in rule.wire(Side.EMIAS)
-            }
+        self._posts = posts
+        self._attached_only = attached_only
         self._row_cache: dict[int, PairRow] = {}
 
     # ------------------------------------------------------------ patients
     def patient(self, tx: Transaction, question: PatientIdentity) -> PairRow | None:
         """Find a patient's policy by policy number or, if none is given, by SNILS.
 
-        Return None unless the birth date and all given names match. The hub sends requests on behalf of
+        Return None unless the request identifies the policyholder. The hub sends requests on behalf of
         citizens, so the input is untrusted.
         """
         matches = [
@@ -126,12 +128,51 @@ class Directory:
         access = authorize(WorkingSet(tx, self._context), row.patient_index, visit, requested=True)
         return access is Access.ALLOWED and not is_held(row.pair)
 
+    def eligibility(self, tx: Transaction, policy: Fields) -> Eligibility:
+        """Return the schedules that suit a policyholder's age, sex and attachment."""
+        person = person_of(policy)
+        years = age(person.birth_date, self._context.clock.now()) if person.birth_date else None
+        attached = policy.get("clinic_oid") if self._attached_only else None
+        return Eligibility(
+            frozenset(code for code, post in self._posts.items() if post.serves(years, person.sex)),
+            self._other_district_clinics(tx, str(attached)) if attached else frozenset(),
+        )
+
+    def _other_district_clinics(self, tx: Transaction, attached: str) -> frozenset[str]:
+        """Return all branches of the other clinics that have district doctors.
+
+        A patient whose own clinic has no open schedule here is treated as unattached.
+        """
+        schedules = availability.schedules(tx, self._context.clock.now())
+        posts = {(oid, self._posts[code].id) for oid, code in schedules if code in self._posts}
+        clinics = {oid for oid, _ in posts}
+        heads = self._head_offices(tx, clinics | {attached})
+        if all(heads[oid] != heads[attached] for oid in clinics):
+            return frozenset()
+        others = {heads[oid] for oid, post in posts if post in DISTRICT_POSTS} - {heads[attached]}
+        return frozenset(oid for oid in clinics if heads[oid] in others)
+
+    def _head_offices(self, tx: Transaction, oids: set[str]) -> dict[str, str]:
+        """Return the topmost parent of each organization. A federal branch OID also contains its parent's."""
+        parents: dict[str, str] = {}
+        while missing := {*oids, *parents.values()} - parents.keys():
+            records = self._load_fields(tx, availability.by_names(tx, "organization", missing)).values()
+            stated = {fields["oid"]: fields.get("parent_oid") for fields in records}
+            parents |= {oid: str(stated.get(oid) or _BRANCH_OID.sub(r"\1", oid)) for oid in missing}
+        heads = {}
+        for oid in oids:
+            chain = [oid]
+            while (parent := parents[chain[-1]]) not in chain:
+                chain.append(parent)
+            heads[oid] = chain[-1]
+        return heads
+
     # ------------------------------------------------------------ availability
     def organizations(
-        self, tx: Transaction, attached: str = "", posts: Iterable[str] = ()
+        self, tx: Transaction, eligibility: Eligibility, attached: str = "", posts: Iterable[str] = ()
     ) -> list[DirectoryOrganization]:
         """Return the organizations with open schedules for `posts`, the patient's own clinic first."""
-        oids = self._clinics(tx, posts)
+        oids = self._clinics(tx, eligibility, posts)
         organizations = []
         for fields in self._load_fields(tx, availability.by_names(tx, "organization", oids)).values():
             name = str(fields["short_name"] or fields["full_name"])
@@ -142,12 +183,12 @@ class Directory:
             )
         return sorted(organizations, key=lambda item: (item.oid != attached, item.name, item.oid))
 
-    def posts(self, tx: Transaction, oid: str) -> list[Post]:
+    def posts(self, tx: Transaction, eligibility: Eligibility, oid: str) -> list[Post]:
         """Return the job positions that have open schedules in an organization."""
         specialities = [
             speciality
             for clinic, speciality in availability.schedules(tx, self._context.clock.now())
-            if clinic == oid
+            if clinic == oid and eligibility.allows(clinic, speciality)
         ]
         posts_by_id = {post.id: post for code in specialities if (post := self._posts.get(code)) is not None}
         return [
@@ -156,10 +197,10 @@ class Directory:
         ]
 
     def doctors(
-        self, tx: Transaction, oid: str, posts: Iterable[str], span: QueryPeriod
+        self, tx: Transaction, eligibility: Eligibility, oid: str, posts: Iterable[str], span: QueryPeriod
     ) -> list[DirectoryDoctor]:
         """Return an organization's doctors in these positions, each with the days that have free slots."""
-        schedules = self._schedules(tx, oid, posts)
+        schedules = self._schedules(tx, eligibility, oid, posts)
         days = availability.days(tx, [offer.name for offer in schedules], span.since, span.until)
         fields_by_pair = self._load_fields(tx, schedules)
         by_snils = dict[str, DirectoryDoctor]()
@@ -180,12 +221,19 @@ class Directory:
         return sorted(by_snils.values(), key=lambda item: (item.last_name, item.first_name, item.snils))
 
     def times(
-        self, tx: Transaction, oid: str, snils: str, posts: Iterable[str], span: QueryPeriod
+        self,
+        tx: Transaction,
+        eligibility: Eligibility,
+        oid: str,
+        snils: str,
+        *,
+        posts: Iterable[str],
+        span: QueryPeriod,
     ) -> list[FreeSlot]:
         """Return a doctor's free slots in an organization, or in all organizations if `oid` is empty."""
         posts = list(posts)
-        clinics = [oid] if oid else sorted(self._clinics(tx, posts))
-        schedules = [offer for clinic in clinics for offer in self._schedules(tx, clinic, posts)]
+        clinics = [oid] if oid else sorted(self._clinics(tx, eligibility, posts))
+        schedules = [offer for clinic in clinics for offer in self._schedules(tx, eligibility, clinic, posts)]
         fields_by_pair = self._load_fields(tx, schedules)
         matching = [
             offer
@@ -194,9 +242,15 @@ class Directory:
         ]
         return self._free_slots(tx, matching, fields_by_pair, span)
 
-    def times_of(self, tx: Transaction, schedules: Iterable[str], span: QueryPeriod) -> list[FreeSlot]:
+    def times_of(
+        self, tx: Transaction, eligibility: Eligibility, schedules: Iterable[str], span: QueryPeriod
+    ) -> list[FreeSlot]:
         """Return the free slots of the schedules with these IDs."""
-        offers = availability.by_names(tx, "schedule", schedules)
+        offers = [
+            offer
+            for offer in availability.by_names(tx, "schedule", schedules)
+            if eligibility.allows(offer.under, offer.speciality)
+        ]
         return self._free_slots(tx, offers, self._load_fields(tx, offers), span)
 
     def _free_slots(
@@ -247,26 +301,27 @@ class Directory:
             {code for _, code in availability.schedules(tx, self._context.clock.now())} - set(self._posts)
         )
 
-    def _clinics(self, tx: Transaction, posts: Iterable[str]) -> set[str]:
+    def _clinics(self, tx: Transaction, eligibility: Eligibility, posts: Iterable[str]) -> set[str]:
         """Return the OIDs of the organizations with open schedules for `posts` (all if empty)."""
         requested = set(posts)
         return {
             oid
             for oid, speciality in availability.schedules(tx, self._context.clock.now())
-            if speciality in self._posts and (not requested or self._posts[speciality].id in requested)
+            if eligibility.allows(oid, speciality)
+            and (not requested or self._posts[speciality].id in requested)
         }
 
-    def _schedules(self, tx: Transaction, oid: str, posts: Iterable[str]) -> list[Offer]:
+    def _schedules(
+        self, tx: Transaction, eligibility: Eligibility, oid: str, posts: Iterable[str]
+    ) -> list[Offer]:
         """Return an organization's open schedules for these positions, or for all if `posts` is empty."""
         requested = set(posts)
         now = self._context.clock.now()
-        candidates = [
-            (offer, self._posts.get(offer.speciality)) for offer in availability.schedules_of(tx, oid, now)
-        ]
         return [
             offer
-            for offer, post in candidates
-            if post is not None and (not requested or post.id in requested)
+            for offer in availability.schedules_of(tx, oid, now)
+            if eligibility.allows(oid, offer.speciality)
+            and (not requested or self._posts[offer.speciality].id in requested)
         ]
 
     def _load_fields(self, tx: Transaction, offers: Sequence[Offer]) -> dict[int, Fields]:
@@ -283,12 +338,6 @@ class Directory:
             for id_, state in states
             if state.presence == Presence.HERE and state.current is not None
         }
-
-
-def load_posts(kinds: Path | None = None) -> CrosswalkTable:
-    """Load the crosswalk of official positions. An installation's `post` crosswalk overrides the default."""
-    custom = load_crosswalks(kinds) if kinds is not None and kinds.is_dir() else {}
-    return custom.get("post") or read_crosswalk(BUILTIN_TEMPLATES_DIR / "post.csv")
 
 
 def slot_id(schedule: str, at: int) -> str:
@@ -308,6 +357,16 @@ def moscow_time(at: int) -> str:
 
 
 def _matches_identity(policy: Fields, identity: PatientIdentity) -> bool:
+    """Return whether a request describes the holder of a policy that its number or SNILS has found."""
+    stated = msgspec.structs.asdict(identity) | {
+        "snils": _digits(identity.snils),
+        "birth_date": identity.birth_date[:10],
+    }
+    holder = person_of(policy, former=[identity.policy_number])  # the lookup has matched the number
+    return same_person(holder, person_of(stated)).answer == "same" or _has_stated_details(policy, identity)
+
+
+def _has_stated_details(policy: Fields, identity: PatientIdentity) -> bool:
     """Return whether the birth date and every name in the request match the policy."""
     if not identity.birth_date or policy.get("birth_date") != identity.birth_date[:10]:
         return False

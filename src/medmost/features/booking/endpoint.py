@@ -23,6 +23,7 @@ from medmost.features.booking.codes import Reason
 from medmost.features.booking.directory import (
     Directory,
     DirectoryDoctor,
+    Eligibility,
     PatientIdentity,
     moscow_time,
     parse_slot_id,
@@ -225,12 +226,14 @@ class FerEndpoint:
         try:
             await self._throttle.admit(name, call.address)
         except Fatal:
-            raise _Reject("later") from None
+            await self._count_failure(call, calls.CallOutcome.TOO_MANY_ATTEMPTS)
+            raise _Reject("too_many_attempts") from None
         row = await self._database.read(lambda tx: self._directory.patient(tx, identity))
         if self._forward is not None and (row is None or not stage.writes(row.bucket)):
             raise _Forward
         if row is None:
             self._throttle.record_failure(name, call.address)
+            await self._count_failure(call, calls.CallOutcome.UNKNOWN_PATIENT)
             raise _Reject("unknown_patient")
         self._throttle.record_success(name, call.address)
         now = self._context.clock.now()
@@ -247,22 +250,24 @@ class FerEndpoint:
         attached = str((identifying_fields(policy.pair) or {}).get("clinic_oid") or "")
         posts = request.all("Post_Id")
         organizations = await self._database.read(
-            lambda tx: self._directory.organizations(tx, attached, posts)
+            lambda tx: self._directory.organizations(tx, self._eligibility(tx, policy), attached, posts)
         )
         if not organizations:
             raise _Reject("not_found")
         return self._dialect.render(request, organizations=organizations)
 
     async def _posts(self, request: HubRequest, _: IncomingCall, __: Stage) -> bytes:
-        await self._session_policy(request)
+        policy = await self._session_policy(request)
         clinic = request.text("MO_Id") or request.text("MO_OID")
-        posts = await self._database.read(lambda tx: self._directory.posts(tx, clinic))
+        posts = await self._database.read(
+            lambda tx: self._directory.posts(tx, self._eligibility(tx, policy), clinic)
+        )
         if not posts:
             raise _Reject("not_found")
         return self._dialect.render(request, posts=posts)
 
     async def _doctors(self, request: HubRequest, _: IncomingCall, stage: Stage) -> bytes:
-        await self._session_policy(request)
+        policy = await self._session_policy(request)
         # In protocol version 1, a position ID from `_posts` combines the organization and the position.
         spec_ids = [spec_id.rpartition("/") for spec_id in request.all("ServiceSpec_Id")]
         clinics = request.all("MO_OID", "MO_Id") + [clinic for clinic, _, _ in spec_ids if clinic]
@@ -273,7 +278,11 @@ class FerEndpoint:
         )
 
         def load(tx: Transaction) -> dict[str, list[DirectoryDoctor]]:
-            by_clinic = {oid: self._directory.doctors(tx, oid, posts, span) for oid in dict.fromkeys(clinics)}
+            eligibility = self._eligibility(tx, policy)
+            by_clinic = {
+                oid: self._directory.doctors(tx, eligibility, oid, posts, span)
+                for oid in dict.fromkeys(clinics)
+            }
             return {oid: staff for oid, staff in by_clinic.items() if staff}
 
         doctors = await self._database.read(load)
@@ -286,7 +295,7 @@ class FerEndpoint:
         return self._dialect.render(request, doctors=doctors)
 
     async def _times(self, request: HubRequest, _: IncomingCall, stage: Stage) -> bytes:
-        await self._session_policy(request)
+        policy = await self._session_policy(request)
         span = self._span(
             request.text("Start_Date_Range") or request.text("StartDateRange"),
             request.text("End_Date_Range") or request.text("EndDateRange"),
@@ -299,9 +308,11 @@ class FerEndpoint:
         doctor = request.text("Specialist_SNILS")
         slots = await self._database.read(
             lambda tx: (
-                self._directory.times_of(tx, schedules, span)
+                self._directory.times_of(tx, self._eligibility(tx, policy), schedules, span)
                 if schedules
-                else self._directory.times(tx, clinic, doctor, posts, span)
+                else self._directory.times(
+                    tx, self._eligibility(tx, policy), clinic, doctor, posts=posts, span=span
+                )
             )
         )
         if not slots or not stage.share:
@@ -345,6 +356,14 @@ class FerEndpoint:
         )
 
     # ------------------------------------------------------------ helpers
+    async def _count_failure(self, call: IncomingCall, outcome: calls.CallOutcome) -> None:
+        now = self._context.clock.now()
+        seconds = time.monotonic() - call.since
+        await self._database.write(lambda tx: calls.add_failed_identification(tx, outcome, now, seconds))
+
+    def _eligibility(self, tx: Transaction, policy: PairRow) -> Eligibility:
+        return self._directory.eligibility(tx, identifying_fields(policy.pair) or {})
+
     def _span(self, *limits: str) -> QueryPeriod:
         try:
             return span_of(self._context.clock.now(), *limits)

@@ -9,8 +9,9 @@ from medmost.auth.throttle import AttemptThrottle
 from medmost.domain.record import Side
 from medmost.features.booking.book import BookingHandler
 from medmost.features.booking.codes import load_codes
-from medmost.features.booking.directory import Directory, load_posts
+from medmost.features.booking.directory import Directory
 from medmost.features.booking.endpoint import FerEndpoint
+from medmost.features.booking.posts import load_posts
 from medmost.features.booking.protocol import ResponseRenderer
 from medmost.systems.soap.envelope import Templates
 
@@ -28,7 +29,9 @@ class BookingRunner:
         config_dir = app.config.folder
         deliverer = app.engine.deliverers[Side.EMIAS]
         templates_dir = config_dir / TEMPLATES_DIR
-        self.directory = Directory(app.context, load_posts(config_dir / "kinds"))
+        self.directory = Directory(
+            app.context, load_posts(config_dir / "kinds"), attached_only=self.settings.attached_only
+        )
         self.bookings = BookingHandler(
             app.context,
             app.database,

@@ -11,7 +11,8 @@ from medmost.operations.rights import Right
 class BookingCount(Struct):
     """Statistics for the calls with the same action and outcome.
 
-    `act` is `book` or `cancel`. `seconds` is the mean duration, and `slowest` is the maximum.
+    `act` is `book`, `cancel` or `identify` (failures only). `seconds` is the mean duration, and
+    `slowest` is the maximum.
     """
 
     act: str

@@ -7,7 +7,8 @@ from datetime import datetime, timedelta
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.booking.directory import Directory, load_posts
+from medmost.features.booking.directory import Directory
+from medmost.features.booking.posts import load_posts
 from medmost.features.booking.schemas import BookingCount, Bookings, ShowBookings
 from medmost.store.channels import bookings
 from medmost.store.transaction import Transaction

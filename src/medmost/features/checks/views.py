@@ -31,7 +31,9 @@ ENVIRONMENT_LABELS: Final = Choices(
     }
 )
 
-BOOKING_ACTION_LABELS: Final = Choices({"book": Label("Book"), "cancel": Label("Cancel")})
+BOOKING_ACTION_LABELS: Final = Choices(
+    {"book": Label("Book"), "cancel": Label("Cancel"), "identify": Label("Identify the patient")}
+)
 
 BOOKING_OUTCOME_LABELS: Final = Choices(
     {
@@ -41,6 +43,8 @@ BOOKING_OUTCOME_LABELS: Final = Choices(
         "lost": Label("medmost was interrupted"),
         "refused": Label("rejected by EMIAS"),
         "taken": Label("slot already taken"),
+        "too_many_attempts": Label("too many failed attempts"),
+        "unknown_patient": Label("no patient with these details"),
     }
 )
 

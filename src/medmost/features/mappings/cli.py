@@ -70,6 +70,7 @@ def check(config: Config = None, json: Json = False) -> None:
     All errors are listed. Exit with 2 if there are any.
     """
     from medmost.config.system_files import kind_folders, systems_in, use_titles, validate_definitions
+    from medmost.features.booking.posts import load_posts
     from medmost.mapping import mapping_hash
     from medmost.mapping.crosswalk import load_crosswalks
     from medmost.mapping.load import try_mappings
@@ -81,6 +82,7 @@ def check(config: Config = None, json: Json = False) -> None:
         mappings, errors = try_mappings(kind_folders(folder, systems))
         if not errors:
             validate_definitions(systems, mappings)
+            load_posts(folder / "kinds")
     except MedmostError as rejection:
         print_error(rejection)
         raise typer.Exit(2) from rejection

@@ -504,6 +504,9 @@ systems.gosuslugi.fer.hub_url:
 systems.gosuslugi.fer.answer_within:
   en: The maximum time to respond to FER, in seconds
   ru: Максимальное время ответа на запрос КУ ФЭР, в секундах
+systems.gosuslugi.fer.attached_only:
+  en: Offer an attached patient only their own clinic, its branches and specialized clinics
+  ru: Предлагать прикреплённому пациенту только его поликлинику, её филиалы и специализированные организации
 systems.gosuslugi.fer.forward:
   en: The existing service to which FER requests are forwarded until medmost handles them
   ru: Действующий сервис, которому перенаправляются запросы КУ ФЭР, пока их не обрабатывает medmost

@@ -13,7 +13,7 @@ BookingAction = Literal["book", "cancel"]
 
 
 class CallOutcome(StrEnum):
-    """The result of a booking or cancellation call."""
+    """The result of a booking, a cancellation or a failed identification."""
 
     DONE = "done"  # EMIAS confirmed it, and the hub was notified
     TAKEN = "taken"  # another patient has the slot in EMIAS
@@ -21,6 +21,8 @@ class CallOutcome(StrEnum):
     LATE = "late"  # EMIAS did not respond in time
     HUNG_UP = "hung_up"  # the hub disconnected before the response
     LOST = "lost"  # the process that was handling it died
+    UNKNOWN_PATIENT = "unknown_patient"  # no policy matches the patient's details
+    TOO_MANY_ATTEMPTS = "too_many_attempts"  # identification is locked after repeated failures
 
 
 class OpenCall(NamedTuple):
@@ -51,6 +53,13 @@ def start_call(tx: Transaction, pair: int, action: BookingAction, now: float, un
     """Record a new call and return its ID."""
     lock_exclusive(tx)
     return insert_returning_id(tx, "booking", pair=pair, act=action, at=now, until=until)
+
+
+def add_failed_identification(tx: Transaction, outcome: CallOutcome, now: float, seconds: float) -> None:
+    """Record a failed identification for the statistics. It refers to no patient or visit."""
+    insert_returning_id(
+        tx, "booking", pair=0, act="identify", at=now, until=now, outcome=outcome.value, seconds=seconds
+    )
 
 
 def join(tx: Transaction, call: int) -> None:

@@ -31,8 +31,8 @@ booking = Table(
     "booking",
     metadata,
     Column("id", INT64, primary_key=True, autoincrement=True),
-    Column("pair", INT64, nullable=False),  # pair ID of the visit
-    Column("act", String, nullable=False),  # book or cancel
+    Column("pair", INT64, nullable=False),  # pair ID of the visit, or 0 for an identification
+    Column("act", String, nullable=False),  # book, cancel or identify
     Column("at", Float, nullable=False),
     Column("until", Float, nullable=False),  # if there is no response by then, the process has died
     Column("callers", INT64, nullable=False, default=1),  # callers that await or have received the result

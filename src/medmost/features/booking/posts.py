@@ -1,0 +1,89 @@
+"""The `post` crosswalk: the official position of each EMIAS specialty, and the patients that it serves."""
+
+from __future__ import annotations
+
+import re
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from medmost.domain.record import Side
+from medmost.domain.values.parse import plain_number
+from medmost.files.spreadsheets import SheetRow, Table, plain_name
+from medmost.mapping.crosswalk import load_crosswalks, parse_crosswalk, read_rows, table_error
+from medmost.systems.soap.envelope import BUILTIN_TEMPLATES_DIR
+from medmost.translation import gettext as _
+
+_COLUMNS: Final = {"minage": "min_age", "maxage": "max_age", "sex": "sex"}
+_RUSSIAN_COLUMNS: Final = {"возрастот": "min_age", "возрастдо": "max_age", "пол": "sex"}
+_SEXES: Final = {
+    **dict.fromkeys(("male", "m", "мужской", "муж", "м"), "male"),
+    **dict.fromkeys(("female", "f", "женский", "жен", "ж"), "female"),
+}
+
+
+class Post(msgspec.Struct, frozen=True):
+    """A job position. The ages are completed years, and both are inclusive."""
+
+    id: str
+    name: str
+    clinic: str = ""
+    min_age: int | None = None
+    max_age: int | None = None
+    sex: str | None = None
+
+    def serves(self, age: int | None, sex: str | None) -> bool:
+        """Return whether the position suits a patient. An unknown age or sex excludes nothing."""
+        if sex and self.sex and sex != self.sex:
+            return False
+        if age is None:
+            return True
+        return age >= (self.min_age or 0) and (self.max_age is None or age <= self.max_age)
+
+
+def load_posts(kinds: Path | None = None) -> dict[str, Post]:
+    """Return the positions by EMIAS specialty. An installation's `post` crosswalk overrides the default.
+
+    Raises:
+        Fatal MM-MAP-CROSSWALK: The table is invalid.
+    """
+    custom = load_crosswalks(kinds) if kinds is not None and kinds.is_dir() else {}
+    path = custom["post"].file if "post" in custom else BUILTIN_TEMPLATES_DIR / "post.csv"
+    table = read_rows(path, _COLUMNS | _RUSSIAN_COLUMNS)
+    for header in table.unknown:
+        if close := get_close_matches(plain_name(header), _COLUMNS, 1, 0.8):
+            message = _('the column "{header}" looks like {name}: rename it to {name} or remove it')
+            raise table_error(path, table.head.number, message.format(header=header, name=_COLUMNS[close[0]]))
+    crosswalk = parse_crosswalk(path, table)
+    posts: dict[str, Post] = {}
+    for line, (code, rule) in zip(table.lines, crosswalk.codes.items(), strict=True):
+        official = str(rule.wire(Side.GOSUSLUGI)[0])
+        post = Post(
+            official,
+            crosswalk.titles[code] or official,
+            min_age=_age(path, table, line, "min_age"),
+            max_age=_age(path, table, line, "max_age"),
+            sex=_sex(path, table, line),
+        )
+        if post.max_age is not None and (post.min_age or 0) > post.max_age:
+            raise table_error(path, line.number, _("min_age is greater than max_age"))
+        posts |= dict.fromkeys(map(str, rule.wire(Side.EMIAS)), post)
+    return posts
+
+
+def _age(path: Path, table: Table, line: SheetRow, column: str) -> int | None:
+    cell = table.cell(line, column).strip()
+    if cell and not re.fullmatch(r"\d{1,3}", plain_number(cell)):
+        message = _('column {column}: expected whole years or an empty cell, not "{value}"')
+        raise table_error(path, line.number, message.format(column=column, value=cell))
+    return int(plain_number(cell)) if cell else None
+
+
+def _sex(path: Path, table: Table, line: SheetRow) -> str | None:
+    cell = table.cell(line, "sex").strip()
+    if cell and plain_name(cell) not in _SEXES:
+        message = _('column sex: expected male, female or an empty cell, not "{value}"')
+        raise table_error(path, line.number, message.format(value=cell))
+    return _SEXES.get(plain_name(cell))

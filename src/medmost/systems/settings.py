@@ -104,7 +104,7 @@ class FerSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     hub_url: str = ""  # the hub's endpoint for visit status updates; if empty, none are sent
     answer_within: float = 8.0  # the deadline in seconds for responding to the hub
     forward: str = ""  # the existing service that handles the hub's requests until medmost takes over
-    attached_only: bool = False  # whether clinics with district doctors serve only their attached patients
+    attached_only: bool = False  # whether district clinics serve only their attached patients
 
 
 class Smev3Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -21,7 +21,7 @@ from medmost.domain.states import PairState, Presence
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.booking.periods import QueryPeriod
-from medmost.features.booking.posts import Post
+from medmost.features.booking.posts import DISTRICT_POSTS, Post, is_general_polyclinic
 from medmost.store.channels import availability
 from medmost.store.channels.availability import Offer
 from medmost.store.records import pairs, patients
@@ -34,8 +34,6 @@ from medmost.sync.pairs.working_set import WorkingSet
 
 _BRANCH_OID: Final = re.compile(r"^(1\.2\.643\.5\.1\.13\.13\.12\.2\.\d+\.\d+)\.0\.\d+$")
 FIRST_DAY: Final = date(1970, 1, 1)
-DISTRICT_POSTS: Final = frozenset({"49", "59", "110"})
-"""The general practitioner, district pediatrician and district internist, who serve attached patients."""
 MAX_CACHED_ROWS: Final = 20_000
 """The cache size limit for decrypted schedules and organizations. An entry is reloaded when it changes."""
 
@@ -139,7 +137,7 @@ class Directory:
         )
 
     def _other_district_clinics(self, tx: Transaction, attached: str) -> frozenset[str]:
-        """Return all branches of the other clinics that have district doctors.
+        """Return all branches of the other clinics that have district doctors or are general polyclinics.
 
         A patient whose own clinic has no open schedule here is treated as unattached.
         """
@@ -149,7 +147,12 @@ class Directory:
         heads = self._head_offices(tx, clinics | {attached})
         if all(heads[oid] != heads[attached] for oid in clinics):
             return frozenset()
-        others = {heads[oid] for oid, post in posts if post in DISTRICT_POSTS} - {heads[attached]}
+        others = {heads[oid] for oid, post in posts if post in DISTRICT_POSTS}
+        offices = self._load_fields(tx, availability.by_names(tx, "organization", heads.values())).values()
+        others |= {
+            str(office["oid"]) for office in offices if is_general_polyclinic(str(office.get("type") or ""))
+        }
+        others.discard(heads[attached])
         return frozenset(oid for oid in clinics if heads[oid] in others)
 
     def _head_offices(self, tx: Transaction, oids: set[str]) -> dict[str, str]:

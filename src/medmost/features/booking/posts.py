@@ -16,6 +16,8 @@ from medmost.mapping.crosswalk import load_crosswalks, parse_crosswalk, read_row
 from medmost.systems.soap.envelope import BUILTIN_TEMPLATES_DIR
 from medmost.translation import gettext as _
 
+DISTRICT_POSTS: Final = frozenset({"49", "59", "110"})
+"""The general practitioner, district pediatrician and district internist, who serve attached patients."""
 _COLUMNS: Final = {"minage": "min_age", "maxage": "max_age", "sex": "sex"}
 _RUSSIAN_COLUMNS: Final = {"возрастот": "min_age", "возрастдо": "max_age", "пол": "sex"}
 _SEXES: Final = {
@@ -41,6 +43,12 @@ class Post(msgspec.Struct, frozen=True):
         if age is None:
             return True
         return age >= (self.min_age or 0) and (self.max_age is None or age <= self.max_age)
+
+
+def is_general_polyclinic(organization_type: str) -> bool:
+    """Return whether a type names a polyclinic without a specialty, such as dentistry."""
+    words = set(re.findall(r"\w+", organization_type.casefold()))
+    return words - {"городская", "районная", "детская", "взрослая"} == {"поликлиника"}
 
 
 def load_posts(kinds: Path | None = None) -> dict[str, Post]:

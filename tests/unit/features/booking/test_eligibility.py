@@ -111,16 +111,21 @@ async def test_attachment_excludes_only_other_district_clinics(tmp_path, attache
     own = [(HEAD, None, 602), ("1.2.3.1", HEAD, 602), ("1.2.3.2", "1.2.3.1", 602), (f"{HEAD}.0.1", None, 602)]
     specialized = ("1.2.3.3", None, 2028)
     other_branch = ("1.2.3.4", CLINIC, 3)
+    hospital_with_districts = ("1.2.3.5", None, 602)
+    polyclinic = ("1.2.3.6", None, 3)
+    types = {specialized[0]: "Стоматологическая поликлиника", polyclinic[0]: "Городская поликлиника"}
     async with booking_env(tmp_path) as (env, unlimited):
-        for oid, parent, speciality in (*own, specialized, other_branch):
-            env.emias.put("organization", record("organization", oid=oid, parent_oid=parent))
+        for oid, parent, speciality in (*own, specialized, other_branch, hospital_with_districts, polyclinic):
+            env.emias.put(
+                "organization", record("organization", oid=oid, parent_oid=parent, type=types.get(oid))
+            )
             schedule = {"organization_oid": oid, "schedule_id": oid, "speciality_code": speciality}
             env.emias.put("schedule", record("schedule", from_date=None, to_date=None, **schedule))
         env.emias.put("policy", record("policy", policy_number=NUMBER, clinic_oid=attached))
         await env.synchronize()
         hub = connect_hub(env, FakeHubClient(), settings=FerSettings(attached_only=attached_only))
         await hub.identify(NUMBER)
-        others = set() if is_limited else {CLINIC, other_branch[0]}
+        others = set() if is_limited else {CLINIC, other_branch[0], hospital_with_districts[0], polyclinic[0]}
         offered = (await hub.call("GetMOInfoExtended")).all("MO_OID")
         assert set(offered) == {oid for oid, _, _ in (*own, specialized)} | others
         assert bool((await hub.book((await unlimited.free_times())[0])).booking) != is_limited

@@ -7,11 +7,19 @@ from msgspec.structs import replace
 
 from medmost.domain import decisions, pairing
 from medmost.domain.appointments.answers import CANCELLED_BY_CLINIC
+from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, Side, SideState
 from medmost.domain.retractions import plan_retractions
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import apply_summary, summarize, summary_of
-from medmost.domain.visibility import Consent, shows_outdated_copy, shows_wrong_copy, visibility
+from medmost.domain.visibility import (
+    Consent,
+    Display,
+    Visibility,
+    shows_outdated_copy,
+    shows_wrong_copy,
+    visibility,
+)
 from support.memory.app import mappings
 
 RESULT, VISIT = (mappings()[name].kind for name in ("result", "visit"))
@@ -191,3 +199,23 @@ def test_new_read_replaces_the_stored_version_with_its_summary(reading, writes):
 def test_a_copy_is_outdated_if_it_is_displayed_and_lacks_a_change(changes, state, behind, is_outdated):
     kind = mappings()["result"].kind
     assert shows_outdated_copy(delivered(kind, **changes), kind, state, behind) == is_outdated
+
+
+@pytest.mark.parametrize(
+    ("reasons", "concealed", "disclosed", "answered"),
+    [
+        ({Reason.CHANNEL, Reason.HORIZON}, False, True, True),
+        ({Reason.DELETED}, False, True, True),
+        ({Reason.DELETED, Reason.WITHDRAWN_BY_HAND}, True, False, False),
+        ({Reason.DISPUTED}, False, False, False),
+        ({Reason.RESTRICTED}, True, False, True),
+        ({Reason.RESTRICTED, Reason.REASSIGNED}, True, False, False),
+    ],
+)
+def test_reasons_decide_what_medmost_serves_itself(reasons, concealed, disclosed, answered):
+    visible = Visibility(Display.NOTHING, frozenset(reasons))
+    assert (visible.is_concealed, visible.may_disclose, visible.may_answer_requests) == (
+        concealed,
+        disclosed,
+        answered,
+    )

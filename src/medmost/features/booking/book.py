@@ -39,8 +39,10 @@ from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
+from medmost.sync.pairs.authorization import visibility_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.soap.envelope import IncomingCall
 
 log = structlog.get_logger()
@@ -158,6 +160,9 @@ class BookingHandler:
         writable = not stages.read_again and stages.open_kinds([VISIT])
         return not writable or Side.EMIAS.value in settings.paused_systems(tx)
 
+    def _may_answer(self, tx: Transaction, visit: PairRow) -> bool:
+        return visibility_of(WorkingSet(tx, self._context), visit, requested=True).may_answer_requests
+
     def _start_booking(
         self, tx: Transaction, hub: IncomingCall, policy: int, schedule: str, at: int
     ) -> _Call | BookingReply:
@@ -194,7 +199,7 @@ class BookingHandler:
         row = self._context.load_pairs(tx, [pair]).get(pair) if pair is not None else None
         if row is None or row.pair.gosuslugi.current is None:
             return BookingReply("not_found")
-        if not self._directory.may_serve(tx, row):
+        if not self._may_answer(tx, row):
             return BookingReply("later")
         if (call := bookings.call_in_progress(tx, row.pair.id)) is not None:
             if call.act != "cancel":
@@ -253,7 +258,8 @@ class BookingHandler:
                     return BookingReply("later")
                 bookings.join(tx, call.id)
                 return _Call(id=call.id, pair=call.pair, action=call.act, ref=visit.ref)
-            return BookingReply("done" if _has_confirmed_status(row, "booked") else "later", visit.ref)
+            is_confirmed = _has_confirmed_status(row, "booked") and self._may_answer(tx, row)
+            return BookingReply("done" if is_confirmed else "later", visit.ref)
         return None
 
     # ------------------------------------------------------------ completing a call

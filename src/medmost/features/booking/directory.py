@@ -121,9 +121,8 @@ class Directory:
         return [row for row in rows if row.state != PairState.CLOSED and self.may_serve(tx, row)]
 
     def may_serve(self, tx: Transaction, row: PairRow) -> bool:
-        """Return whether the hub may be told about a policy or a visit, or may act on it."""
-        visit = row.pair if self._context.declared_kind(row.pair.kind).personal else None
-        access = authorize(WorkingSet(tx, self._context), row.patient_index, visit, requested=True)
+        """Return whether the hub may be told about a policy, or may book for its holder."""
+        access = authorize(WorkingSet(tx, self._context), row.patient_index, requested=True)
         return access is Access.ALLOWED and not is_held(row.pair)
 
     def eligibility(self, tx: Transaction, policy: Fields) -> Eligibility:

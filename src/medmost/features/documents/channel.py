@@ -177,7 +177,7 @@ class RemdChannel:
         return await check.compare(kind, self._drafts.editions_of(kind))
 
     async def register_again(self, kind: str, ref: str) -> bool:
-        """Resubmit a document that РЭМД has lost. Return False if the patient has withdrawn consent."""
+        """Resubmit a document that РЭМД has lost. Return False if its file is withheld."""
         document = await self._registered.document(kind, int(ref))
         if self._registration is None or document is None:
             return False

@@ -288,6 +288,7 @@ class Card(PairCard, kw_only=True):
     incoming: dict[str, str] = {}  # the JSON of an invalid record by system, if values were requested
     reasons: list[str] = []  # all review reasons; `hold` is the first
     display: str = ""  # what the citizen should see of a personal record (`domain.visibility.Display`)
+    remd_numbers: list[str] = []  # of the registered versions, oldest first
 
 
 @operation("pairs.show", Right.RECORDS)

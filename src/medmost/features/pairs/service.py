@@ -25,6 +25,7 @@ from medmost.features.common.service import (
     parse_record_key,
     resolve_kinds,
 )
+from medmost.features.documents.remd.outcomes import registered_versions
 from medmost.features.pairs import suspended
 from medmost.features.pairs.schemas import (
     GAP,
@@ -191,6 +192,7 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
     card_fields = _card_fields(tx, app, row, include_values)
     fields = [field.name for field in app.context.kind(kind_name).fields]
     conflicts = [get_open(tx, app.context.cipher, row.pair.id, field) for field in card_fields["conflicts"]]
+    registered = registered_versions(tx, app.context, row)
     return Card(
         **card_fields,
         kind_title=kind_title(app, kind_name),
@@ -204,6 +206,7 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         display=visibility_of(WorkingSet(tx, app.context), row).display
         if app.context.kind(kind_name).personal
         else "",
+        remd_numbers=[item.contents.emdr_id for item in registered if item.contents.emdr_id],
         reasons=list(review_reasons(row.pair)),
         has_patient=row.patient_index is not None,
         incoming={
@@ -212,6 +215,12 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
             if include_values and (state := row.pair.side(side)).problems and state.has_doc
         },
     )
+
+
+def declined_text(pair: Pair) -> str | None:
+    """Return the last rejection of a citizen's request, in the system's own words."""
+    declined = pair.declined
+    return None if declined is None else str(Rejection(Side.EMIAS, declined.code, declined.detail))
 
 
 def _insurance(tx: Transaction, row: PairRow) -> InsuranceCheck | None:
@@ -233,8 +242,7 @@ def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) 
         "state": row.state,
         "hold": review_reason(row.pair),
         "refused": _rejection_text(row.pair),
-        "declined": (declined := row.pair.declined)
-        and str(Rejection(Side.EMIAS, declined.code, declined.detail)),
+        "declined": declined_text(row.pair),
         "sides": {side.value: _card_side(row.pair.side(side), include_values) for side in BOTH},
         "would_do": {side.value: (plan.op, sorted(plan.fields)) for side, plan in merged.writes.items()},
         "gaps": _gaps(app, row.pair, include_values),

@@ -49,6 +49,8 @@ class PatientRecord(Struct, kw_only=True):
     visible: str
     cause: Explanation | None
     task: str | None
+    booking_status: str = ""  # with its reason, as Gosuslugi displays them
+    declined: str | None = None  # the last rejection of the citizen's request
 
 
 class Patient(Struct, kw_only=True):

@@ -293,7 +293,18 @@ CAUSES: Final = {
 """By code, the most urgent first."""
 CAUSE_LABELS: Final = Choices({name: cause.label for name, cause in CAUSES.items()})
 CAUSE_ADVICE: Final = Choices({name: cause.advice for name, cause in CAUSES.items()})
-LETTER_REQUESTS: Final = Choices({name: cause.request for name, cause in CAUSES.items() if cause.request})
+REMD_WITHDRAWAL: Final = "remd_withdrawal"
+REMD_DOCTOR: Final = "remd_doctor"
+LETTER_REQUESTS: Final = Choices(
+    {name: cause.request for name, cause in CAUSES.items() if cause.request}
+    | {
+        REMD_WITHDRAWAL: Label("To the REMD operator: these documents are wrong or outdated. Withdraw them."),
+        REMD_DOCTOR: Label(
+            "REMD rejected the doctor's details. Compare them with FRMR. "
+            "If you correct FRMR, tell us, so that we can send the documents again."
+        ),
+    }
+)
 SEVERITY_LABELS: Final = Choices(
     {
         "critical": Label("urgent"),

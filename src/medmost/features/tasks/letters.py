@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import UNSET, structs
 
-from medmost.app import App
+from medmost.app import TEMPLATES_DIR, App
 from medmost.domain.errors import Fatal
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.reasons import Reason, reasons_of
@@ -18,13 +18,16 @@ from medmost.domain.record import Side
 from medmost.domain.rollout.double_entry import organization
 from medmost.domain.states import PairState
 from medmost.features.common.service import available_fields, coded_value_labels, field_title
+from medmost.features.documents.cda.parse import organization_and_patient
+from medmost.features.documents.remd.client import load_error_actions
+from medmost.features.documents.remd.outcomes import registered_versions
 from medmost.features.links.evidence import differing_attributes
 from medmost.features.pairs.choices import ATTRIBUTE_LABELS
 from medmost.features.pairs.labels_service import name_rows, policy_numbers
 from medmost.features.pairs.schemas import InvalidField
 from medmost.features.pairs.service import pair_line
-from medmost.features.tasks import store
-from medmost.features.tasks.causes import CAUSES
+from medmost.features.tasks import store, titles
+from medmost.features.tasks.causes import CAUSES, REMD_DOCTOR, REMD_WITHDRAWAL
 from medmost.features.tasks.grouping import TaskGroups, letter_side
 from medmost.features.tasks.schemas import LetterLine, Recipient, RefGroup
 from medmost.features.tasks.store import ItemRefs, Problem, Selection
@@ -59,6 +62,32 @@ def recipients(tx: Transaction, task: TaskGroups) -> list[Recipient]:
             recipient.urgent += urgent
             recipient.waiting += waiting
     return list(found.values())
+
+
+def recipient_name(
+    app: App, task: TaskGroups, recipient: str, clinic_names: Mapping[str, str], lang: Lang
+) -> str:
+    """Return a recipient's name. On the Gosuslugi side, only the operator of РЭМД can withdraw a document."""
+    name = titles.recipient_name(recipient, clinic_names, lang)
+    if recipient != Side.GOSUSLUGI:
+        return name
+    operator = Label("REMD operator").text(lang)
+    problems = _for_side(task, Side.GOSUSLUGI).problems
+    return ", ".join(
+        sorted({operator if _request(app, item) == REMD_WITHDRAWAL else name for item in problems})
+    )
+
+
+def _request(app: App, problem: Problem) -> str:
+    """Return the key of a problem's text in `LETTER_REQUESTS`."""
+    is_document = problem.kind in app.context.mappings and app.context.kind(problem.kind).channel == "remd"
+    if is_document and problem.cause == "not_withdrawn":
+        return REMD_WITHDRAWAL
+    if is_document and problem.cause in ("refused", "correction_held"):
+        action = load_error_actions(app.config.folder / TEMPLATES_DIR).get(problem.detail.partition(" ")[2])
+        if action is not None and action.next == "doctor":
+            return REMD_DOCTOR
+    return problem.cause
 
 
 def _for_side(task: TaskGroups, side: Side) -> Selection:
@@ -100,18 +129,25 @@ def contents(tx: Transaction, app: App, items: list[ItemRefs], recipient: str, l
     rows = pairs.by_ids(tx, app.context.cipher, {item.pair for item in ordered if is_own_clinic})
     own = {pair: row for pair, row in rows.items() if _stated_clinic(app, row) in ("", recipient)}
     named = {pair: row for pair, row in own.items() if not _may_be_restricted(app, row)}
-    remarks = {
-        item[:2]: _remark(tx, app, item.problem, named[item.pair], lang)
-        if item.pair in named
-        else _impersonal_remark(tx, app, item.problem, item.pair, lang)
-        for item in ordered
-    }
+    requests = {problem: _request(app, problem) for problem in {item.problem for item in ordered}}
+
+    def remark(item: ItemRefs) -> str:
+        if requests[item.problem] == REMD_WITHDRAWAL:
+            return _registry_entries(tx, app, item.pair, lang)
+        if item.pair not in named:
+            return _impersonal_remark(tx, app, item.problem, item.pair, lang)
+        if requests[item.problem] in ("unsigned", REMD_DOCTOR):
+            return _doctor(app, named[item.pair], lang)
+        return _remark(tx, app, item.problem, named[item.pair], lang)
+
+    remarks = {item[:2]: remark(item) for item in ordered}
     names = {
         name.pair: record_label(name.person, name.about, lang) for name in name_rows(tx, app, named.values())
     }
     policies = policy_numbers(tx, app, named.values())
     groups = _grouped(tx, app, ordered, remarks)
     for group, members in groups:
+        group.request = requests[members[0].problem]
         group.reply_by = members[0].waiting_until
         for item, ref in zip(members, group.refs, strict=True) if is_own_clinic else ():
             row = rows[item.pair]
@@ -204,14 +240,30 @@ def _impersonal_remark(tx: Transaction, app: App, problem: Problem, pair: int, l
     return f"{Label('These details differ').text(lang)}: {labels}" if labels else ""
 
 
+def _registry_entries(tx: Transaction, app: App, pair: int, lang: Lang) -> str:
+    """Identify each registered version of a record as РЭМД does, on one line each."""
+    row = pairs.by_ids(tx, app.context.cipher, [pair])[pair]
+    line = Label("REMD number: {number}, localUid: {uid}, clinic's OID: {oid}").text(lang)
+    return "\n".join(
+        line.format(
+            number=item.contents.emdr_id or "–",
+            uid=item.uid,
+            oid=organization_and_patient(item.contents.file)[0],
+        )
+        for item in registered_versions(tx, app.context, row)
+    )
+
+
+def _doctor(app: App, row: PairRow, lang: Lang) -> str:
+    fields = available_fields(app, row)
+    parts = (fields.get(f"doctor_{name}") for name in ("last_name", "first_name", "patronymic"))
+    doctor = " ".join(str(part) for part in parts if part) or fields.get("doctor_name")
+    return f"{Label('Doctor').text(lang)}: {doctor}" if doctor else ""
+
+
 def _remark(tx: Transaction, app: App, problem: Problem, row: PairRow, lang: Lang) -> str:
     if problem.cause == "conflict":
         return _conflict_values(tx, app, problem, row, lang)
-    if problem.cause == "unsigned":
-        fields = available_fields(app, row)
-        parts = (fields.get(f"doctor_{name}") for name in ("last_name", "first_name", "patronymic"))
-        doctor = " ".join(str(part) for part in parts if part) or fields.get("doctor_name")
-        return f"{Label('Doctor').text(lang)}: {doctor}" if doctor else ""
     if problem.cause not in REPORT_CAUSES:
         return _impersonal_remark(tx, app, problem, row.pair.id, lang)
     texts = [

@@ -160,6 +160,7 @@ class RefGroup(Struct):
     remark: str = ""
     reply_by: float | None = None
     lines: list[LetterLine] = []
+    request: str = ""  # what a letter asks for: the cause, `remd_withdrawal` or `remd_doctor`
 
 
 class AcceptedRecord(Struct):

@@ -91,7 +91,9 @@ async def show_task(app: App, request: ShowTask) -> TaskDetails:
         recipients = letters.recipients(tx, task)
         names = clinic_names(tx, app, [recipient.id for recipient in recipients])
         for recipient in recipients:
-            recipient.name = {lang: titles.recipient_name(recipient.id, names, lang) for lang in _LANGUAGES}
+            recipient.name = {
+                lang: letters.recipient_name(app, task, recipient.id, names, lang) for lang in _LANGUAGES
+            }
         note_ids = store.note_ids(tx, whole.selection, MAX_NOTES) if request.values else []
         return TaskDetails(
             _describe(tx, app, [task], current)[0],
@@ -182,7 +184,7 @@ async def write_letter(app: App, request: WriteLetter) -> Task:
         names = clinic_names(tx, app, [request.recipient])
         for until, keys in sorted(waits.items(), reverse=True):
             store.start_wait(tx, keys, task.now, until, author=request.actor)
-            texts = _letter_note(request.recipient, names, until)
+            texts = _letter_note(app, task, request.recipient, names, until)
             task_notes.add(
                 tx,
                 app.context.cipher,
@@ -200,11 +202,13 @@ async def write_letter(app: App, request: WriteLetter) -> Task:
     return (await show_task(app, ShowTask(request.task, limit=0))).task
 
 
-def _letter_note(recipient: str, names: Mapping[str, str], until: float) -> dict[str, str]:
+def _letter_note(
+    app: App, task: TaskGroups, recipient: str, names: Mapping[str, str], until: float
+) -> dict[str, str]:
     label = Label("Letter to {recipient}. Reply by {date}.")
     texts: dict[str, str] = {
         lang: label.text(lang).format(
-            recipient=titles.recipient_name(recipient, names, lang), date=at(until, lang)[:10]
+            recipient=letters.recipient_name(app, task, recipient, names, lang), date=at(until, lang)[:10]
         )
         for lang in _LANGUAGES
     }

@@ -57,12 +57,14 @@ def authorize(
     return Access.HELD if visibility(pair, kind, consent).is_withheld else Access.ALLOWED
 
 
-def visibility_of(work: WorkingSet, row: PairRow, *, viewer: Person | None = None) -> Visibility:
-    """Return what the citizen should see of a personal record. See `authorize` for `viewer`."""
+def visibility_of(
+    work: WorkingSet, row: PairRow, *, requested: bool = False, viewer: Person | None = None
+) -> Visibility:
+    """Return what the citizen should see of a personal record. See `authorize` for the options."""
     pair = row.pair
     context = work.context
     is_old = pair.kind in context.horizons and context.is_past(pair.kind, pair.emias.current or {}, work.now)
-    consent = consent_of(work, row.patient_index, pair, viewer=viewer)
+    consent = consent_of(work, row.patient_index, pair, requested=requested, viewer=viewer)
     return visibility(pair, context.declared_kind(pair.kind), consent, beyond_horizon=is_old)
 
 

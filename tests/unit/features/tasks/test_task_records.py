@@ -13,7 +13,9 @@ from alembic.operations import Operations
 from sqlalchemy import create_engine
 
 from medmost.dispatch import run
+from medmost.domain.record import Side
 from medmost.features.pairs.schemas import ListPairs, ReleasePair
+from medmost.features.patients.schemas import ShowPatient
 from medmost.features.stages.schemas import SetPause
 from medmost.features.status.collect import status
 from medmost.features.tasks.grouping import task_id
@@ -21,6 +23,7 @@ from medmost.features.tasks.schemas import ListTasks, ShowTask, UpdateTask
 from medmost.features.tasks.store import Problem
 from support.console.users import add_accounts
 from support.memory.clinic import FIRST, SECOND, Clinic
+from support.memory.patients import visit
 from support.memory.tasks import (
     BAD_CODE,
     BAD_TIME,
@@ -162,3 +165,16 @@ async def test_upgrade_counts_the_copies_whose_corrections_are_queued(clinic: Cl
     await hold(clinic, "first copy", NORTH, {})
     upgrade_from_0_5_0(clinic, tmp_path)
     assert (await status(clinic.env.engine)).tasks.outdated_copies == 1
+
+
+async def test_patient_page_gives_the_status_and_rejection_of_a_booking(clinic: Clinic) -> None:
+    clinic.env.emias.reject_writes("visit", reason="Нет направления")
+    clinic.env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
+    await clinic.sync()
+    query = "SELECT id FROM pair WHERE kind = 'visit'"
+    (pair,) = await clinic.env.database.read(lambda tx: tx.execute(query).fetchone())
+    (record,) = (await run(clinic.app, ShowPatient(pair=pair, values=True))).records
+    assert record.booking_status.startswith("Отклонен")
+    assert "Нет направления" in record.declined
+    (masked,) = (await run(clinic.app, ShowPatient(pair=pair, values=False))).records
+    assert (masked.booking_status, masked.declined) == ("", None)

@@ -127,7 +127,7 @@ class RemdEndpoint:
             if document is None:
                 return None, "Документа нет"
             if not can_serve_file(tx, self._context, document):
-                return None, "Файл не выдаётся: согласия пациента нет, или запись проверяется"
+                return None, "Файл не выдаётся: согласия пациента нет, или запись отозвана либо проверяется"
             return document.contents.file, ""
 
         file, reason = await self._database.read(load)

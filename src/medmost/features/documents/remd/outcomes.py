@@ -19,8 +19,9 @@ from medmost.store.channels import documents, policy_checks
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
 from medmost.store.history import journal
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.authorization import Access, authorize, visibility_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import Page, Write
@@ -124,16 +125,28 @@ def _transition(
 def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) -> bool:
     """Return whether РЭМД may fetch a document's file.
 
-    The document must have been submitted, the patient's consent must be active, and the record must not be on
-    hold. A registered document remains available after its record is deleted.
+    The document must have been submitted, and its own patient must consent and still have the record.
     """
-    if document.state is DocumentState.SENT:
-        return can_submit(tx, context, document)
-    return document.state is DocumentState.REGISTERED and is_authorized(tx, context, document)
+    row = context.load_pairs(tx, [document.pair]).get(document.pair)
+    is_submitted = document.state in (DocumentState.SENT, DocumentState.REGISTERED)
+    if not is_submitted or row is None or row.pair.closed:
+        return False
+    work = WorkingSet(tx, context)
+    decision = visibility_of(work, row)
+    # A version that is still being registered replaces the retracted one.
+    is_retracted = decision.is_copy_retracted and document.state is DocumentState.REGISTERED
+    return (
+        decision.may_disclose
+        and not is_retracted
+        and work.same_patient(document.patient, row.patient_index)
+        and authorize(work, document.patient) is Access.ALLOWED
+    )
 
 
 def can_submit(tx: Transaction, context: Context, document: StoredDocument) -> bool:
-    """Return whether a document may be sent to РЭМД: consent is active and the record is not on hold."""
+    """Return whether a document may be sent to РЭМД or searched for there."""
+    if document.state is DocumentState.REGISTERED:
+        return can_serve_file(tx, context, document)
     row = context.load_pairs(tx, [document.pair]).get(document.pair)
     if row is None or row.pair.closed or row.patient_index is None:
         return False
@@ -145,6 +158,20 @@ def is_authorized(tx: Transaction, context: Context, document: StoredDocument) -
     """Return whether the document may be disclosed: its patient consents, and its record is not on hold."""
     row = context.load_pairs(tx, [document.pair]).get(document.pair)
     return authorize(WorkingSet(tx, context), document.patient, row.pair if row else None) is Access.ALLOWED
+
+
+def registered_versions(tx: Transaction, context: Context, row: PairRow) -> list[StoredDocument]:
+    """Return the documents that make up a record's copy, which may have been separated from their pair."""
+    ref = row.pair.gosuslugi.ref or ""
+    if context.declared_kind(row.pair.kind).channel != "remd" or not ref.isdecimal():
+        return []
+    work = WorkingSet(tx, context)
+    return [
+        document
+        for document in documents.of_pair(tx, context.cipher, int(ref))
+        if document.state is DocumentState.REGISTERED
+        and work.same_patient(document.patient, row.patient_index)
+    ]
 
 
 def as_observation(document: StoredDocument) -> Observation:

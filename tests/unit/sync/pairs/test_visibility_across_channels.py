@@ -1,0 +1,229 @@
+"""Every channel follows the one decision about visibility, and follows it back if its cause is undone."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.domain.record import Side, Suspicion
+from medmost.domain.rereads import UNKNOWN
+from medmost.features.citizen.reports_service import decide_report
+from medmost.features.citizen.schemas import DecideReport
+from medmost.store.channels.citizen_reports import Topic
+from medmost.store.controls import safety_stops
+from medmost.store.records import links
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.documents import clinic as remd
+from support.fakes import fer_hub
+from support.fakes.fer_hub import ANNA, BORIS
+from support.fakes.remd import Register
+from support.memory.app import ManualClock, MemoryEnv, memory_env
+from support.memory.citizen import citizen_pages, operator_app, session_of
+from support.memory.patients import records, release_stops
+from support.memory.visits import register_anna
+
+SHOWN = "shown"
+CANCELLED = "cancelled"
+NOTHING = "nothing"
+EDITS = {
+    "moved": {"policyNumber": BORIS},
+    "cancelled": {"status": "CANCELLED"},
+    "restricted": {"confidentialityCode": "NOPAT"},
+}
+# What the channel and the citizen's page show after each event.
+EXPECTED = {
+    "exchange": {
+        "moved": (NOTHING, NOTHING),
+        "deleted": (NOTHING, NOTHING),
+        "cancelled": (CANCELLED, CANCELLED),
+        "restricted": (NOTHING, NOTHING),
+        "disputed": (SHOWN, NOTHING),  # the copy is withdrawn only if the report is confirmed
+    },
+    "remd-186": {
+        "moved": (NOTHING, NOTHING),
+        "deleted": (NOTHING, NOTHING),
+        "cancelled": (CANCELLED, CANCELLED),
+        "restricted": (NOTHING, NOTHING),
+        "disputed": (NOTHING, NOTHING),
+    },
+    "remd-75": {"cancelled": (NOTHING, CANCELLED)},
+    "fer": {
+        "moved": (CANCELLED, NOTHING),
+        "deleted": (CANCELLED, CANCELLED),
+        "cancelled": (CANCELLED, CANCELLED),
+        "restricted": (SHOWN, NOTHING),
+        "disputed": (NOTHING, NOTHING),
+    },
+}
+
+
+def shown(statuses: list[Any]) -> str:
+    return NOTHING if not statuses else CANCELLED if set(statuses) == {"cancelled"} else SHOWN
+
+
+@dataclass
+class Exchange:
+    env: MemoryEnv
+    kind = "result"
+
+    async def settle(self) -> None:
+        self.env.context.clock.at += 60
+        await remd.deliver(self.env)
+        await remd.deliver(self.env)
+
+    async def shows(self) -> str:
+        copies = records(self.env, Side.GOSUSLUGI, self.kind)
+        return shown([copy["status"] for copy in copies if copy["policy_number"] == ANNA])
+
+
+@dataclass
+class Remd(Exchange):
+    register: Register
+    folder: Path
+
+    async def settle(self) -> None:
+        await super().settle()
+        await remd.sign_all(self.env, self.folder)
+        await self.register.work()
+        await super().settle()
+        stored = await self.env.database.read(lambda tx: list(tx.execute("SELECT uid FROM document")))
+        assert {uid for (uid,) in stored} >= self.register.registered.keys()
+
+    async def shows(self) -> str:
+        files = [file for uid in self.register.registered if (file := await self.register.file(uid))]
+        return NOTHING if not files else CANCELLED if "Исследование отменено".encode() in files[-1] else SHOWN
+
+
+@dataclass
+class Fer(Exchange):
+    hub: fer_hub.HubCalls
+    slot: str
+    booking: str
+    kind = "visit"
+
+    async def shows(self) -> str:
+        statuses = [status for _, status, _ in self.hub.client.notifications]
+        if statuses[-1:] == ["cancelled"]:
+            return CANCELLED
+        repeated = await self.hub.book(self.slot)
+        return SHOWN if (repeated.code, repeated.booking) == ("SUCCESS", self.booking) else NOTHING
+
+
+@asynccontextmanager
+async def delivered(name: str, folder: Path) -> AsyncIterator[Any]:
+    """Yield a channel with one record of Anna's."""
+    if name == "fer":
+        async with fer_hub.booking_env(folder, ManualClock()) as (env, hub):
+            await env.link(ANNA)
+            await hub.identify(ANNA)
+            slot = (await hub.free_times())[0]
+            yield Fer(env, hub, slot, (await hub.book(slot)).booking)
+    elif name == "exchange":
+        async with memory_env(folder, clock=ManualClock()) as env:
+            await register_anna(env)
+            env.emias.put("result", remd.record("result"))
+            yield Exchange(env)
+    else:
+        register = Register()
+        editions = {"result": (name.removeprefix("remd-"),)}
+        async with remd.clinic(folder, remd=register.at(folder), editions=editions) as env:
+            register.connect(env)
+            env.emias.put("result", remd.record("result"))
+            yield Remd(env, register, folder)
+
+
+@pytest.mark.parametrize(("name", "event"), [(name, event) for name in EXPECTED for event in EXPECTED[name]])
+async def test_channel_and_page_follow_an_event_and_its_undoing(
+    tmp_path: Path, name: str, event: str
+) -> None:
+    async with delivered(name, tmp_path) as channel:
+        env = channel.env
+        pages = citizen_pages(env)
+        anna = session_of(env, ANNA)
+
+        async def seen() -> tuple[str, str]:
+            await channel.settle()
+            listed = (await pages.policy_history(anna, 0, "ru")).flowed
+            return await channel.shows(), shown([record.fields.get("status") for record in listed])
+
+        assert await seen() == (SHOWN, SHOWN)
+        (ref,) = env.emias.refs(channel.kind)
+        original = env.emias.doc(channel.kind, ref)
+        if event == "disputed":
+            (record,) = (await pages.policy_history(anna, 0, "ru")).flowed
+            report = await pages.report(anna, 0, record.id, Topic.NOT_MINE, "")
+        elif event == "deleted":
+            env.emias.remove(channel.kind, ref)
+        else:
+            env.emias.edit(channel.kind, ref, **EDITS[event])
+        assert await seen() == EXPECTED[name][event]
+
+        if event == "disputed":
+            decision = DecideReport(report, False, "Проверено", actor="olga")
+            await decide_report(operator_app(env, tmp_path), decision)
+        else:
+            env.emias.put(channel.kind, original, ref)
+        # A visit that is moved back is a new record, and the hub accepts none.
+        assert await seen() == (CANCELLED if (name, event) == ("fer", "moved") else SHOWN, SHOWN)
+
+
+async def test_restricted_booking_is_canceled_only_by_the_citizen(tmp_path: Path) -> None:
+    async with delivered("fer", tmp_path) as channel:
+        (ref,) = channel.env.emias.refs("visit")
+        channel.env.emias.edit("visit", ref, **EDITS["restricted"])
+        await channel.settle()
+        assert (await channel.hub.cancel(channel.booking)).code == "SUCCESS"
+        await channel.settle()
+        (visit,) = fer_hub.visits(channel.env)
+        assert (visit["status"], visit["confidentialityCode"]) == ("CANCELLED", "NOPAT")
+        assert channel.hub.client.notifications == []
+
+
+async def change_pair(env: MemoryEnv, change: Callable[[UnitOfWork, PairRow], None]) -> None:
+    def write(tx: Transaction) -> None:
+        ((id_,),) = tx.execute("SELECT pair FROM document")
+        work = UnitOfWork(tx, env.context, "incident")
+        work.load([id_])
+        change(work, work.rows[id_])
+        work.dirty.add(id_)
+        work.save()
+
+    await env.database.write(write)
+
+
+async def test_deletion_withholds_no_file_while_it_is_suspected_or_stopped(tmp_path: Path) -> None:
+    def suspect(work: UnitOfWork, row: PairRow) -> None:
+        times = dict.fromkeys(("read_at", "due_at", "opened_at", "pass_started_at"), work.now)
+        row.pair.suspicion = Suspicion(version=1, digest=UNKNOWN, stated_seconds=60, is_listed=True, **times)
+
+    async with delivered("remd-186", tmp_path) as channel:
+        env = channel.env
+        await channel.settle()
+        await change_pair(env, suspect)
+        assert await channel.shows() == SHOWN
+        await env.database.write(lambda tx: safety_stops.hold(tx, "MM-BRAKE-DELETES", kind="result", at=0))
+        env.emias.remove("result", *env.emias.refs("result"))
+        await channel.settle()
+        assert await channel.shows() == SHOWN
+        await release_stops(env)
+        await channel.settle()
+        assert await channel.shows() == NOTHING
+
+
+async def test_version_is_not_served_if_its_pair_is_now_another_patients(tmp_path: Path) -> None:
+    async with delivered("remd-186", tmp_path) as channel:
+        env = channel.env
+        env.emias.put("policy", fer_hub.record("policy", policy_number=BORIS, snils=None, first_name="Зоя"))
+        await channel.settle()
+        await env.link(BORIS)
+        assert await channel.shows() == SHOWN
+        boris = links.patient_index(env.context.cipher, BORIS)
+        await change_pair(env, lambda work, row: work.index_patient(row, boris))
+        assert await channel.shows() == NOTHING

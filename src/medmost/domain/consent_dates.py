@@ -15,11 +15,23 @@ DATE: Final = re.compile(
     r"|[«\"]?\d\d?[»\"]?[- ][а-яa-z]{3,9}[-., ]+(?:\d{4}|\d\d))(?!\d)"
 )
 """A possible date. Stored marks depend on this pattern through `paper_key`, so it must not change."""
+_QUALIFIERS: Final = (
+    r"(?>(?:(?:срок|период|врем|момент|достиж|истеч|оконч|заверш|прекращени|утрат)\w*|дня|даты|конца|весь|все"
+    r"|до|для|их|\w*(?:ого|его|ой|ей|ый|ых|их|ми)),? ){0,8}"
+)
+"""Words that name no event: points and spans of time, adjectives and pronouns."""
+_OPEN_SUBJECT: Final = r"(?:отзыва|цел(?:и|ей)|обработки|хранения|необходимости)\b"
+OPEN_LIMIT: Final = (
+    rf"(?:до|на|по(?= достиж)|в течени[еи]) {_QUALIFIERS}{_OPEN_SUBJECT}"
+    rf"(?:(?: {_QUALIFIERS}обработки)?,? {_QUALIFIERS}(?:или|либо) "
+    rf"(?:в случае )?{_QUALIFIERS}{_OPEN_SUBJECT})*"
+)
+"""A limit of every consent: withdrawal, or the end of the processing, its purposes or the storage."""
 NO_END: Final = (
     r"бе[сз]{1,2}рочн\w*|бесср\b|б/с(?:рочн\w*)?\b|постоянн\w*|пожизненн\w*|навсегда|неограничен\w*|∞"
     r"|не (?:ограничен|указан|установлен|определен)\w*|без (?:срока|ограничени\w*)|неопредел[её]нн\w+"
     r"|до (?:\w+ ){0,4}(?:отзыва|отмены|заявления)|до востребования"
-    r"|пока не отзов\w+|до достижения цел\w+"
+    rf"|пока не отзов\w+|{OPEN_LIMIT}"
     r"|(?:срок|период|врем)\w* (?:действия полиса|хранения|прикрепления|(?:\w+ )?обслуживания|оказания)"
     r"|unlimited|indefinite\w*|permanent\w*|no expiry|never|until (?:withdrawn|revoked)"
 )

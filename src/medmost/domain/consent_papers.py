@@ -15,8 +15,10 @@ from medmost.domain.values.moscow_time import MOSCOW
 TEXT_KEYS: Final = ("text", "paper")
 EXPLICIT: Final = "entered_explicitly"
 """The key that marks a consent which an operator entered although an import would have skipped it."""
+PREVIOUS: Final = "previous"
+"""The key under which a renewed consent stores the one that it replaced."""
 
-_ADDED_KEYS: Final = frozenset({SIGNING_DAY, LAST_DAY, UNTIL_AGE, EXPLICIT})
+_ADDED_KEYS: Final = frozenset({SIGNING_DAY, LAST_DAY, UNTIL_AGE, EXPLICIT, PREVIOUS})
 _TOKEN: Final = re.compile(r"\d+|[^\W\d_]+")
 _FILLER: Final = re.compile(
     r"да|есть|имеется|дано|истина|соглас\w*|подписан\w*|получено|бланк|форма|номер|от|г|года"
@@ -37,13 +39,23 @@ def signing_day(consent: dict[str, Any]) -> date | None:
     return stated.signed or stated.first_day
 
 
+def paper_day(consent: dict[str, Any]) -> date | None:
+    """Return the day of signing or, failing that, the only unexplained date in the text."""
+    return signing_day(consent) or read_period(wording(consent)).other_day
+
+
+def without_added_keys(consent: dict[str, Any]) -> dict[str, Any]:
+    """Return a consent as its row states it, without the date columns."""
+    return {key: value for key, value in consent.items() if key not in _ADDED_KEYS}
+
+
 def paper_consented_at(consent: dict[str, Any], birth_date: str | None, entered_at: float) -> float:
     """Return the time at which the patient's age counts: the day of signing, or else `entered_at`.
 
     The birth date or an earlier date is not a day of signing. A later signature does not make a
     representative's link the patient's own.
     """
-    signed = signing_day(consent) or read_period(wording(consent)).other_day
+    signed = paper_day(consent)
     if signed is None or birth_date is None or signed.isoformat() <= birth_date:
         return entered_at
     return min(datetime.combine(signed, time(12), MOSCOW).timestamp(), entered_at)

@@ -43,6 +43,12 @@ _AGE_GROUP: Final = re.compile(
     rf"\b(?:дет(?:и|ей|ям)|ребенок|подростков|несовершеннолетних|лиц\w*|для \w+)(?: в возрасте)? "
     rf"(?:(?:от|с) \d+ )?(?:до|от|с) {DURATION}"
 )
+_SAME_CLAUSE: Final = (
+    r"(?:(?!действ(?!ующ)|соглас\w+ (?:на|дано)|согласие до|срок(?:ом|:| до| соглас)|\bно "
+    r"|\b(?:или|либо) (?:на |до |в |\d))(?:[^,;.)\ue000-\uefff]|\([\w ]*\))){0,150}?"
+)
+"""Text that does not return to the consent's own term."""
+_PLACE: Final = r"(?:в|для) (?!течени|соглас)"
 _UNRELATED_DURATION: Final = re.compile(
     # An age.
     rf"(?:{_CHILD}|\b(?:возраст|мальчик|девочк|беременност|стаж|child|daughter)\w*"
@@ -52,10 +58,18 @@ _UNRELATED_DURATION: Final = re.compile(
     rf"|\b(?=[\w-]{{1,20}}летн){DURATION}(?! срок| период| соглас)(?= \w)|{DURATION} (?:назад|old|ребенку)"
     # An anniversary in the name of a street.
     r"|\b\d{2,3}[- ]лет(?:ия)? (?:октября|победы|влксм|ссср)\b"
-    # A period for storing the data or for responding to a withdrawal.
-    rf"|\b(?:хран|уничтож|удал|уведом|сообщ|прекра|отозв|отзыв[ае]\w|рассм|архив)"
-    rf"(?:(?!действ|соглас\w+ (?:на|дано)|сроком)[^,;.\ue000-\uefff]){{0,100}}?{DURATION}"
-    rf"|{DURATION} (?:со?|после) (?!прав|возможн)(?:(?!до )\w+ ){{0,4}}отзыв"
+    # A period for responding to a withdrawal.
+    rf"|\b(?:уничтож|удал|уведом|сообщ|прекра(?!щается|\w+ действ)|отозв|отзыв[ае]\w|рассм|архив)"
+    rf"{_SAME_CLAUSE}{DURATION}"
+    rf"|{DURATION} (?:со?|после) (?:(?!до |или |либо |прав|возможн|подпис)\w+ ){{0,4}}отзыв"
+)
+_STORAGE: Final = re.compile(
+    # In «на обработку и хранение до …», storage is what the patient consents to.
+    r"(?:\b(?:срок|период)\w* )?(?<!(?:вия|тки|ать) и )\bхран(?!\w+ и (?:обраб|переда|использ))"
+    r"(?!(?:(?<=на хран| и хран)|(?<=(?:тку|бор|ние|цию), хран))ение)"
+    rf"{_SAME_CLAUSE}(?:{DURATION}|\b(?:до|по) (?:{_DAY}|(?:конца )?20\d\d))"
+    # Further periods each name their place: «25 лет в стационаре, 5 лет в поликлинике».
+    rf"(?:{_SAME_CLAUSE}(?:,| и) (?:{DURATION}(?=[-–— ]+{_PLACE})|{_PLACE}{_SAME_CLAUSE}{DURATION}))*"
 )
 _NAME: Final = r"(?!Соглас|Да\b|Есть|Бланк|Подпис|Срок|На\b|До\b|Действ|Бума[гж]|Получ)[А-ЯЁ][а-яё]+"
 _NAME_WITH_AGE: Final = re.compile(
@@ -172,6 +186,13 @@ def read_period(text: str, *, is_term: bool = False) -> Period:
     return _Reader(text, is_term=True).read()
 
 
+@lru_cache(1024)
+def misread_period(text: str, *, is_term: bool = False) -> Period:
+    """Return the period that release 0.6.0 may have stored, because it took a storage period for a term."""
+    period = _Reader(text, is_term=is_term).read(with_unrelated=True)
+    return period if is_term else period._replace(durations=())
+
+
 class _Reader:
     """The unread part of a text, in which "|" replaces each phrase that has been read."""
 
@@ -191,9 +212,11 @@ class _Reader:
             self._days.append(day)
         self._rest = _DAY_SUFFIX.sub("", "".join(parts) + plain[position:])
 
-    def read(self) -> Period:
+    def read(self, *, with_unrelated: bool = False) -> Period:
         self._rest = _LAW_NUMBER.sub("|", _UNRELATED_DATE.sub("|", self._rest))
         self._rest = _AGE_GROUP.sub("_", self._rest)
+        if not with_unrelated:
+            self._rest = _STORAGE.sub("срока хранения", self._rest)
         until_age = self._take_age_limit()
         extended = self._take_days(_EXTENDED)
         renews_itself = bool(self._take(_RENEWS_ITSELF))
@@ -202,11 +225,13 @@ class _Reader:
         first_days = [self._day(match[1]) for match in ranges] + self._take_days(_FIRST_DAY)
         signed = self._take_days(_SIGNING_DAY) + ([] if self._is_term else self._take_days(_LEADING_DAY))
         other_days = self._take_days(re.compile(f"({_DAY})"))
+        if not with_unrelated:
+            self._rest = _UNRELATED_DURATION.sub("_", self._rest)
         if self._is_term:
             first_days += signed
             last_days += sorted(other_days)[-1:]
         else:
-            self._rest = _NUMBER_WITH_LETTER.sub("№", _UNRELATED_DURATION.sub("_", self._rest))
+            self._rest = _NUMBER_WITH_LETTER.sub("№", self._rest)
         last_days += self._take_calendar_ends()
         ends_with_year = bool(self._take(_END_OF_SIGNING_YEAR))
         durations = self._take_durations()

@@ -11,7 +11,7 @@ import msgspec
 from msgspec import UNSET
 
 from medmost.app import App
-from medmost.domain.consent import UNTIL_AGE
+from medmost.domain.consent import UNTIL_AGE, has_term
 from medmost.domain.consent_papers import EXPLICIT, paper_consented_at
 from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.record import BOTH, Side
@@ -31,6 +31,7 @@ from medmost.features.links.ended_papers import end_links
 from medmost.features.links.families import is_childs_paper, is_minor
 from medmost.features.links.first_links import open_first_links
 from medmost.features.links.matching import policy_at
+from medmost.features.links.renewals import is_later, link_to_renew, renewed
 from medmost.features.links.row_dates import (
     NOT_IN_EFFECT,
     ExpiredConsent,
@@ -72,6 +73,8 @@ class ImportResult(msgspec.Struct):
     """Row number -> the reason why the row was rejected."""
     foreseen: dict[str, LinkRequest] = {}
     """In a dry run, the link request that would be applied for each adult's account and child's policy."""
+    renewals: dict[str, LinkRequest] = {}
+    """In a dry run, the latest paper that would renew a link, with the same keys."""
     policies: set[bytes] = set()
     """In a dry run, the patients who would be linked."""
 
@@ -158,8 +161,8 @@ async def _report_existing_links(
             listed = msgspec.structs.replace(listed_request(rows[number - 1]), consent=error.consent)
             ended.append(ConsentRow(row_number=number, link_request=listed, birth_date=None))
     papers = {row.row_number: row.link_request.consent for row in ended}
-    renewed = {_identity(row.link_request) for row in valid if row.row_number not in rejected}
-    ended = [row for row in ended if _identity(row.link_request) not in renewed]
+    accepted = {_identity(row.link_request) for row in valid if row.row_number not in rejected}
+    ended = [row for row in ended if _identity(row.link_request) not in accepted]
     errors: dict[int, Refused] = {}
     if ended and request.again:
         run = app.database.read if request.dry_run else app.database.write
@@ -280,8 +283,27 @@ def _open_waiting(
     ended_meanwhile = (history.ended_at(row.paper) or 0.0) > entered_at
     if ended_meanwhile or (EXPLICIT not in row.paper.consent and history.is_outdated(row.paper)):
         return withdrawn_error()
+    if _renew(tx, app, row, "link.waits"):
+        return None
     error = _open(tx, app, row, outcome)
     return None if error is None or existing_links(tx, app.context.cipher, [row]) else error
+
+
+def _renew(tx: Transaction, app: App, row: ConsentRow, actor: str) -> int | None:
+    """Apply a later paper to the patient's link. Return the ID of the link, or None if it renews none."""
+    link = link_to_renew(tx, app.context, row.link_request)
+    if link is None:
+        return None
+    link.consent = renewed(link.consent, row.link_request.consent)
+    link.age_limited = link.age_limited or has_term(link.consent)
+    _save_renewed(tx, app, {link.id: link}, actor)
+    return link.id
+
+
+def _save_renewed(tx: Transaction, app: App, changed: dict[int, links.StoredLink], actor: str) -> None:
+    links.save(tx, app.context.cipher, list(changed.values()))
+    review_links(tx, app.context, changed)
+    append_journal_entry(tx, app, {"act": "link.renew", "links": sorted(changed), "actor": actor})
 
 
 def _open(tx: Transaction, app: App, row: ConsentRow, outcome: ImportResult) -> Refused | None:
@@ -468,16 +490,15 @@ def add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: Import
         rejected=screened.rejected,
     )
     if screened.redated:
-        links.save(tx, cipher, list(screened.redated.values()))
-        review_links(tx, app.context, screened.redated)
-        append_journal_entry(
-            tx, app, {"act": "link.renew", "links": sorted(screened.redated), "actor": request.actor}
-        )
+        _save_renewed(tx, app, screened.redated, request.actor)
+    renewed_ids = []
     created = open_first_links(tx, app.context, [row.link_request for row in screened.new])
     for row in screened.new:
         if row.link_request.account in created:  # no other row of the batch has this account
             outcome.linked.append(created[row.link_request.account])
             outcome.patients.append(links.patient_index(cipher, row.link_request.policy_number))
+        elif link_id := _renew(tx, app, row, request.actor):
+            renewed_ids.append(link_id)
         elif request.again and existing_links(tx, cipher, [row]):  # the batch contains the row twice
             outcome.present += 1
         elif error := _open(tx, app, row, outcome):
@@ -485,7 +506,19 @@ def add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: Import
     if outcome.linked:
         entry = {"act": "link.add", "links": outcome.linked, "actor": request.actor}
         append_journal_entry(tx, app, entry)
+    if request.again:
+        outcome.present += len(renewed_ids)
+    else:
+        outcome.linked += renewed_ids
     return outcome
+
+
+def _would_renew(tx: Transaction, app: App, request: LinkRequest, foreseen: LinkRequest | None) -> bool:
+    """Return whether a paper would renew the link as an earlier row leaves it, or else the stored link."""
+    if foreseen is None:
+        return link_to_renew(tx, app.context, request) is not None
+    is_same_link = (foreseen.account, foreseen.policy_number) == (request.account, request.policy_number)
+    return is_same_link and is_later(request.consent, foreseen.consent, app.context.clock.now())
 
 
 def _simulate(
@@ -510,7 +543,10 @@ def _simulate(
         taken = group & total.policies or not all(
             is_superseded(tx, app.context, link, link_request) for link in current
         )
-        if request.again and before == link_request:
+        if _would_renew(tx, app, link_request, total.renewals.get(key, before)):
+            (total.renewals if request.again else total.foreseen)[key] = link_request
+            outcome.present += request.again
+        elif request.again and link_request in (before, total.renewals.get(key)):
             outcome.present += 1
         elif before or taken:
             outcome.rejected[row.row_number] = rejection(*TAKEN)

@@ -15,7 +15,7 @@ from datetime import date
 from functools import lru_cache
 from typing import Any, Final
 
-from medmost.domain.consent_dates import without_dates
+from medmost.domain.consent_dates import OPEN_LIMIT, without_dates
 from medmost.domain.consent_papers import TEXT_KEYS, wording
 from medmost.domain.consent_periods import read_period
 from medmost.domain.identity import name_key
@@ -39,6 +39,7 @@ _HARMLESS: Final = _any_of(
     r"no\.? ?(?:[a-zа-я]{1,3}-)?\d+(?!\d*[./-]\d\d?[./-]\d)",  # "No. 17" is a number, "no 12.05.2026" is not
 )
 """Phrases that contain a negative word but affirm the consent."""
+_OPEN_LIMIT: Final = re.compile(rf"\b(?!на ){OPEN_LIMIT}", re.IGNORECASE)
 _NOT_IN_EFFECT: Final = _any_of(
     # Denied or withdrawn.
     r"отказ(?:а|е|ом|ы|ал\w*|ан\w*|ыва\w+|н\w+|ать\w*)?|отк|отозв\w*|отзыв\w*|отклон\w+|отмен\w*",
@@ -64,7 +65,9 @@ _NOT_IN_EFFECT: Final = _any_of(
     r"pending|await\w*|waiting|requested|postponed|deferred|later|maybe|draft|tb[acd]|todo",
     r"to be \w+|will \w+|in progress|on hold",
 )
-_NEGATION: Final = _any_of(r"нету?|не|без|ложь|no|not|never|none|null|nil|nan|false|without|\w+n['’]t")
+_NEGATION: Final = _any_of(
+    r"нету?|(?<!если иное )не|без|ложь|no|not|never|none|null|nil|nan|false|without|\w+n['’]t"
+)
 _NEGATED_CONSENT: Final = _any_of(
     (
         r"(?:не|нет|без|no|not|without|\w+n['’]t) (?:\w+ )?"
@@ -138,7 +141,7 @@ def is_current(text: str, today: date) -> bool:
 @lru_cache(1024)
 def is_withdrawal(text: str) -> bool:
     """Return whether a text says that the patient withdrew or refused, not only that a consent is missing."""
-    return _WITHDRAWN.search(_plain(text)) is not None
+    return _WITHDRAWN.search(_without_limits(text)) is not None
 
 
 def count_wordings(consents: Iterable[dict[str, Any]], today: date) -> list[dict[str, Any]]:
@@ -173,8 +176,13 @@ def _plain(text: str) -> str:
     return _HARMLESS.sub("да", " ".join(mixed.casefold().replace("ё", "е").split()))
 
 
+def _without_limits(text: str) -> str:
+    """Also remove limits such as «до прекращения обработки», whose event has not happened yet."""
+    return _plain(_OPEN_LIMIT.sub("да", " ".join(text.split())))
+
+
 def _has_denial_word(text: str) -> bool:
-    return _NOT_IN_EFFECT.search(_plain(text)) is not None
+    return _NOT_IN_EFFECT.search(_without_limits(text)) is not None
 
 
 def _has_content(text: str) -> bool:

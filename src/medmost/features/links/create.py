@@ -7,6 +7,7 @@ from typing import Any, Final
 import msgspec
 
 from medmost.domain.consent import AGE_SUSPENSIONS, Suspension
+from medmost.domain.consent_papers import PREVIOUS, without_added_keys
 from medmost.domain.errors import Refused
 from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.record import POLICY
@@ -27,7 +28,10 @@ from medmost.translation import gettext as _
 
 TAKEN: Final = (
     "MM-LINK-TAKEN",
-    _("this policy or account is already linked: revoke the existing link first"),
+    _(
+        "this policy or account is already linked: revoke the existing link first, or renew its paper "
+        "consent by importing one with a later date of signing"
+    ),
 )
 
 NO_CONSENT: Final = (
@@ -68,7 +72,7 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
     """
     validate_link_request(link_request)
     now = context.clock.now()
-    holder = link_request.holder or _stored_holder(tx, context, link_request.policy_number)
+    holder = link_request.holder or stored_holder(tx, context, link_request.policy_number)
     _reject_stale_consent(tx, context, link_request, holder)
     birth_date = holder.birth_date if holder else None
     is_child = not link_request.proven and families.is_minor(birth_date, now, context.ages)
@@ -117,7 +121,7 @@ def existing_for(
     """Return the account's link if it is a family member's, and the links that stand in the request's way."""
     cipher = context.cipher
     number = request.policy_number
-    holder = holder or _stored_holder(tx, context, number)
+    holder = holder or stored_holder(tx, context, number)
     by_account = links.of_accounts(tx, cipher, [request.account])
     relatives = [
         link
@@ -172,7 +176,7 @@ def _revoke_previous_accounts(
     return previous_ids
 
 
-def _stored_holder(tx: Transaction, context: Context, number: str) -> Person | None:
+def stored_holder(tx: Transaction, context: Context, number: str) -> Person | None:
     ids = pairs.ids_of_patient(tx, links.patient_index(context.cipher, number), [POLICY])
     rows = [row for row in context.load_pairs(tx, ids).values() if not is_deleted(row)]
     return person_on(context, rows[0]) if rows else None
@@ -214,4 +218,14 @@ def is_superseded(
         return suspension not in (Suspension.DECEASED, Suspension.POLICY_HELD)
     group = patients.group(tx, links.patient_index(context.cipher, link.policy_number))
     same_policy = links.patient_index(context.cipher, link_request.policy_number) in group
-    return suspension in AGE_SUSPENSIONS and same_policy and link.consent_hash != link_request.consent_hash
+    return suspension in AGE_SUSPENSIONS and same_policy and not has_paper(link, link_request)
+
+
+def has_paper(link: links.StoredLink, request: LinkRequest) -> bool:
+    """Return whether a link was created or renewed with the text of this request."""
+    consent = link.consent
+    while isinstance(consent.get(PREVIOUS), dict):
+        if without_added_keys(consent) == without_added_keys(request.consent):
+            return True
+        consent = consent[PREVIOUS]
+    return link.consent_hash == request.consent_hash

@@ -10,8 +10,10 @@ from msgspec.structs import replace
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.consent import LAST_DAY, SIGNING_DAY, has_term, moscow_date
-from medmost.domain.consent_papers import EXPLICIT, paper_key
+from medmost.domain.consent_papers import EXPLICIT, PREVIOUS, paper_key, without_added_keys
 from medmost.domain.errors import Refused
+from medmost.features.links.create import has_paper
+from medmost.features.links.renewals import is_later, renewed
 from medmost.features.links.row_dates import NOT_IN_EFFECT
 from medmost.features.links.row_validation import ConsentRow
 from medmost.store.records import link_queries, links, patients
@@ -56,14 +58,16 @@ def existing_links(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow]) 
     ]
     if others:  # a child's link may have moved to another account
         active += links.of_patients(tx, cipher, set().union(*patients.groups(tx, others).values()))
-    by_consent: dict[tuple[str, str], list[StoredLink]] = {}
+    by_account: dict[str, list[StoredLink]] = {}
     for link in active:
         for account in {link.account, link.representative or link.account}:
-            by_consent.setdefault((account, link.consent_hash), []).append(link)
+            by_account.setdefault(account, []).append(link)
     found = {}
     for row in rows:
         request = row.link_request
-        for link in by_consent.get((request.account, request.consent_hash), ()):
+        for link in by_account.get(request.account, ()):
+            if not has_paper(link, request):
+                continue
             linked, listed = (links.patient_index(cipher, item.policy_number) for item in (link, request))
             if linked == listed or linked in patients.group(tx, listed):
                 found[row.row_number] = link
@@ -99,19 +103,25 @@ def screen(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow], *, again
 
 
 def with_listed_dates(link: StoredLink, row: ConsentRow) -> dict[str, Any]:
-    """Return a link's consent with the dates of a repeated row. Only a newer signature extends its term."""
+    """Return a link's consent with the dates of a repeated row.
+
+    Only a newer signature extends its term, unless the stored term is a misreading of this row.
+    """
     stored = link.consent
     listed = row.link_request.consent
     signed = listed.get(SIGNING_DAY, "")
     signed_before = stored.get(SIGNING_DAY, "")
     if stored.get("by") == "esia" or "" < signed < signed_before:
         return stored  # a newer consent has replaced the listed one
+    if PREVIOUS in stored and without_added_keys(stored) != without_added_keys(listed):
+        return renewed(stored, listed) if is_later(listed, stored, link.created_at) else stored
+    stored = {key: value for key, value in stored.items() if (key, value) not in row.misread.items()}
     if signed <= signed_before and listed.get(LAST_DAY, "") > stored.get(LAST_DAY, _NO_LAST_DAY):
         message = _("only a consent with a later date of signing can extend the term of a link")
         raise Refused(NOT_IN_EFFECT, message, field="signed_on")
     if _may_be_older(link, row):
-        return stored
-    return listed if "" < signed_before < signed else stored | listed
+        return link.consent
+    return renewed(stored, listed) if "" < signed_before < signed else stored | listed
 
 
 def _may_be_older(link: StoredLink, row: ConsentRow) -> bool:

@@ -8,8 +8,8 @@ from typing import Any, Final, NamedTuple
 
 from medmost.domain.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE
 from medmost.domain.consent_dates import latest_date, states_no_date
-from medmost.domain.consent_papers import paper_key, signing_day, wording
-from medmost.domain.consent_periods import Period, read_period
+from medmost.domain.consent_papers import paper_day, paper_key, signing_day, wording
+from medmost.domain.consent_periods import Period, misread_period, read_period
 from medmost.domain.errors import Refused
 from medmost.domain.values import parse
 from medmost.features.links.consent_wording import is_affirmative_status, is_current, is_denial, is_withdrawal
@@ -59,7 +59,7 @@ def consent_in_effect(row: Row, today: date) -> dict[str, Any]:
     if signed := _signing_date(row, today):
         consent[SIGNING_DAY] = signed.isoformat()
     text = read_period(wording(consent))
-    start = signing_day(consent) or text.other_day
+    start = paper_day(consent)
     periods = [("consent", text), ("expires_on", read_period(cell(row, "expires_on"), is_term=True))]
     periods += [("expires_on", period) for period in _other_terms(row, start, today)]
     periods.append(("status", read_period(status)))
@@ -77,6 +77,21 @@ def consent_in_effect(row: Row, today: date) -> dict[str, Any]:
             expired.consent = consent
             raise expired
     return consent
+
+
+def misread_terms(row: Row, consent: dict[str, Any]) -> dict[str, Any]:
+    """Return the last day and the age limit that result only from taking another period for the term."""
+    columns = [cell(row, "expires_on"), *(row.get("terms") or ())]
+    periods = [misread_period(text, is_term=True) for text in columns]
+    ambiguous = (misread_period(text, is_term=True) for __, text in row.get("ambiguous_terms") or ())
+    periods += [period for period in ambiguous if period.needs_start or period.until_age]
+    periods.append(misread_period(wording(consent)))
+    start = paper_day(consent)
+    terms = {
+        LAST_DAY: min((day.isoformat() for period in periods if (day := period.end(start))), default=None),
+        UNTIL_AGE: min((period.until_age for period in periods if period.until_age), default=None),
+    }
+    return {key: value for key, value in terms.items() if value not in (None, consent.get(key))}
 
 
 def _signing_date(row: Row, today: date) -> date | None:

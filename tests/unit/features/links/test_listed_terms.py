@@ -219,3 +219,76 @@ async def test_older_row_never_shortens_a_link(clinic: Clinic, file: Path, newer
     await run_import(clinic, file, "Дата подписания;Срок", f"{MOTHER};{older}")
     assert (await clinic.stored()).consent == consent
     assert await clinic.sends(MOTHER, "still linked")
+
+
+DATED = "Дата подписания;Срок"
+FIRST = f"{MOTHER};№ 17;28.11.2025;1 год"
+SECOND = f"{MOTHER};№ 940;15.11.2026;1 год"
+
+
+@pytest.mark.parametrize(
+    "limit",
+    [
+        "до прекращения обработки",
+        "до достижения целей, если иное не указано в законе",
+        "до достижения целей обработки моих данных или его отзыва",
+        "до достижения целей либо утраты необходимости в них",
+    ],
+)
+async def test_open_limit_is_not_a_withdrawal(clinic: Clinic, file: Path, limit: str) -> None:
+    assert (await run_import(clinic, file, "Срок", f"{MOTHER};действует {limit}, отозвано;")).refused
+    assert (await run_import(clinic, file, "Срок", f"{MOTHER};действует {limit};")).linked
+
+
+@pytest.mark.parametrize("lists", [[[FIRST], [SECOND], [SECOND, FIRST]], [[FIRST, SECOND, SECOND]]])
+async def test_later_paper_renews_a_link(clinic: Clinic, file: Path, lists: list[list[str]]) -> None:
+    for lines in lists:
+        assert not (await run_import(clinic, file, DATED, *lines)).refused
+    clinic.clock.at += 30 * DAY
+    await run_import(clinic, file, DATED, FIRST)
+    assert await clinic.sends(MOTHER, "in the second year")
+    clinic.clock.at += 365 * DAY
+    assert not await clinic.sends(MOTHER, "in the third year")
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        f"{MOTHER};№ 9;01.11.2025;",
+        f"{MOTHER};№ 9;;",
+        f"{MOTHER};№ 9 от 01.01.2030;;",
+        f"{OLD};№ 9;15.11.2026;",
+    ],
+)
+async def test_other_paper_renews_nothing(clinic: Clinic, file: Path, line: str) -> None:
+    await run_import(clinic, file, DATED, FIRST)
+    assert [row.code for row in (await run_import(clinic, file, DATED, line)).refused] == ["MM-LINK-TAKEN"]
+
+
+async def test_no_paper_of_a_renewed_link_undoes_a_withdrawal(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, DATED, FIRST, SECOND)
+    await withdraw_durably(clinic.env.context, clinic.env.database, 1, "officer")
+    result = await run_import(clinic, file, DATED, FIRST, SECOND, f"{MOTHER};№ 17;;", f"{MOTHER};№ 940;;")
+    assert [row.code for row in result.refused] == ["MM-LINK-WITHDRAWN"] * 4
+
+
+@pytest.mark.parametrize(
+    ("term", "last_day"),
+    [
+        ("до отзыва (срок хранения 5 лет)", None),
+        ("10 лет, хранить 5 лет", "2030-11-01"),
+        ("до отзыва (срок хранения 3 года)", "2025-11-01"),
+        ("5 лет, хранить 5 лет", "2025-11-01"),
+        ("бессрочно", "2025-11-01"),
+        ("", "2025-11-01"),
+    ],
+)
+async def test_repeated_import_corrects_only_a_misread_term(
+    clinic: Clinic, file: Path, term: str, last_day: str | None
+) -> None:
+    await link_without_checks(clinic, MOTHER, "№ 1", signing_day="2020-11-01", last_day="2025-11-01")
+    await clinic.env.database.write(lambda tx: review_links(tx, clinic.env.context, [1]))
+    assert (await clinic.stored()).suspension is Suspension.EXPIRED
+    await run_import(clinic, file, DATED, f"{MOTHER};№ 1;01.11.2020;{term}")
+    assert (await clinic.stored()).consent.get("last_day") == last_day
+    assert await clinic.sends(MOTHER, "result") == (last_day != "2025-11-01")

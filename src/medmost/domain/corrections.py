@@ -56,7 +56,12 @@ def correction_for(
 def _change(shown: Shown, statement: Statement) -> Change | None:
     if shown.findings is None:
         return shown.difference
-    change = compare(shown.findings, statement.findings)
+    before = shown.findings
+    after = statement.findings
+    if shown.facts is not None and statement.facts is not None:
+        before = replace(before, rows=shown.facts)
+        after = replace(after, rows=statement.facts)
+    change = compare(before, after)
     return Change.CORRECTED if Change.CORRECTED in (change, shown.difference) else change or shown.difference
 
 

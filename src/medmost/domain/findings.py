@@ -36,6 +36,9 @@ class Statement(NamedTuple):
         context: The lines of the conclusion that apply to every row.
         correction: The line in which the source itself reports a correction.
         unmarked: The fields without any mark, unless a connector has worded them.
+        facts: A finer form of `findings.rows`, in which an addition to a row changes no other digest.
+            It is compared only if both versions have it, because release 0.6.0 stored none.
+        sole_organisms: The names of susceptibility rows, each with the only organism in its panel.
     """
 
     findings: Findings
@@ -43,6 +46,12 @@ class Statement(NamedTuple):
     context: Sequence[str] = ()
     correction: str = ""
     unmarked: Fields | None = None
+    facts: tuple[bytes, ...] | None = None
+    sole_organisms: Sequence[Sequence[str]] = ()
+
+    def agrees_with(self, other: Statement) -> bool:
+        has_same_facts = None in (self.facts, other.facts) or self.facts == other.facts
+        return has_same_facts and self.findings == other.findings
 
 
 def digest(finding: Any) -> bytes:
@@ -77,11 +86,17 @@ def compare_wordings(
     New wording adds context or moves it. A copy is therefore wrong if the reading no longer says all of it.
     If the clinic has edited the record since, an added word or cell is a change too, as in "not detected".
     """
-    context = " ".join([str(fields.get("title") or ""), *statement.context])
+
+    def context(text: str) -> str:
+        organisms = {organism for name, organism in statement.sole_organisms if text.startswith(name)}
+        if is_edit and len(organisms) > 1:  # the edit may have exchanged values between their panels
+            organisms = set()
+        return " ".join([str(fields.get("title") or ""), *statement.context, *organisms])
+
     unmatched = _measured_rows(fields)
     # The longest names come first, because a shorter one may be part of several.
     for row in sorted(_measured_rows(copy), key=lambda row: -len(_name(row))):
-        counterparts = [other for other in unmatched if _restates(other, row, context)]
+        counterparts = [other for other in unmatched if _restates(other, row, context(_name(other)))]
         if is_edit:
             counterparts = [other for other in counterparts if _repeats(other, row)]
         if (counterpart := min(counterparts, key=lambda other: len(_name(other)), default=None)) is None:
@@ -92,7 +107,7 @@ def compare_wordings(
     texts = [*lines, *(f"{_name(row)}: {row.get('value') or ''}" for row in rows), ""]
     phrases = {phrase for text in (*texts, *statement.context) for phrase in _phrases(text)}
     for line in set(lines_of(copy)) - set(lines):
-        if not any(mentions(f"{text} {context}", _DATE_IN_NAME.sub("", line)) for text in texts):
+        if not any(mentions(f"{text} {context(text)}", _DATE_IN_NAME.sub("", line)) for text in texts):
             return Change.CORRECTED
         if is_edit and not phrases.issuperset(_phrases(line.rpartition(": ")[2])):
             return Change.CORRECTED

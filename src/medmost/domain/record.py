@@ -384,6 +384,7 @@ class Shown(msgspec.Struct, frozen=True, array_like=True):
     correction: Correction | None = None
     at: datetime | None = None  # its modification time
     difference: Change | None = None  # how `findings` already differ from the copy
+    facts: tuple[bytes, ...] | None = None  # see `Statement.facts`
 
     @property
     def is_known(self) -> bool:

@@ -104,6 +104,24 @@ def test_edit_that_only_adds_a_word_or_a_cell_is_a_correction(copy, new, change)
     assert compare_wordings(copy, new, statement, is_edit=True) is change
 
 
+def test_sole_organism_is_context_unless_an_edit_may_have_exchanged_panels():
+    copy = result(("Candida: МПК", "8"))
+    statement = Statement(findings(), sole_organisms=[["МПК", "Candida"], ["МПК", "Proteus"]])
+    assert compare_wordings(copy, result(("МПК", "8")), statement) is None
+    assert compare_wordings(copy, result(("МПК", "8")), statement, is_edit=True) is Change.CORRECTED
+
+
+@pytest.mark.parametrize(
+    ("stored", "line"), [(None, None), ((b"x",), None), ((b"y",), CORRECTED), ((), EXTENDED)]
+)
+def test_facts_are_compared_only_if_both_versions_have_them(stored, line):
+    statement = Statement(findings("a"), facts=(b"x",))
+    pair = delivered(shown=Shown(findings("a"), facts=stored))
+    correction = corrections.correction_for(pair, result(), statement, AT)
+    assert (correction and correction.line) == line
+    assert statement.agrees_with(statement._replace(facts=stored)) == (line is None)
+
+
 def test_clinics_line_that_a_copy_lacks_is_not_wording():
     statement = Statement(findings(lines=["Биоматериал: мазок"]))
     assert compare_wordings(result(), result(conclusion="Биоматериал: мазок"), statement) is Change.EXTENDED

@@ -106,7 +106,7 @@ class ResultMarks:
         if difference is Change.EXTENDED and self._is_normalized and is_same_version:
             difference = None  # the source has always had it
         correction = pair.correction if is_current or difference is None else None
-        pair.shown = Shown(statement.findings, correction, source.stamp, difference)
+        pair.shown = Shown(statement.findings, correction, source.stamp, difference, statement.facts)
 
     def mark(self, pair: Pair, doc: Doc | None, reading: Reading, stamp: datetime | None, now: float) -> None:
         """Set the pair's correction for a reading. `stamp` is the record's modification time."""
@@ -124,7 +124,7 @@ class ResultMarks:
         if statement is None or pair.emias.current is None:
             return False
         if self._is_normalized and (stored := self.statement(pair.emias.doc)) is not None:
-            return stored.findings != statement.findings
+            return not stored.agrees_with(statement)
         copy = _without_mark(pair.emias.current, pair, reading.fields)
         change = compare_wordings(copy, reading.fields, statement)
         return change is Change.CORRECTED or (change is not None and not self._is_normalized)
@@ -134,7 +134,7 @@ class ResultMarks:
         if (statement := self.statement(doc)) is None:
             return False
         if (stored := self.statement(pair.emias.doc)) is not None:
-            return stored.findings == statement.findings
+            return stored.agrees_with(statement)
         shown = pair.shown  # `remember_shown` has compared an earlier release's wording with this document
         return shown is not None and shown.difference is None and shown.findings == statement.findings
 
@@ -209,4 +209,11 @@ def _stated_by_connector(doc: Doc) -> Statement | None:
     if (stated := doc.get("medmost", {}).get(STATED)) is None:
         return None
     findings = msgspec.convert(stated["findings"], Findings)
-    return Statement(findings, stated["headlines"], stated["context"], stated["correction"])
+    return Statement(
+        findings,
+        stated["headlines"],
+        stated["context"],
+        stated["correction"],
+        facts=msgspec.convert(stated.get("facts"), tuple[bytes, ...] | None),
+        sole_organisms=stated.get("sole_organisms", ()),
+    )

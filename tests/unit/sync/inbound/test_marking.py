@@ -342,7 +342,7 @@ def glucose_report(*others):
         ([glucose(valueQuantity=AMOUNT | {"value": 15.1})], "исправлен"),
         ([glucose(valueQuantity=AMOUNT | {"unit": "мг/дл"})], "исправлен"),
         ([glucose(referenceRange=[{"high": {"value": 5}}])], "исправлен"),
-        ([glucose(note=[{"text": "Гемолиз"}])], "исправлен"),
+        ([glucose(note=[{"text": "Гемолиз"}])], "дополнен"),
         ([BLOOD | {"type": {"text": "Моча"}}], "исправлен"),
         ([NEXT_DAY, glucose_report("Observation/n")], "дополнен"),
     ],
@@ -423,6 +423,115 @@ async def test_change_of_a_copy_from_an_earlier_release_is_marked(tmp_path, befo
         await deliver_as_released(clinic, env)
         clinic.put(after)
         assert re.match(CORRECTED, (await copy_of(env))["Заключение"])
+
+
+def point(id_, hour, value, **members):
+    usual = {
+        "valueQuantity": value and AMOUNT | {"value": value},
+        "referenceRange": [{"high": {"value": 6}}],
+        "effectiveDateTime": f"2026-11-02T{hour}:00:00+03:00",
+        "specimen": ref("Specimen/u"),
+    }
+    return observation(id_, **usual | members)
+
+
+POINTS = ("Observation/a", "Observation/b", "Observation/c")
+CURVE = (
+    BLOOD,
+    point("a", 10, 7.4),
+    point("b", 12, 5.1, note=[{"text": "Хилез"}]),
+    point("c", 14, None, status="registered"),
+    report(*POINTS),
+)
+CURVE_IN_0_6 = {
+    "findings": [["X9dsMDL8", "hZ4CX817", "rVvQyrll"], []],
+    "headlines": 0,
+    "context": ["Биоматериал: Кровь"],
+    "correction": "",
+}
+"""The findings that release 0.6.0 stored for `CURVE`."""
+
+
+async def marks_of(env: MemoryEnv) -> list[str]:
+    return re.findall(r"Результат (\w+)", (await copy_of(env))["Заключение"])
+
+
+@pytest.mark.parametrize(
+    ("resources", "words"),
+    [
+        ([point("a", 10, 5.1, note=[{"text": "Хилез"}]), point("b", 12, 7.4)], ["исправлен"]),
+        ([point("b", 12, 5.1)], ["исправлен"]),
+        ([point("c", 14, 4.9)], ["дополнен"]),
+        ([point("a", 10, 7.4, effectiveDateTime="2026-11-02T07:00:00Z")], []),
+        ([report(*reversed(POINTS))], []),
+        ([report(*POINTS, specimen=[ref("Specimen/u")])], []),
+    ],
+)
+async def test_rows_with_one_name_are_compared_by_their_time(tmp_path, resources, words) -> None:
+    clinic = Clinic(patient(), *CURVE)
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(*resources)
+        assert await marks_of(env) == words
+
+
+@pytest.mark.parametrize("state", ["plain", "signed", "without consent"])
+@pytest.mark.parametrize("is_saved_again", [False, True])
+async def test_findings_stored_by_0_6_cause_no_mark_or_signature(tmp_path, state, is_saved_again) -> None:
+    clinic = Clinic(patient())
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(*CURVE)
+        await deliver_as_released(clinic, env, lambda doc: doc.update(medmost={"stated": CURVE_IN_0_6}))
+        if state == "signed":
+            sign_results(env)
+        elif state == "without consent":
+            await withdraw_consent(env)
+        if is_saved_again:
+            clinic.put(*CURVE)
+        await env.synchronize()
+        await repair(env, "r")
+        assert (await marks_of(env), len(env.gosuslugi.written("result")), await differences(env)) == (
+            [],
+            1,
+            [],
+        )
+        if state != "without consent":
+            clinic.put(point("a", 10, 8.4))
+            assert await marks_of(env) == ["исправлен"]
+
+
+@pytest.mark.parametrize("is_signed", [False, True])
+@pytest.mark.parametrize(
+    ("named", "other", "words"),
+    [
+        ("Escherichia coli", ("Количество колоний", "10^5 КОЕ/мл"), []),
+        ("Escherichia coli", ("Комментарий", "Повторить через месяц"), []),
+        ("Escherichia coli", ("Стафилококк золотистый", "10^5 КОЕ/мл"), ["исправлен"]),
+        ("Escherichia coli", ("Комментарий", "Также Proteus mirabilis"), ["исправлен"]),
+        ("Candida albicans", ("Количество колоний", "10^5 КОЕ/мл"), ["исправлен"]),
+    ],
+)
+async def test_removed_prefix_is_a_correction_unless_it_named_the_only_organism(
+    tmp_path, named, other, words, is_signed
+) -> None:
+    def add_prefix(doc):
+        doc["contained"][1]["code"]["text"] = f"{named}: Ампициллин"
+        doc["conclusion"] = doc["conclusion"].replace("Ампициллин", f"{named}: Ампициллин")
+
+    clinic = Clinic(patient())
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(
+            observation("a", code={"text": "Микроорганизм"}, valueString="Escherichia coli"),
+            observation("b", code={"text": "Ампициллин"}, valueString="R", note=[{"text": "БЛРС"}]),
+            observation("c", code={"text": other[0]}, valueString=other[1]),
+            observation(code={"text": "Посев"}, hasMember=[ref(member) for member in POINTS]),
+            report("Observation/o"),
+        )
+        await deliver_as_released(clinic, env, add_prefix)
+        if is_signed:
+            sign_results(env)
+        await repair(env, "r")
+        assert await marks_of(env) == words
+        assert len(env.gosuslugi.written("result")) == (1 if is_signed and not words else 2)
 
 
 async def test_signed_copy_with_a_guessed_specimen_is_corrected(tmp_path) -> None:

@@ -33,6 +33,10 @@ _COMMENT_NAME = re.compile(
     re.IGNORECASE,
 )
 _SUSCEPTIBILITY_NAME = re.compile(r"susceptib|antibiogram|\bMIC\b|чувствительност|\bМПК\b", re.IGNORECASE)
+_COUNT_WORD = re.compile(
+    r"colony|count|количеств\w+|титр|концентрация|обсемен\w+|роста|микроорганизмов", re.IGNORECASE
+)
+_COUNT_UNIT = re.compile(r"cfu|кое", re.IGNORECASE)
 _NO_SPECIMEN = Specimen()
 
 
@@ -63,7 +67,7 @@ def read_specimen(reference: Doc, container: Doc, record: Normalized, graph: Gra
 def earliest_time(rows: list[ResultRow], specimens: list[Specimen]) -> str:
     """Return the date for a report that has none: that of its specimens, or else of its Observations."""
     collected = [specimen.collected_at for specimen in (*specimens, *map(_specimen, rows))]
-    times = [text for text in collected if _is_date(text)] or [text for text in map(_time, rows) if text]
+    times = [text for text in collected if _is_date(text)] or [text for text in map(time_of, rows) if text]
     return min(times, key=lambda text: (day_of(text), date_text(text)), default="")
 
 
@@ -153,8 +157,41 @@ def _is_amount(row: ResultRow) -> bool:
 
 def _is_susceptibility(row: ResultRow) -> bool:
     names = (entry.own_name for entry in (row, *row.ancestors))
-    has_finding = not SUSCEPTIBILITIES.isdisjoint((row.value.casefold(), *row.remarks))
-    return has_finding or row.value in ("S", "I", "R") or any(map(_SUSCEPTIBILITY_NAME.search, names))
+    return _has_category(row) or any(map(_SUSCEPTIBILITY_NAME.search, names))
+
+
+def _has_category(row: ResultRow) -> bool:
+    return row.value in ("S", "I", "R") or not SUSCEPTIBILITIES.isdisjoint(
+        (row.value.casefold(), *row.remarks)
+    )
+
+
+def sole_organisms(rows: list[ResultRow]) -> list[list[str]]:
+    """Return the name of each susceptibility whose panel has only one organism, and that organism.
+
+    This is never displayed. It shows that a copy which names the organism in that row is not wrong.
+    """
+    candidates = list(filter(_may_name_organism, rows))
+    pairs = []
+    for row in rows:
+        if not _is_susceptibility(row) or _organism_of(row, rows):
+            continue
+        by_panel = ([other for other in candidates if panel in other.ancestors] for panel in row.ancestors)
+        organisms: list[ResultRow] = next(filter(None, by_panel), [])
+        if len(organisms) == 1 and organisms[0] is not row:
+            pairs.append([row.name, _subject(organisms[0])])
+    return pairs
+
+
+def _may_name_organism(row: ResultRow) -> bool:
+    """Return False only for a drug, a colony count, or a comment without a species."""
+    if _is_comment(row):
+        return _LATIN_SPECIES.search(f"{row.own_name}: {row.value}") is not None
+    unit = string(element(row.doc, "valueQuantity"), "unit")
+    is_concentration = bool(unit) and not _COUNT_UNIT.search(unit) and _is_susceptibility(row)
+    words = re.findall(r"[^\W\d_]{3,}", f"{row.own_name} {row.value}")
+    is_count = all(_COUNT_WORD.fullmatch(word) or _AMOUNT_WORD.fullmatch(word) for word in words)
+    return not (_has_category(row) or is_concentration or is_count)
 
 
 def _organism_of(row: ResultRow, rows: list[ResultRow]) -> ResultRow | None:
@@ -187,7 +224,7 @@ def _add_specimens(rows: list[ResultRow], specimens: list[Specimen], title: str)
     return [SPECIMEN + "; ".join(stated)] if stated else []
 
 
-def _time(row: ResultRow) -> str:
+def time_of(row: ResultRow) -> str:
     times = [*(effective(entry.doc) for entry in (row, *row.ancestors)), _specimen(row).collected_at]
     return next(filter(_is_date, times), "")
 
@@ -201,14 +238,14 @@ def _is_date(text: str) -> bool:
 
 def _add_dates(rows: list[ResultRow], taken_at: str) -> list[str]:
     """Add the day if the rows are from several days, and the time if only that tells two rows apart."""
-    days = {day_of(_time(row) or taken_at) for row in _measured(rows)} - {""}
+    days = {day_of(time_of(row) or taken_at) for row in _measured(rows)} - {""}
     times: dict[str, set[str]] = {}
     for row in rows:
-        times.setdefault(row.name, set()).add(_time(row))
+        times.setdefault(row.name, set()).add(time_of(row))
     for row in rows:
-        if _time(row) and len(times[row.name]) > 1:
-            row.name += f" ({date_text(_time(row))})"
-        elif _time(row) and days != {day_of(_time(row))}:
-            row.name += f" ({date_text(day_of(_time(row)))})"
+        if time_of(row) and len(times[row.name]) > 1:
+            row.name += f" ({date_text(time_of(row))})"
+        elif time_of(row) and days != {day_of(time_of(row))}:
+            row.name += f" ({date_text(day_of(time_of(row)))})"
     is_other_day = len(days) == 1 and days != {day_of(taken_at)}
     return [f"Дата исследования: {date_text(days.pop())}"] if is_other_day else []

@@ -8,7 +8,8 @@ from typing import Any, Final
 from medmost.domain.findings import digest, line_digests
 from medmost.domain.record import Doc, Findings
 from medmost.domain.values.normalize import amount
-from medmost.systems.fhir.datatypes import codes, element, elements, string
+from medmost.systems.fhir.datatypes import codes, element, elements, instant, string
+from medmost.systems.fhir.normalize.context import time_of
 from medmost.systems.fhir.normalize.observations import ResultRow, Specimen
 from medmost.systems.fhir.normalize.vocabulary import INTERPRETATION_SYSTEM, stated_name
 
@@ -26,6 +27,38 @@ def findings_of(
     stated += map(stated_name, elements(report, "conclusionCode"))
     lines = line_digests([string(report, "conclusion"), *attached_texts])
     return Findings(tuple(sorted(map(digest, stated))), lines)
+
+
+def facts_of(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) -> list[bytes]:
+    """Return the digests for `Statement.facts`. They are stored, so their form must not change."""
+    by_id = {row.id: row for row in rows if row.id}
+    listed = {specimen.stated for specimen in specimens if any(specimen.stated)}
+    used = set()
+    facts: list[Any] = [*map(stated_name, elements(report, "conclusionCode"))]
+    series: dict[bytes, list[tuple[float | str, Any]]] = {}
+    for row in rows:
+        if (finding := _finding(row)) is None:
+            continue
+        test, members, flags, notes, is_canceled = finding
+        specimen, groups = _context(row, by_id)
+        used.add(specimen)
+        subject = [test, specimen, groups]
+        facts += [[subject, detail] for detail in (*notes, members.get("referenceRange")) if detail]
+        if not (flags or is_canceled or members.keys() - {"referenceRange"}):
+            continue  # the value is pending
+        outcome = [subject, members, flags, is_canceled]
+        facts += [outcome, *([outcome, note] for note in notes)]
+        if not specimen and (flags or "valueQuantity" in members):
+            facts += [[outcome, stated] for stated in listed]
+        moment = instant(time_of(row))
+        series.setdefault(digest(subject), []).append(
+            (moment.timestamp() if moment else time_of(row), outcome)
+        )
+    for points in series.values():
+        if len({time for time, _ in points}) > 1:  # only the time tells these rows apart
+            facts += [point for point in points if point[0]]
+    facts += filter(any, listed | used)
+    return sorted(map(digest, facts))
 
 
 def _finding(row: ResultRow) -> list[Any] | None:

@@ -28,8 +28,14 @@ from medmost.systems.fhir.graph import Graph, Lookup, Normalized
 from medmost.systems.fhir.identifiers import current_identifier, put_first, value_of
 from medmost.systems.fhir.normalize.attachments import read_attachments
 from medmost.systems.fhir.normalize.categories import category_name, is_clinical_note, set_category
-from medmost.systems.fhir.normalize.context import add_context, earliest_time, effective, read_specimen
-from medmost.systems.fhir.normalize.findings import findings_of
+from medmost.systems.fhir.normalize.context import (
+    add_context,
+    earliest_time,
+    effective,
+    read_specimen,
+    sole_organisms,
+)
+from medmost.systems.fhir.normalize.findings import facts_of, findings_of
 from medmost.systems.fhir.normalize.observations import (
     AT_THE_CLINIC,
     ResultRow,
@@ -82,6 +88,8 @@ def diagnostic_report(
             "findings": [
                 list(part) for part in msgspec.to_builtins(findings_of(source, rows, specimens, texts))
             ],
+            "facts": msgspec.to_builtins(facts_of(source, rows, specimens)),
+            "sole_organisms": sole_organisms(rows),
             "headlines": len(headlines),
             "context": context,
             "correction": correction,

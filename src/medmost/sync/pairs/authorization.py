@@ -11,10 +11,12 @@ from enum import Enum, auto
 
 from medmost.domain.consent import AGE_SUSPENSIONS, AgeLimits, Suspension, age, age_suspension, has_expired
 from medmost.domain.identity import Person, compare_with_consenter, person_of, same_person
-from medmost.domain.record import BOTH, Pair
+from medmost.domain.reasons import Reason
+from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import Presence
 from medmost.domain.visibility import Consent, Visibility, visibility
-from medmost.store.records import patients
+from medmost.store.controls import safety_stops
+from medmost.store.records import deliveries, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.working_set import WorkingSet
@@ -66,6 +68,27 @@ def visibility_of(
     is_old = pair.kind in context.horizons and context.is_past(pair.kind, pair.emias.current or {}, work.now)
     consent = consent_of(work, row.patient_index, pair, requested=requested, viewer=viewer)
     return visibility(pair, context.declared_kind(pair.kind), consent, beyond_horizon=is_old)
+
+
+def served_visibility(work: WorkingSet, row: PairRow, *, viewer: Person | None = None) -> Visibility:
+    """Return the visibility for medmost's own files and pages, which do not wait for a retraction's write.
+
+    The copy of an appointment is not retracted in this way, because it stays to give the reason.
+    """
+    visible = visibility_of(work, row, viewer=viewer)
+    is_current = visible.reasons.isdisjoint((Reason.DELETED, Reason.OUTDATED))
+    if is_current or work.context.declared_kind(row.pair.kind).is_appointment:
+        return visible
+    return visible._replace(is_retraction_due=not _is_stopped(work, row.pair))
+
+
+def _is_stopped(work: WorkingSet, pair: Pair) -> bool:
+    """Return whether a safety stop holds the pair's delivery to Gosuslugi."""
+    delivery = deliveries.of_pairs(work.tx, [pair.id]).get((pair.id, Side.GOSUSLUGI))
+    return delivery is not None and any(
+        stop.holds_delivery(delivery) if stop.change_type else stop.holds(pair.kind)
+        for stop in safety_stops.active(work.tx)
+    )
 
 
 def consent_of(

@@ -12,10 +12,11 @@ import pytest
 
 from medmost.domain.record import Side, Suspicion
 from medmost.domain.rereads import UNKNOWN
+from medmost.domain.safety_stops import ChangeType
 from medmost.features.citizen.reports_service import decide_report
 from medmost.features.citizen.schemas import DecideReport
 from medmost.store.channels.citizen_reports import Topic
-from medmost.store.controls import safety_stops
+from medmost.store.controls import safety_stops, stages
 from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -215,6 +216,44 @@ async def test_deletion_withholds_no_file_while_it_is_suspected_or_stopped(tmp_p
         await release_stops(env)
         await channel.settle()
         assert await channel.shows() == NOTHING
+
+
+@pytest.mark.parametrize("edition", ["75", "186"])
+@pytest.mark.parametrize("edit", [None, EDITS["cancelled"], {"status": "?"}])
+async def test_file_is_withheld_although_nothing_is_written(tmp_path: Path, edition: str, edit: Any) -> None:
+    async with delivered(f"remd-{edition}", tmp_path) as channel:
+        env = channel.env
+        await channel.settle()
+        await env.database.write(lambda tx: stages.set_stage(tx, "result", "observe"))
+        (ref,) = env.emias.refs("result")
+        original = env.emias.doc("result", ref)
+        if edit:
+            env.emias.edit("result", ref, **edit)
+        else:
+            env.emias.remove("result", ref)
+        await channel.settle()
+        listed = (await citizen_pages(env).policy_history(session_of(env, ANNA), 0, "ru")).flowed
+        assert (await channel.shows(), len(listed)) == (NOTHING, 1 if edit else 0)
+        env.emias.put("result", original, ref)
+        await channel.settle()
+        assert await channel.shows() == SHOWN
+
+
+@pytest.mark.parametrize(("clinics", "expected"), [([], SHOWN), (["1.2.3"], NOTHING)])
+async def test_threshold_stop_keeps_only_the_files_whose_deletion_it_holds(
+    tmp_path: Path, clinics: list[str], expected: str
+) -> None:
+    def stop(tx: Transaction) -> None:
+        stages.set_stage(tx, "result", "observe")
+        safety_stops.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="result", at=0)
+        safety_stops.set_scope(tx, *safety_stops.active(tx), ChangeType.DELETES, clinics, "")
+
+    async with delivered("remd-186", tmp_path) as channel:
+        await channel.settle()
+        await channel.env.database.write(stop)
+        channel.env.emias.remove("result", *channel.env.emias.refs("result"))
+        await channel.settle()
+        assert await channel.shows() == expected
 
 
 async def test_version_is_not_served_if_its_pair_is_now_another_patients(tmp_path: Path) -> None:

@@ -12,6 +12,7 @@ import msgspec
 from medmost.domain.errors import Refused
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DocumentState
+from medmost.domain.summaries import is_cancelled
 from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.documents.remd import blocked_organizations
 from medmost.features.documents.remd.client import BAD_SIGNATURE, NUMBER_TAKEN, OTHER_PATIENT, RemdResponse
@@ -21,7 +22,7 @@ from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import Access, authorize, visibility_of
+from medmost.sync.pairs.authorization import Access, authorize, served_visibility
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import Page, Write
@@ -132,9 +133,12 @@ def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) 
     if not is_submitted or row is None or row.pair.closed:
         return False
     work = WorkingSet(tx, context)
-    decision = visibility_of(work, row)
+    decision = served_visibility(work, row)
+    kind = context.declared_kind(row.pair.kind)
+    lacks_cancellation = is_cancelled(kind, row.pair.emias) and not is_cancelled(kind, row.pair.gosuslugi)
+    is_outdated = decision.is_copy_retracted or lacks_cancellation
     # A version that is still being registered replaces the retracted one.
-    is_retracted = decision.is_copy_retracted and document.state is DocumentState.REGISTERED
+    is_retracted = is_outdated and document.state is DocumentState.REGISTERED
     return (
         decision.may_disclose
         and not is_retracted

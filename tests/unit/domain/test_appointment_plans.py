@@ -876,3 +876,8 @@ def test_cleared_details_never_reach_the_clinic(move):
     writes, _ = outcome(visit(ENDED_BY_CLINIC | CLEARED | move))
     restored = {name: AGREED[name] for name in (*CLEARED, *ENDED_BY_CLINIC)}
     assert writes == ({Side.EMIAS: NOON} if move else {Side.GOSUSLUGI: restored})
+
+
+def test_a_notice_does_not_deny_a_visit_whose_start_is_unreadable():
+    pair = unstore(visit(), Side.EMIAS, Problem("starts_at", "format", "X"))
+    assert notices.notice_for(pair, VISIT, AGREED, UNLINKED)["cancel_reason"] == answers.UNDER_REVIEW.ru

@@ -136,38 +136,40 @@ class Directory:
         )
 
     def _other_district_clinics(self, tx: Transaction, attached: str) -> frozenset[str]:
-        """Return all branches of the other clinics that have district doctors or are general polyclinics.
+        """Return the other clinics that have district doctors or are general polyclinics, with branches.
 
         A patient whose own clinic has no open schedule here is treated as unattached.
         """
         schedules = availability.schedules(tx, self._context.clock.now())
         posts = {(oid, self._posts[code].id) for oid, code in schedules if code in self._posts}
         clinics = {oid for oid, _ in posts}
-        heads = self._head_offices(tx, clinics | {attached})
-        if all(heads[oid] != heads[attached] for oid in clinics):
+        chains = self._parent_chains(tx, clinics | {attached})
+        others = {oid for oid in clinics if chains[oid][-1] != chains[attached][-1]}
+        if others == clinics:
             return frozenset()
-        others = {heads[oid] for oid, post in posts if post in DISTRICT_POSTS}
-        offices = self._load_fields(tx, availability.by_names(tx, "organization", heads.values())).values()
-        others |= {
-            str(office["oid"]) for office in offices if is_general_polyclinic(str(office.get("type") or ""))
+        district = {oid for oid, post in posts if post in DISTRICT_POSTS}
+        offices = availability.by_names(tx, "organization", (unit for oid in others for unit in chains[oid]))
+        district |= {
+            str(office["oid"])
+            for office in self._load_fields(tx, offices).values()
+            if is_general_polyclinic(str(office.get("type") or ""))
         }
-        others.discard(heads[attached])
-        return frozenset(oid for oid in clinics if heads[oid] in others)
+        return frozenset(oid for oid in others if district.intersection(chains[oid]))
 
-    def _head_offices(self, tx: Transaction, oids: set[str]) -> dict[str, str]:
-        """Return the topmost parent of each organization. A federal branch OID also contains its parent's."""
+    def _parent_chains(self, tx: Transaction, oids: set[str]) -> dict[str, list[str]]:
+        """Return each organization followed by its parents. A federal branch OID contains its parent's."""
         parents: dict[str, str] = {}
         while missing := {*oids, *parents.values()} - parents.keys():
             records = self._load_fields(tx, availability.by_names(tx, "organization", missing)).values()
             stated = {fields["oid"]: fields.get("parent_oid") for fields in records}
             parents |= {oid: str(stated.get(oid) or _BRANCH_OID.sub(r"\1", oid)) for oid in missing}
-        heads = {}
+        chains = {}
         for oid in oids:
             chain = [oid]
             while (parent := parents[chain[-1]]) not in chain:
                 chain.append(parent)
-            heads[oid] = chain[-1]
-        return heads
+            chains[oid] = chain
+        return chains
 
     # ------------------------------------------------------------ availability
     def organizations(

@@ -19,7 +19,6 @@ from medmost.translation import gettext as _
 DISTRICT_POSTS: Final = frozenset({"49", "59", "110"})
 """The general practitioner, district pediatrician and district internist, who serve attached patients."""
 _COLUMNS: Final = {"minage": "min_age", "maxage": "max_age", "sex": "sex"}
-_RUSSIAN_COLUMNS: Final = {"возрастот": "min_age", "возрастдо": "max_age", "пол": "sex"}
 _SEXES: Final = {
     **dict.fromkeys(("male", "m", "мужской", "муж", "м"), "male"),
     **dict.fromkeys(("female", "f", "женский", "жен", "ж"), "female"),
@@ -59,7 +58,7 @@ def load_posts(kinds: Path | None = None) -> dict[str, Post]:
     """
     custom = load_crosswalks(kinds) if kinds is not None and kinds.is_dir() else {}
     path = custom["post"].file if "post" in custom else BUILTIN_TEMPLATES_DIR / "post.csv"
-    table = read_rows(path, _COLUMNS | _RUSSIAN_COLUMNS)
+    table = read_rows(path, _COLUMNS)
     for header in table.unknown:
         if close := get_close_matches(plain_name(header), _COLUMNS, 1, 0.8):
             message = _('the column "{header}" looks like {name}: rename it to {name} or remove it')

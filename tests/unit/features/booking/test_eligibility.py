@@ -113,9 +113,13 @@ async def test_attachment_excludes_only_other_district_clinics(tmp_path, attache
     other_branch = ("1.2.3.4", CLINIC, 3)
     hospital_with_districts = ("1.2.3.5", None, 602)
     polyclinic = ("1.2.3.6", None, 3)
+    hospital_districts = ("1.2.3.7.1", "1.2.3.7", 602)
+    womens_clinic = ("1.2.3.7.2", "1.2.3.7", 46)
+    always_offered = (*own, specialized, womens_clinic)
+    district = (other_branch, hospital_with_districts, polyclinic, hospital_districts)
     types = {specialized[0]: "Стоматологическая поликлиника", polyclinic[0]: "Городская поликлиника"}
     async with booking_env(tmp_path) as (env, unlimited):
-        for oid, parent, speciality in (*own, specialized, other_branch, hospital_with_districts, polyclinic):
+        for oid, parent, speciality in (*always_offered, *district):
             env.emias.put(
                 "organization", record("organization", oid=oid, parent_oid=parent, type=types.get(oid))
             )
@@ -125,15 +129,24 @@ async def test_attachment_excludes_only_other_district_clinics(tmp_path, attache
         await env.synchronize()
         hub = connect_hub(env, FakeHubClient(), settings=FerSettings(attached_only=attached_only))
         await hub.identify(NUMBER)
-        others = set() if is_limited else {CLINIC, other_branch[0], hospital_with_districts[0], polyclinic[0]}
+        others = set() if is_limited else {CLINIC, *(oid for oid, _, _ in district)}
         offered = (await hub.call("GetMOInfoExtended")).all("MO_OID")
-        assert set(offered) == {oid for oid, _, _ in (*own, specialized)} | others
+        assert set(offered) == {oid for oid, _, _ in always_offered} | others
         assert bool((await hub.book((await unlimited.free_times())[0])).booking) != is_limited
         await hub.close()
 
 
+def test_columns_with_an_installations_own_notes_limit_nothing(tmp_path):
+    post = load_posts(write_posts(tmp_path, "любой,1 год,17", "Пол,Возраст от,Возраст до"))["602"]
+    assert post.serves(40, "male")
+
+
+def test_unknown_age_or_sex_excludes_nothing(tmp_path):
+    assert load_posts(write_posts(tmp_path, "15,17,female"))["602"].serves(None, None)
+
+
 def test_limits_can_be_written_in_russian_by_a_spreadsheet(tmp_path):
-    post = load_posts(write_posts(tmp_path, "жен.,17.0, 15", "Пол,Возраст до (лет),Возраст от"))["602"]
+    post = load_posts(write_posts(tmp_path, "жен.,17.0, 15", "Sex,Max age (лет),min_age"))["602"]
     assert (post.min_age, post.max_age, post.sex) == (15, 17, "female")
 
 

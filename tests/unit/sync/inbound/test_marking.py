@@ -474,6 +474,22 @@ async def test_rows_with_one_name_are_compared_by_their_time(tmp_path, resources
         assert await marks_of(env) == words
 
 
+@pytest.mark.parametrize(
+    ("status", "reason", "word"),
+    [
+        ("registered", "unknown", "дополнен"),
+        ("preliminary", "temp-unknown", "дополнен"),
+        ("final", "not-performed", "исправлен"),
+    ],
+)
+async def test_value_is_an_addition_only_if_it_was_pending(tmp_path, status, reason, word) -> None:
+    absent = point("c", 14, None, status=status, dataAbsentReason=coded(reason))
+    clinic = Clinic(patient(), *CURVE, absent)
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(point("c", 14, 4.9))
+        assert await marks_of(env) == [word]
+
+
 @pytest.mark.parametrize("state", ["plain", "signed", "without consent"])
 @pytest.mark.parametrize("is_saved_again", [False, True])
 async def test_findings_stored_by_0_6_cause_no_mark_or_signature(tmp_path, state, is_saved_again) -> None:

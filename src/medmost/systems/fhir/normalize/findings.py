@@ -44,6 +44,8 @@ def facts_of(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) -> l
         used.add(specimen)
         subject = [test, specimen, groups]
         facts += [[subject, detail] for detail in (*notes, members.get("referenceRange")) if detail]
+        if _is_awaited(row.source):
+            members.pop("dataAbsentReason", None)
         if not (flags or is_canceled or members.keys() - {"referenceRange"}):
             continue  # the value is pending
         outcome = [subject, members, flags, is_canceled]
@@ -59,6 +61,11 @@ def facts_of(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) -> l
             facts += [point for point in points if point[0]]
     facts += filter(any, listed | used)
     return sorted(map(digest, facts))
+
+
+def _is_awaited(observation: Doc) -> bool:
+    reasons = {code for _, code in codes(element(observation, "dataAbsentReason"))}
+    return observation.get("status") == "registered" or bool(reasons & {"temp-unknown", "NAV"})
 
 
 def _finding(row: ResultRow) -> list[Any] | None:

@@ -17,21 +17,28 @@ DATE: Final = re.compile(
 """A possible date. Stored marks depend on this pattern through `paper_key`, so it must not change."""
 _QUALIFIERS: Final = (
     r"(?>(?:(?:срок|период|врем|момент|достиж|истеч|оконч|заверш|прекращени|утрат)\w*|дня|даты|конца|весь|все"
-    r"|до|для|их|\w*(?:ого|его|ой|ей|ый|ых|их|ми)),? ){0,8}"
+    r"|выполнения|выше|оператором|пдн|до|для|их|\w*(?:ого|его|ой|ей|ый|ых|их|ми)),? ){0,8}"
 )
 """Words that name no event: points and spans of time, adjectives and pronouns."""
-_OPEN_SUBJECT: Final = r"(?:отзыва|цел(?:и|ей)|обработки|хранения|необходимости)\b"
+_DATA_PROCESSING: Final = (
+    r"обработки(?! (?!\w*[ыи]х\b|пд|перс|сведений|информации|оператор|либо|согласно)[а-я]{4})"
+)
+"""The processing of anything else, such as an application, is an event that ends the consent."""
+_OPEN_SUBJECT: Final = rf"(?:отзыва|цел(?:и|ей)|{_DATA_PROCESSING}|хранения|необходимости)\b"
 OPEN_LIMIT: Final = (
-    rf"(?:до|на|по(?= достиж)|в течени[еи]) {_QUALIFIERS}{_OPEN_SUBJECT}"
+    r"(?:до|на(?= (?:весь|все|срок|период|время))|(?<=действует )по(?= достиж)|в течени[еи]) "
+    rf"{_QUALIFIERS}{_OPEN_SUBJECT}"
     rf"(?:(?: {_QUALIFIERS}обработки)?,? {_QUALIFIERS}(?:или|либо) "
     rf"(?:в случае )?{_QUALIFIERS}{_OPEN_SUBJECT})*"
 )
 """A limit of every consent: withdrawal, or the end of the processing, its purposes or the storage."""
+_OR_OTHER_EVENT: Final = rf"[\w ]* (?:или|либо) (?:до )?(?:момента )?\w+ия (?![\w ]*{_OPEN_SUBJECT})"
 NO_END: Final = (
     r"бе[сз]{1,2}рочн\w*|бесср\b|б/с(?:рочн\w*)?\b|постоянн\w*|пожизненн\w*|навсегда|неограничен\w*|∞"
     r"|не (?:ограничен|указан|установлен|определен)\w*|без (?:срока|ограничени\w*)|неопредел[её]нн\w+"
     r"|до (?:\w+ ){0,4}(?:отзыва|отмены|заявления)|до востребования"
-    rf"|пока не отзов\w+|{OPEN_LIMIT}"
+    r"|(?:до тех пор,? )?пока не (?:будет )?(?:отзов|отозв)\w+"
+    rf"|(?>{OPEN_LIMIT})(?!{_OR_OTHER_EVENT})|до достижения цел\w+"
     r"|(?:срок|период|врем)\w* (?:действия полиса|хранения|прикрепления|(?:\w+ )?обслуживания|оказания)"
     r"|unlimited|indefinite\w*|permanent\w*|no expiry|never|until (?:withdrawn|revoked)"
 )

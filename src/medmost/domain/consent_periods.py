@@ -44,8 +44,9 @@ _AGE_GROUP: Final = re.compile(
     rf"(?:(?:от|с) \d+ )?(?:до|от|с) {DURATION}"
 )
 _SAME_CLAUSE: Final = (
-    r"(?:(?!действ(?!ующ)|соглас\w+ (?:на|дано)|согласие до|срок(?:ом|:| до| соглас)|\bно "
-    r"|\b(?:или|либо) (?:на |до |в |\d))(?:[^,;.)\ue000-\uefff]|\([\w ]*\))){0,150}?"
+    r"(?:(?!действ(?!ующ)|\bгодно|соглас\w+ (?:на|дано)|согласие до|срок(?:ом|:| до| соглас)|(?<!в )срок \d"
+    rf"|\bно |ребенка до |\((?:до {_DAY}|не более|максимум)|\b(?:или|либо) (?:на |до |в |{DURATION}))"
+    r"(?:[^,;.)\ue000-\uefff]|(?<=мед)\.|\([\w ]*\))){0,150}?"
 )
 """Text that does not return to the consent's own term."""
 _PLACE: Final = r"(?:в|для) (?!течени|соглас)"
@@ -58,15 +59,21 @@ _UNRELATED_DURATION: Final = re.compile(
     rf"|\b(?=[\w-]{{1,20}}летн){DURATION}(?! срок| период| соглас)(?= \w)|{DURATION} (?:назад|old|ребенку)"
     # An anniversary in the name of a street.
     r"|\b\d{2,3}[- ]лет(?:ия)? (?:октября|победы|влксм|ссср)\b"
-    # A period for responding to a withdrawal.
-    rf"|\b(?:уничтож|удал|уведом|сообщ|прекра(?!щается|\w+ действ)|отозв|отзыв[ае]\w|рассм|архив)"
-    rf"{_SAME_CLAUSE}{DURATION}"
-    rf"|{DURATION} (?:со?|после) (?:(?!до |или |либо |прав|возможн|подпис)\w+ ){{0,4}}отзыв"
+    # A period for deleting the data, or for responding to a withdrawal, which never takes years.
+    rf"|\b(?:уничтож|удал(?!енн)|архив){_SAME_CLAUSE}{DURATION}"
+    r"|\b(?:уведом|сообщ|прекра(?!щается|\w+ действ)|отозв|отзыв[ае]\w|рассм)"
+    rf"{_SAME_CLAUSE}{DURATION}(?<!лет|год|ода)"
+    rf"|{DURATION} (?:со?|после) (?:(?!(?:до|или|либо|при|если) |прав|возможн|подпис)\w+ ){{0,4}}отзыв"
 )
+_FOR_CHILD: Final = re.compile(rf"\b(?:для|на) {_CHILD}")
+"""In a term column, «для детей 5 лет» is a term and not an age."""
+_PERMITTED_STORAGE: Final = re.compile(
+    r"\b(?:на|и|(?:сбор|обработк[ау]|передач[ау]|\w+(?:ние|цию)),(?: (?!\w+но,)[а-я]+,){0,9}) хранение"
+    r"|(?:действия|обработки|ать)(?: и |/)хран\w+|\bхран\w+(?: и|,) (?:обраб|переда|использ)"
+)
+"""Storage as one of the operations that the patient consents to. Its period is the consent's term."""
 _STORAGE: Final = re.compile(
-    # In «на обработку и хранение до …», storage is what the patient consents to.
-    r"(?:\b(?:срок|период)\w* )?(?<!(?:вия|тки|ать) и )\bхран(?!\w+ и (?:обраб|переда|использ))"
-    r"(?!(?:(?<=на хран| и хран)|(?<=(?:тку|бор|ние|цию), хран))ение)"
+    rf"{DURATION} хранения|(?:\b(?:срок|период)\w* )?\bхран(?:ения согласия|\w+ сроком)?"
     rf"{_SAME_CLAUSE}(?:{DURATION}|\b(?:до|по) (?:{_DAY}|(?:конца )?20\d\d))"
     # Further periods each name their place: «25 лет в стационаре, 5 лет в поликлинике».
     rf"(?:{_SAME_CLAUSE}(?:,| и) (?:{DURATION}(?=[-–— ]+{_PLACE})|{_PLACE}{_SAME_CLAUSE}{DURATION}))*"
@@ -190,7 +197,20 @@ def read_period(text: str, *, is_term: bool = False) -> Period:
 def misread_period(text: str, *, is_term: bool = False) -> Period:
     """Return the period that release 0.6.0 may have stored, because it took a storage period for a term."""
     period = _Reader(text, is_term=is_term).read(with_unrelated=True)
-    return period if is_term else period._replace(durations=())
+    return period if is_term or "сроком" in text.casefold() else period._replace(durations=())
+
+
+def _without_storage_periods(text: str) -> str:
+    """Remove storage periods. One that follows as a remark does not make the term before it open-ended."""
+    permitted = [range(*match.span()) for match in _PERMITTED_STORAGE.finditer(text)]
+
+    def replacement(match: re.Match[str]) -> str:
+        if any(match.start() in span for span in permitted):
+            return match[0]
+        is_remark = re.search(r"[,;(.] ?(?:(?!на |до |в )\w+ )*$", text[: match.start()])
+        return "" if is_remark else "срока хранения"
+
+    return _STORAGE.sub(replacement, text)
 
 
 class _Reader:
@@ -216,7 +236,7 @@ class _Reader:
         self._rest = _LAW_NUMBER.sub("|", _UNRELATED_DATE.sub("|", self._rest))
         self._rest = _AGE_GROUP.sub("_", self._rest)
         if not with_unrelated:
-            self._rest = _STORAGE.sub("срока хранения", self._rest)
+            self._rest = _without_storage_periods(self._rest)
         until_age = self._take_age_limit()
         extended = self._take_days(_EXTENDED)
         renews_itself = bool(self._take(_RENEWS_ITSELF))
@@ -226,7 +246,8 @@ class _Reader:
         signed = self._take_days(_SIGNING_DAY) + ([] if self._is_term else self._take_days(_LEADING_DAY))
         other_days = self._take_days(re.compile(f"({_DAY})"))
         if not with_unrelated:
-            self._rest = _UNRELATED_DURATION.sub("_", self._rest)
+            rest = _FOR_CHILD.sub("_", self._rest) if self._is_term else self._rest
+            self._rest = _UNRELATED_DURATION.sub("_", rest)
         if self._is_term:
             first_days += signed
             last_days += sorted(other_days)[-1:]

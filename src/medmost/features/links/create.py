@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 
 from medmost.domain.consent import AGE_SUSPENSIONS, Suspension
-from medmost.domain.consent_papers import PREVIOUS, without_added_keys
+from medmost.domain.consent_papers import PREVIOUS, signing_day, without_added_keys
 from medmost.domain.errors import Refused
 from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.record import POLICY
@@ -208,14 +208,21 @@ def is_superseded(
 
     A citizen who has just been verified replaces a link whose identity is in doubt. A paper consent replaces
     only one that its term or the patient's age has invalidated, and only if it is a different paper. That
-    also applies to a child's link under another account, which may be a representative's.
+    also applies to a child's link under another account, which may be a representative's. An older paper
+    of the same account does not extend the term that the patient chose later.
     """
+    if link.suspension is Suspension.DECEASED:
+        return False
     suspension = expiry_of(link, context.ages, context.clock.now()) or link.suspension
     is_same_account = link.account == link_request.account
     if suspension is None or not (is_same_account or families.is_childs_paper(link, context.ages)):
         return False
     if link_request.proven and is_same_account:
-        return suspension not in (Suspension.DECEASED, Suspension.POLICY_HELD)
+        return suspension is not Suspension.POLICY_HELD
+    signed = signing_day(link_request.consent)
+    is_older = signed is not None and signed < (signing_day(link.consent) or signed)
+    if is_older and link.listed_account == link_request.account:
+        return False
     group = patients.group(tx, links.patient_index(context.cipher, link.policy_number))
     same_policy = links.patient_index(context.cipher, link_request.policy_number) in group
     return suspension in AGE_SUSPENSIONS and same_policy and not has_paper(link, link_request)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.consent import Suspension
-from medmost.features.links.bulk_import_service import import_links
+from medmost.features.links.bulk_import_service import import_links, link_waiting
 from medmost.features.links.consent_file import read_consents
 from medmost.features.links.row_validation import listed_request
 from medmost.features.links.schemas import ImportLinks, Linked
@@ -16,7 +16,7 @@ from medmost.store.records import links
 from medmost.sync.commit import review_links
 from medmost.sync.engine.recovery import withdraw_durably
 from support.memory.app import ManualClock, memory_env
-from support.memory.clinic import ANNA, Clinic
+from support.memory.clinic import ANNA, ZOYA, Clinic
 
 MOTHER, CHILD, GROWN, OLD = (f"77990000000000{n}" for n in ("17", "25", "33", "41"))
 RELATIVE = ANNA | {"snils": None}
@@ -230,6 +230,9 @@ SECOND = f"{MOTHER};№ 940;15.11.2026;1 год"
     "limit",
     [
         "до прекращения обработки",
+        "до тех пор, пока не будет отозвано",
+        "с 01.11.2026 до отзыва, но не более 5 лет",
+        "бессрочно и может быть отозвано путём удаления профиля",
         "до достижения целей, если иное не указано в законе",
         "до достижения целей обработки моих данных или его отзыва",
         "до достижения целей либо утраты необходимости в них",
@@ -292,3 +295,44 @@ async def test_repeated_import_corrects_only_a_misread_term(
     await run_import(clinic, file, DATED, f"{MOTHER};№ 1;01.11.2020;{term}")
     assert (await clinic.stored()).consent.get("last_day") == last_day
     assert await clinic.sends(MOTHER, "result") == (last_day != "2025-11-01")
+
+
+async def test_only_a_later_paper_replaces_an_expired_link(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, DATED, FIRST)
+    clinic.clock.at += 30 * DAY
+    assert (await run_import(clinic, file, DATED, f"{MOTHER};№ 9;01.11.2020;")).refused
+    assert (await run_import(clinic, file, DATED, SECOND)).linked
+
+
+@pytest.mark.parametrize("line", [f"{MOTHER};№ 1;01.11.2020;до отзыва, хранить 5 лет", SECOND])
+async def test_no_paper_dismisses_a_reported_death(clinic: Clinic, file: Path, line: str) -> None:
+    await link_without_checks(clinic, MOTHER, "№ 1", signing_day="2020-11-01", last_day="2025-11-01")
+    link = await clinic.stored()
+    link.suspension = Suspension.DECEASED
+    await clinic.env.database.write(lambda tx: links.save(tx, clinic.env.context.cipher, [link]))
+    await run_import(clinic, file, DATED, line)
+    assert not await clinic.sends(MOTHER, "result")
+
+
+async def test_api_request_renews_a_link(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, DATED, FIRST)
+    row = {"oid": "1", "policy_number": MOTHER, "consent": {"paper": "№ 940"}, "signed_on": "2026-11-15"}
+    assert (await import_links(clinic.app, ImportLinks([row]), lambda *_: None)).linked == [1]
+    assert "last_day" not in (await clinic.stored()).consent
+
+
+async def test_waiting_row_renews_a_link(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, DATED, FIRST)
+    paper = {"consent": {"text": "№ 940", "signing_day": "2026-11-15"}, "consent_hash": "940"}
+    row = paper | {"account": "1", "policy_number": MOTHER, "birth_date": None, "at": clinic.clock.at}
+    await clinic.env.database.write(lambda tx: links.add_waiting(tx, clinic.env.context.cipher, **row))
+    await link_waiting(clinic.app)
+    clinic.clock.at += 30 * DAY
+    assert await clinic.sends(MOTHER, "in the second year")
+
+
+async def test_paper_of_another_policy_holder_renews_nothing(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, DATED, FIRST)
+    await clinic.edit(next(iter(clinic.cards)), **ZOYA)
+    assert (await run_import(clinic, file, f"{DATED};Дата рождения", f"{SECOND};01.01.1944")).refused
+    assert (await clinic.stored()).consent["text"] == "№ 17"

@@ -135,7 +135,7 @@ async def _deliver(setup: SyncedApp, size: Size) -> Row:
 
 def _in_flight(app: App) -> int:
     config = app.config
-    return min(config.deliver.in_flight, config.systems.gosuslugi.in_flight, config.systems.emias.in_flight)
+    return min(config.deliver.in_flight, config.systems.emias.in_flight)
 
 
 def changed(doc: Doc, round_number: int) -> Observation:

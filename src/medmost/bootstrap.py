@@ -282,9 +282,11 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
         systems,
         wakeup,
         PollInterval(config.poll.min, config.poll.max),
-        in_flight=min(
-            config.deliver.in_flight, system_settings.gosuslugi.in_flight, system_settings.emias.in_flight
-        ),
+        in_flight=config.deliver.in_flight,
+        connections={
+            Side.GOSUSLUGI: system_settings.gosuslugi.in_flight,
+            Side.EMIAS: system_settings.emias.in_flight,
+        },
         subscribe=subscribe,
         on_results=write_metrics_callback(metrics, throughput, context.clock),
         on_poll=poll_metrics_callback(metrics, throughput),

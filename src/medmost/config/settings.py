@@ -299,11 +299,11 @@ class DeliverySettings(_Section, frozen=True, kw_only=True):
     """Delivery settings.
 
     Attributes:
-        in_flight: The maximum number of concurrent writes per system.
+        in_flight: The maximum number of records that are being written to one system at a time.
         deadline: The timeout for one write, in seconds.
     """
 
-    in_flight: int = 64
+    in_flight: int = 256
     deadline: float = 20
 
 

@@ -14,7 +14,7 @@ import msgspec
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Observation
-from medmost.systems.contract import Accepted, Cursor, Page, System, Unready, Write
+from medmost.systems.contract import Accepted, Cursor, Page, System, Unready, Write, batch_size_of
 from medmost.systems.proxy import SystemProxy
 from medmost.translation import gettext as _
 
@@ -126,6 +126,9 @@ class ChannelRouter(SystemProxy):
 
     def _channel_for(self, kind: str) -> KindChannel:
         return self._channels.get(kind, self.system)
+
+    def max_batched_writes(self, kind: str, op: str) -> int:
+        return batch_size_of(self._channel_for(kind), kind, op)
 
     def registry_channel(self, kind: str) -> RegistryChannel | None:
         """Return the kind's channel if a registry confirms its records, or None otherwise."""

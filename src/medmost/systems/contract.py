@@ -117,6 +117,13 @@ class MayHideOrders(Protocol):
 
 
 @runtime_checkable
+class BatchesWrites(Protocol):
+    """A system that may combine concurrent writes into one request."""
+
+    def max_batched_writes(self, kind: str, op: str) -> int: ...
+
+
+@runtime_checkable
 class ReservesSlots(Protocol):
     """A system in which medmost reserves a slot separately from creating the visit."""
 
@@ -131,6 +138,11 @@ class ReservesSlots(Protocol):
     async def free_slot(self, ref: str) -> bool:
         """Free a slot if it is still leaked, and return whether it was."""
         ...
+
+
+def batch_size_of(system: object, kind: str, op: str) -> int:
+    """Return how many concurrent writes (`create` or `put`) a system or channel now sends in one request."""
+    return system.max_batched_writes(kind, op) if isinstance(system, BatchesWrites) else 1
 
 
 async def complete_record(system: System, observation: Observation) -> Observation | None:

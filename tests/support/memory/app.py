@@ -168,6 +168,7 @@ async def memory_env(
     overlay: Path | None = None,
     systems: dict[Side, MemorySystem] | None = None,
     in_flight: int = 64,
+    connections: dict[Side, int] | None = None,
     master: bytes = MASTER_KEY,
     patient_keys: bool = False,
     channels: Mapping[str, Any] | None = None,
@@ -211,7 +212,13 @@ async def memory_env(
     database.keys = key_ring.CipherKeys(context.cipher)
     systems = systems or {side: MemorySystem(side, _now) for side in BOTH}
     engine = Engine(
-        context, database, dict(systems), Wakeup(), poll_interval or PollInterval(), in_flight=in_flight
+        context,
+        database,
+        dict(systems),
+        Wakeup(),
+        poll_interval or PollInterval(),
+        in_flight=in_flight,
+        connections=connections,
     )
     try:
         yield MemoryEnv(context, database, systems, engine)

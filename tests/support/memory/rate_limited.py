@@ -134,6 +134,9 @@ class LimitedSystem(MemorySystem):
         self.has_bulk_api = True
         self.searches_first = False
 
+    def max_batched_writes(self, kind: str, op: str) -> int:
+        return 100 if self.has_bulk_api else 1
+
     async def write(self, write: Write) -> Observation | Accepted:
         if self.api is not None:
             if self.searches_first:
@@ -155,11 +158,13 @@ class LimitedSystem(MemorySystem):
 
 
 @asynccontextmanager
-async def limited_env(folder: Path, api: LimitedApi) -> AsyncIterator[tuple[MemoryEnv, LimitedSystem]]:
+async def limited_env(
+    folder: Path, api: LimitedApi, **options: Any
+) -> AsyncIterator[tuple[MemoryEnv, LimitedSystem]]:
     """Yield an engine with three linked patients that keeps delivering to Gosuslugi. Nothing is polled."""
     target = LimitedSystem()
     systems = {Side.GOSUSLUGI: target, Side.EMIAS: MemorySystem(Side.EMIAS, lambda: datetime.now(UTC), 1000)}
-    async with memory_env(folder, systems=systems, clock=EngineClock()) as env:
+    async with memory_env(folder, systems=systems, clock=EngineClock(), **options) as env:
         await register_patients(env)
         target.api = api
         stop = asyncio.Event()

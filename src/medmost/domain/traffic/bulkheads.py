@@ -16,6 +16,8 @@ PREFETCH_PER_SLOT = 8
 
 A commit takes several milliseconds regardless of how many responses it contains.
 """
+MIN_PREFETCH_PER_SLOT = 2
+"""The same for slots that hold many records each: one batch in flight, and the next one ready."""
 SLOW_RESPONSE_SECONDS = 1.0
 """Latency above which a response is slow. Also the idle time after which a raised limit is reset."""
 MAX_TURN_SECONDS = 3600.0
@@ -150,16 +152,18 @@ class SlotsSnapshot:
         *,
         current: Mapping[str, int] | None = None,
         patients_history: Mapping[bytes, int] | None = None,
+        records_per_slot: Mapping[str, int] | None = None,
     ) -> None:
         """Initialize the snapshot.
 
         Args:
             kinds: The bulkheads that divide the slots among kinds.
-            ready: The number of claimed requests that have not been sent, by kind.
+            ready: The slots for claimed requests that have not been sent, by kind.
             patients: The number of claimed requests, by patient.
             turns: The number of deliveries that wait for their turn, by patient.
-            current: The number of claimed requests that are not history, by kind.
+            current: The slots for claimed requests that are not history, by kind.
             patients_history: The number of claimed requests that are history, by patient.
+            records_per_slot: The number of requests that are expected to share a slot, by kind.
         """
         self._kinds = kinds
         self._ready = ready
@@ -167,9 +171,10 @@ class SlotsSnapshot:
         self._turns = turns or {}
         self._current = current or {}
         self._patients_history = patients_history or {}
+        self._records_per_slot = records_per_slot or {}
 
     def claim_capacity(self, kind: str, waiting: Iterable[str], now: float) -> int:
-        """Return how many more requests of a kind to claim, or 0 if too few to justify a claim.
+        """Return for how many more slots to claim requests of a kind, or 0 if they are too few.
 
         A kind with fast responses may prefetch several times its limit, so that a free slot is refilled
         immediately instead of after the next commit. Other kinds are limited to one fifth of the slots,
@@ -183,13 +188,17 @@ class SlotsSnapshot:
         if own_limit > kinds.base_limit:
             # Like the slots, the last fifth of the queue is reserved for the next kind.
             share = min(own_limit, (kinds.slot_count - kinds.base_limit) // (others + 1))
-            per_slot = 1 if kinds.is_throttled(now) else PREFETCH_PER_SLOT
+            prefetch = max(MIN_PREFETCH_PER_SLOT, PREFETCH_PER_SLOT // self._records_per_slot.get(kind, 1))
+            per_slot = 1 if kinds.is_throttled(now) else prefetch
             claim_limit = max(claim_limit, per_slot * share)
         free = claim_limit - self._kinds.used_slots(kind) - self._ready.get(kind, 0)
         return free if free * 4 >= self._kinds.base_limit else 0
 
     def lane_capacity(self, lane: Lane, waiting: Iterable[str], now: float) -> int:
         """Return how many requests to claim from a lane. Claimed history leaves room for current changes."""
+        return self._lane_slots(lane, waiting, now) * self._records_per_slot.get(lane.kind, 1)
+
+    def _lane_slots(self, lane: Lane, waiting: Iterable[str], now: float) -> int:
         kinds = self._kinds
         if lane.priority.is_history and kinds.is_throttled(now) and not kinds.is_slow(lane.kind, now):
             return self._throttled_history_capacity(now)

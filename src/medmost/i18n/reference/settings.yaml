@@ -217,8 +217,8 @@ notices.disk_paths:
   en: Additional directories whose disks are checked for `notices.disk_free`, such as PostgreSQL's volume
   ru: Дополнительные каталоги, на дисках которых проверяется `notices.disk_free`, например том PostgreSQL
 deliver.in_flight:
-  en: The maximum number of concurrent writes per system
-  ru: Максимум одновременных запросов на запись в одну систему
+  en: The maximum number of records that are being written to one system at a time, including those in batches
+  ru: Максимум записей, одновременно отправляемых в одну систему, включая записи в пакетах
 deliver.deadline:
   en: The timeout for one write, in seconds
   ru: Тайм-аут одного запроса на запись, в секундах

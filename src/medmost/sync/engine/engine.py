@@ -70,6 +70,7 @@ class Engine:
         poll_interval: PollInterval,
         *,
         in_flight: int = 64,
+        connections: Mapping[Side, int] | None = None,
         subscribe: Subscribe | None = None,
         on_results: Callable[[list[Outcome]], None] = lambda _: None,
         on_poll: Callable[[Side, str, PollResult, float], None] = lambda *_: None,
@@ -92,6 +93,7 @@ class Engine:
                 system,
                 wakeup,
                 in_flight=in_flight,
+                connections=None if connections is None else connections[side],
                 on_results=on_results,
                 feed=None if queue is None else BrokerFeed(context, queue, side, wakeup),
             )

@@ -32,7 +32,7 @@ from medmost.sync.outbound.send_guard import SendGuard
 from medmost.sync.outbound.send_slots import SendSlots
 from medmost.sync.outbound.wrong_slots import reject_wrong_slot
 from medmost.sync.pairs.context import Context
-from medmost.systems.contract import System
+from medmost.systems.contract import System, batch_size_of
 from medmost.systems.http.limits import request_deadline
 from medmost.systems.http.pacing import Caller, calling_as
 
@@ -45,8 +45,8 @@ DRAIN_SECONDS = 10.0
 class Deliverer:
     """A worker that processes the due deliveries of one side.
 
-    `in_flight` limits the number of concurrent requests. `on_results` is called with each committed batch of
-    results.
+    `in_flight` limits the number of records in flight, and `connections` the number of concurrent requests.
+    `on_results` is called with each committed batch of results.
     """
 
     def __init__(
@@ -57,6 +57,7 @@ class Deliverer:
         wakeup: Wakeup,
         *,
         in_flight: int = 64,
+        connections: int | None = None,
         on_results: Callable[[list[Outcome]], None] = lambda _: None,
         feed: BrokerFeed | None = None,
     ) -> None:
@@ -66,10 +67,10 @@ class Deliverer:
         self.wakeup = wakeup
         self.side: Side = system.side
         self.topic = f"deliver.{self.side}"
-        self._slots = SendSlots(in_flight)
+        self._slots = SendSlots(in_flight, connections, partial(batch_size_of, system))
         self._send_guard = SendGuard(context, database, self.side)
         self._rotation = Rotation()
-        self._commit_batch_size = in_flight // 2  # enough results to commit without waiting
+        self._commit_batch_size = self._slots.slot_count // 2  # enough results to commit without waiting
         self._schema_check = SchemaCheck(system, context.clock.now)
         self._result_topic = f"landed.{self.side}"
         wakeup.forward(self._result_topic, self.topic)

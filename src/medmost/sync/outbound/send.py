@@ -60,6 +60,16 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
     reads_for_notice: bool = False  # only read the booking, whose notice needs its values
     is_late: bool = False  # only search for the booking, whose time has passed
 
+    @property
+    def batch_op(self) -> str | None:
+        """The operation if a batch can do all of the work, or None if the request needs its own calls."""
+        if self.is_retry or self.unconfirmed or self.op == "delete":
+            return None
+        if self.op == "create":
+            return None if self.search_first and self.natural_key is not None else self.op
+        reads_first = self.read_first or self.reads_for_notice or self.amend is not None
+        return None if reads_first or self.base is None else self.op
+
 
 class Outcome(msgspec.Struct, kw_only=True):
     """The result of a request. `results` handles each type of result."""

@@ -122,6 +122,9 @@ class KindRouter(DeclarativeSystem):
     ) -> list[Observation]:
         return await self.clients[kind].find(kind, origin=origin, natural=natural)
 
+    def max_batched_writes(self, kind: str, op: str) -> int:
+        return self._by_kind[kind].max_batched_writes(kind, op) if kind in self._by_kind else 1
+
     async def write(self, write: Write, until: float | None = None) -> Observation | Accepted:
         return await self.clients[write.kind].write(write, until)
 

@@ -445,6 +445,9 @@ class DeclarativeSystem:
         )
         await self._http.call(call)
 
+    def max_batched_writes(self, kind: str, op: str) -> int:
+        return 1 if self._bulk is None else self._bulk.max_size(kind, creates=op == "create")
+
     async def probe(self) -> Health:
         with health_check():
             return await self._health_view.measure(self._probe_request())

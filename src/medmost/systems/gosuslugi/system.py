@@ -81,6 +81,9 @@ class Gosuslugi(SystemProxy):
             else self._exchange.write(write)
         )
 
+    def max_batched_writes(self, kind: str, op: str) -> int:
+        return 1 if kind == REQUEST else self._exchange.max_batched_writes(kind, op)
+
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
         if kind == REQUEST:
             raise unsupported_write_error(_("a request is never deleted by the department"))

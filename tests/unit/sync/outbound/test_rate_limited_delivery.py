@@ -351,3 +351,49 @@ def test_history_that_gives_up_its_turn_does_not_blame_the_system(tmp_path: Path
             return await env.database.read(lambda tx: {reason for (reason,) in tx.execute(query)})
 
     assert simulated(scenario()) == {"rate"}
+
+
+CONNECTIONS = {Side.GOSUSLUGI: 32, Side.EMIAS: 2}
+
+
+@pytest.mark.parametrize(
+    ("in_flight", "has_bulk_api", "expected"),
+    [(256, True, 208), (64, True, 52), (10, True, 8), (256, False, 26)],
+)
+def test_only_batched_records_share_a_connection(
+    tmp_path: Path, in_flight: int, has_bulk_api: bool, expected: int
+) -> None:
+    api = LimitedApi(600_000)
+
+    async def scenario() -> None:
+        async with limited_env(tmp_path, api, in_flight=in_flight, connections=CONNECTIONS) as (env, target):
+            target.has_bulk_api = has_bulk_api
+            await add_old_organizations(env, 4 * expected)
+            await asyncio.sleep(3)
+
+    simulated(scenario())
+    assert max(sum(api.between(at, at + 0.09)) for at, _ in api.calls) == expected
+
+
+@pytest.mark.parametrize("keeps_batching", [True, False])
+def test_large_claims_keep_their_leases_and_let_current_changes_pass(
+    tmp_path: Path, keeps_batching: bool
+) -> None:
+    expired = "SELECT 1 FROM delivery WHERE state = 'in_flight' AND lease_until <= ?"
+
+    async def scenario() -> None:
+        async with limited_env(tmp_path, LimitedApi(12), in_flight=256, connections=CONNECTIONS) as (
+            env,
+            target,
+        ):
+            await add_old_organizations(env, 900)
+            await asyncio.sleep(1)
+            target.has_bulk_api = keeps_batching
+            for second in range(1, 60):
+                await asyncio.sleep(1)
+                soon = env.engine.context.clock.now() + 2
+                assert not await env.database.read(lambda tx, at=soon: list(tx.execute(expired, (at,))))
+                if second % 17 == 0:
+                    assert await seconds_until_written(env, "organization") <= 1
+
+    simulated(scenario())

@@ -44,7 +44,7 @@ WORKER = {"MEDMOST_DELIVER__IN_FLIGHT": "8"}
 """Limits concurrent writes so that, with 20 ms responses, a worker is bound by latency rather than CPU."""
 LATENCY_MS = 20
 MAX_IN_FLIGHT = 64
-"""Concurrent writes without added latency. This is `deliver.in_flight` unless a system allows fewer."""
+"""Concurrent writes without added latency."""
 
 
 def postgresql(size: Size, wanted: Wanted) -> Iterator[Row]:

@@ -48,6 +48,12 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
     "link_import_ms": 2,
     # The rate limit agreed with the operators of the systems.
     "calls_a_minute": 60_000,
+    # The response time of every call, and the settings deliver.in_flight and systems.gosuslugi.in_flight.
+    "latency_ms": 200,
+    "records_in_flight": 256,
+    "requests_in_flight": 32,
+    # For a FHIR server, the resources that are loaded with each report, such as its Observations.
+    "fhir_parts_a_result": 0,
     # Verification, which only a clinic system that does not announce every change needs: the settings
     # audit.verify_share, audit.verify_* (in seconds), audit.recent_days and systems.emias.page_size.
     "verify_share": 0.1,
@@ -62,7 +68,17 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
     "core_price": 900,
     "gb_price": 12,
 }
-POSITIVE_ASSUMPTIONS = ("calls_a_minute", "verify_upcoming", "verify_recent", "verify_all", "page_size")
+POSITIVE_ASSUMPTIONS = (
+    "calls_a_minute",
+    "verify_upcoming",
+    "verify_recent",
+    "verify_all",
+    "page_size",
+    "records_in_flight",
+    "requests_in_flight",
+)
+PARTS_A_REQUEST = 50
+CONCURRENT_PART_REQUESTS = 8
 TARGET_UTILIZATION = 0.5
 """The planned utilization of a process. The remaining capacity is for catching up after an outage."""
 HISTORY_SHARE = 0.8
@@ -151,11 +167,44 @@ def volumes(people: float, assumptions: Mapping[str, float]) -> dict[str, Volume
     }
 
 
+def read_cost(
+    records: float, results: float, calls_a_second: float, assumptions: Mapping[str, float]
+) -> tuple[float, float]:
+    """Return the calls and the seconds of waiting to list `records`, of which `results` may have parts."""
+    pages = records / assumptions["page_size"]
+    result_pages = results / assumptions["page_size"]
+    part_calls = math.ceil(assumptions["page_size"] * assumptions["fhir_parts_a_result"] / PARTS_A_REQUEST)
+    concurrency = max(1, min(CONCURRENT_PART_REQUESTS, int(calls_a_second)))
+    round_trips = pages + result_pages * math.ceil(part_calls / concurrency)
+    return pages + result_pages * part_calls, round_trips * assumptions["latency_ms"] / 1000
+
+
+def waiting_hours(people: float, assumptions: Mapping[str, float]) -> float:
+    """Return the hours that a migration waits for its writes or its slowest list, whichever is longer."""
+    kinds = volumes(people, assumptions)
+    del kinds["policy"]  # both systems have them
+    searched = searched_creates(kinds, assumptions)
+    batched = sum(volume.pairs for volume in kinds.values()) - searched
+    requests = min(assumptions["requests_in_flight"], assumptions["records_in_flight"])
+    round_trips = (2 * searched / requests + batched / assumptions["records_in_flight"]) / HISTORY_SHARE
+    seconds = round_trips * assumptions["latency_ms"] / 1000 / assumptions["migration_processes"]
+    calls_a_second = HISTORY_SHARE * assumptions["calls_a_minute"] / 60
+    for kind, volume in kinds.items():
+        results = volume.pairs if kind == "result" else 0
+        calls, waiting = read_cost(volume.pairs + volume.unlinked_pairs, results, calls_a_second, assumptions)
+        seconds = max(seconds, waiting, calls / calls_a_second)
+    return seconds / 3600
+
+
+def searched_creates(kinds: Mapping[str, Volume], assumptions: Mapping[str, float]) -> float:
+    return kinds["request"].pairs + kinds["visit"].pairs * assumptions["searched_visits"]
+
+
 def copy_hours(people: float, assumptions: Mapping[str, float]) -> tuple[float, float]:
     """Return the process hours and the hours of calls to copy the records within the horizon."""
     kinds = volumes(people, assumptions)
     total = Volume(*map(sum, zip(*kinds.values(), strict=True)))
-    searched = kinds["request"].pairs + kinds["visit"].pairs * assumptions["searched_visits"]
+    searched = searched_creates(kinds, assumptions)
     calls = searched * assumptions["calls_a_searched_create"]
     calls += (total.pairs - searched - people) * assumptions["calls_a_bulk_create"]  # both have the policies
     seconds = (total.pairs + total.unlinked_pairs - people) / assumptions["absorbed_a_second"]
@@ -170,9 +219,6 @@ def verification(people: float, assumptions: Mapping[str, float]) -> dict[str, f
     if not assumptions["verify_share"]:
         return {}
     calls_a_second = assumptions["verify_share"] * assumptions["calls_a_minute"] / 60
-    seconds_a_record = max(
-        assumptions["verify_ms_a_record"] / 1000, 1 / (calls_a_second * assumptions["page_size"])
-    )
     # The clinic's lists include unlinked patients and records beyond the horizon. Requests are not in them.
     listed = volumes(people, {**assumptions, "horizon_days": 0})
     del listed["request"]
@@ -184,7 +230,17 @@ def verification(people: float, assumptions: Mapping[str, float]) -> dict[str, f
         "verify_recent": recent_a_day * assumptions["recent_days"],
         "verify_all": sum(volume.pairs + volume.unlinked_pairs for volume in listed.values()),
     }
-    load = sum(2 * count * seconds_a_record / assumptions[name] for name, count in records.items())
+    # Parts are loaded only for linked patients.
+    results = {
+        "verify_recent": listed["result"].changes * assumptions["recent_days"],
+        "verify_all": listed["result"].pairs,
+    }
+    load = 0.0
+    for name, count in records.items():
+        calls, waiting = read_cost(count, results.get(name, 0), calls_a_second, assumptions)
+        resources = count + results.get(name, 0) * assumptions["fhir_parts_a_result"]
+        working = resources * assumptions["verify_ms_a_record"] / 1000
+        load += 2 * max(working + waiting, calls / calls_a_second) / assumptions[name]
     return {"verification load (above 1, it is late)": load} | {
         f"shortest audit.{name}, seconds": math.ceil(load * assumptions[name]) for name in records
     }
@@ -211,9 +267,11 @@ def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, f
     workers = assumptions["migration_processes"]
     hours_of_cpu, hours_of_calls = copy_hours(people, assumptions)
     hours_of_cpu += skipped * assumptions["audit_ms_a_record"] / 3.6e6  # listed and mapped, but not stored
-    hours_of_copying = max(hours_of_calls, hours_of_cpu / workers)
+    hours_of_waiting = waiting_hours(people, assumptions)
+    hours_of_copying = max(hours_of_calls, hours_of_waiting, hours_of_cpu / workers)
     recent_days = min(RECENT_DAYS, assumptions["horizon_days"] or RECENT_DAYS)
     recent_cpu, recent_calls = copy_hours(people, {**assumptions, "horizon_days": recent_days})
+    recent_waiting = waiting_hours(people, {**assumptions, "horizon_days": recent_days})
     audited = 2 * total.pairs + total.unlinked_pairs + skipped
     hours_of_audit = audited * assumptions["nightly_audit_ms_a_record"] / 3.6e6 / workers
     hours_of_policies = people * assumptions["policy_read_ms"] / 3.6e6
@@ -240,11 +298,12 @@ def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, f
         "first migration, hours": hours_of_policies + hours_of_import + hours_of_copying + hours_of_audit,
         "until the last 90 days are visible, hours": hours_of_policies
         + hours_of_import
-        + max(recent_calls, recent_cpu / workers),
+        + max(recent_calls, recent_waiting, recent_cpu / workers),
         "reading policies in one process, hours": hours_of_policies,
         "link import in one process, hours": hours_of_import,
         "cores during the migration, database included": 2 * assumptions["migration_processes"],
         "migration calls at the rate limit, hours": hours_of_calls,
+        "migration waiting for responses, hours": hours_of_waiting,
         "migration work without a rate limit, hours": hours_of_cpu / assumptions["migration_processes"],
         "migration work, process hours": hours_of_cpu,
         "final audit by all processes, hours": hours_of_audit,

@@ -583,3 +583,15 @@ def test_response_object_accepts_problem_json() -> None:
         Side.EMIAS, 200, {"Content-Type": "application/problem+json; charset=utf-8"}, b'{"a":1}'
     )
     assert ok.object() == {"a": 1}
+
+
+async def test_status_429_is_reported_until_five_minutes_after_its_backoff() -> None:
+    clock = ManualSystemClock()
+    http = system(Side.EMIAS, Script(make_response(429, Retry_After="60"), make_response()), clock)
+    assert not http.limits.was_rate_limited()
+    await capture_error(http)
+    await clock.sleep(359)
+    await http.call(call(until=clock.monotonic() + 20))
+    assert http.limits.was_rate_limited()
+    await clock.sleep(2)
+    assert not http.limits.was_rate_limited()

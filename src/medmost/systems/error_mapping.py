@@ -283,6 +283,7 @@ def credentials_error(side: Side, remote_error: RemoteError) -> Fatal:
 
 _MIN_UNIX_TIMESTAMP = 1e9
 """Larger values are Unix timestamps rather than durations, because no rate limit lasts 30 years."""
+_MIN_UNIX_MILLISECONDS = 1e10
 
 
 def retry_after(value: str | None, now: datetime, date: str | None = None) -> float | None:
@@ -310,12 +311,15 @@ def retry_after(value: str | None, now: datetime, date: str | None = None) -> fl
 def seconds_until_reset(value: str | None, now: datetime, date: str | None = None) -> float | None:
     """Return the seconds until a rate limit resets, or None if the header is missing or invalid.
 
-    The header contains either a number of seconds or a Unix timestamp.
+    The header contains either a number of seconds or a Unix timestamp, which is in milliseconds if it has
+    more than ten digits.
     """
     text = (value or "").strip()
     if not text.isascii() or not text.isdigit():
         return None
-    seconds = float(text[:12])
+    seconds = float(text[:16])
+    if seconds >= _MIN_UNIX_MILLISECONDS:
+        seconds /= 1000
     if seconds > _MIN_UNIX_TIMESTAMP:
         seconds -= (_parse_http_date(date) or now).timestamp()
     return min(max(seconds, 0.0), MAX_RETRY_AFTER_SECONDS)

@@ -269,11 +269,14 @@ async def test_retries_and_maintenance_are_displayed(
         "maintenance": True,
         "retries_per_minute": 7,
         "retries_held_back": 1200,
+        "rate_limited": True,
     }
     context.current_status["kinds"]["policy"]["stale"] = ["emias"]
     await fetch(client, "/?lang=en")  # the language choice persists
     html = await read_live_overview(client)
     assert "<dt>Maintenance</dt><dd>in progress, sending is deferred</dd>" in html
+    assert "per_minute" not in normal
+    assert "status 429, lower per_minute" in html
     assert "<dt>Retries per minute</dt><dd>7</dd>" in html
     assert '<dt>Retries deferred</dt><dd class="bad">1,200</dd>' in html
     assert 'data-label="Since last poll" class="num bad"' in html

@@ -177,7 +177,13 @@ def test_sizing_follows_the_history_the_horizon_and_the_rate_limit() -> None:
     assert sizing("--set", "results_a_year=60")[hours] > default[hours]
     assert sizing("--set", "calls_a_minute=600")[hours] > default[hours]
     serial = sizing(
-        "--set", "link_import_ms=27", "--set", "policy_read_ms=3.6", "--set", "migration_processes=100"
+        "--set",
+        "link_import_ms=27",
+        "--set",
+        "policy_read_ms=3.6",
+        "--set",
+        "migration_processes=100",
+        "--set=latency_ms=0",
     )
     assert serial[hours] == pytest.approx(
         13 + 58.5 + serial["migration calls at the rate limit, hours"] + serial[audit], abs=2
@@ -196,7 +202,7 @@ def test_sizing_follows_the_history_the_horizon_and_the_rate_limit() -> None:
 
 def test_sizing_names_verification_times_that_just_fit() -> None:
     load = "verification load (above 1, it is late)"
-    cost = ("--set", "verify_ms_a_record=0.2")
+    cost = ("--set", "verify_ms_a_record=0.2", "--set", "latency_ms=0")
     default = sizing(*cost)
     load_of_all = default[load] - sizing(*cost, "--set", "verify_all=1e12")[load]
     assert load_of_all == pytest.approx(35 / 12, rel=0.03)  # a pass of 35 hours is due every 12
@@ -206,6 +212,23 @@ def test_sizing_names_verification_times_that_just_fit() -> None:
     # 60 calls of 1,000 records a minute are a fifth of what the thread can process.
     assert sizing(*cost, "--set", "calls_a_minute=600")[load] == pytest.approx(5 * default[load], rel=0.03)
     assert load not in sizing("--set", "verify_share=0")
+
+
+def test_sizing_includes_latency_and_fhir_parts() -> None:
+    load = "verification load (above 1, it is late)"
+    hours = "first migration, hours"
+    assert sizing("--set=latency_ms=900")[hours] > sizing()[hours]
+    assert sizing("--set=records_in_flight=8")[hours] > sizing()[hours]
+    waiting = ("--set=verify_ms_a_record=0", "--set=linked=1", "--set=page_size=100")
+    recent_results = (
+        *waiting,
+        "--set=vaccinations_a_year=0",
+        "--set=verify_all=1e12",
+        "--set=verify_upcoming=1e12",
+    )
+    # The 1,500 parts of a page take 30 requests, which add four round trips to the page's own.
+    with_parts = sizing(*recent_results, "--set=fhir_parts_a_result=15")
+    assert with_parts[load] == pytest.approx(5 * sizing(*recent_results)[load], rel=0.03)
 
 
 def test_sizing_uses_the_records_per_call_at_the_rate_limit(tmp_path: Path) -> None:

@@ -39,6 +39,11 @@ def print_status(result: Status) -> None:
         )
         if system.warning:
             print_localized(Message(system.warning, system.warning_en or system.warning), style="bold red")
+        if system.rate_limited:
+            message = _(
+                "Recent requests were rejected with status 429. Set {setting} below the system's rate limit."
+            )
+            print_localized(message.format(setting=f"systems.{name}.per_minute"), style="yellow")
     rows = table(
         translate("Data type"),
         translate("Stage"),

@@ -286,6 +286,9 @@ def _system_view(side: str, status: SystemStatus, now: datetime, lang: Lang) -> 
             False,
         ),
     ]
+    if status.rate_limited:
+        advice = Label("status 429, lower per_minute").text(lang)
+        facts.append((Label("Rate limit exceeded").text(lang), advice, True))
     facts += _maintenance_and_retry_facts(status, lang)
     if days is not None:
         remaining = duration(days * 86400, lang)

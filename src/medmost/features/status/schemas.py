@@ -35,6 +35,7 @@ class SystemStatus(Struct, kw_only=True):
     retries_held_back: int
     paused: bool
     maintenance: bool
+    rate_limited: bool = False  # the system has recently returned status 429
 
 
 class KindStatus(Struct, kw_only=True):

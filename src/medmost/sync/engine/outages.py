@@ -7,6 +7,7 @@ immediately.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
+from datetime import datetime
 
 import structlog
 
@@ -102,12 +103,24 @@ class OutageMonitor:
         if side in self._in_maintenance and not self._context.in_maintenance(side):
             await self._after_maintenance(side)
         probed_at = self._probed_at.get(side, 0.0)
-        if now < probed_at or now - probed_at >= (
-            PROBE_SECONDS if self.reachable[side] else OUTAGE_PROBE_SECONDS
-        ):
+        interval = PROBE_SECONDS if self.reachable[side] else OUTAGE_PROBE_SECONDS
+        is_due = not 0 <= now - probed_at < interval
+        if is_due and not self._has_just_responded(side, now):
             await self._update_availability(side, await self._probe(side))
         if self._subscribe is not None and side not in self._subscribed and self.reachable[side]:
             await self._subscribe_webhooks(side, self._subscribe)
+
+    def _has_just_responded(self, side: Side, now: float) -> bool:
+        """Return whether a recent successful call replaces the health check of a system without problems."""
+        was_healthy = side in self._probed_at and self.reachable[side] and side not in self._auth_failed
+        if not was_healthy or self._context.in_maintenance(side):
+            return False
+        try:
+            health = self._systems[side].health()
+            age = now - datetime.fromisoformat(health.last_ok or "").timestamp()
+        except Exception:  # no time is known, or a custom class has failed, which the probe reports
+            return False
+        return health.reachable and health.breaker == "closed" and 0 <= age < PROBE_SECONDS
 
     async def _probe(self, side: Side) -> MedmostError | None:
         """Run a health check and return the error, or None if the system is healthy."""

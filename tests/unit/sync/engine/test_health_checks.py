@@ -1,0 +1,31 @@
+"""A recent successful call replaces a health check."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from unittest.mock import patch
+
+import pytest
+from msgspec.structs import replace
+
+from medmost.domain.record import Side
+from medmost.i18n.names import iso
+from support.memory.app import memory_env
+from support.memory.rate_limited import EngineClock, simulated
+
+
+@pytest.mark.parametrize(
+    ("age", "reachable", "probes"), [(1, True, 0), (6, True, 1), (-60, True, 1), (1, False, 1)]
+)
+def test_recent_success_replaces_the_probe(tmp_path: Path, age: int, reachable: bool, probes: int) -> None:
+    async def scenario() -> int:
+        clock = EngineClock()
+        async with memory_env(tmp_path, clock=clock) as env:
+            await env.engine.outage_monitor.check(Side.EMIAS)
+            clock.skip(10)
+            env.emias.state = replace(env.emias.state, last_ok=iso(clock.now() - age), reachable=reachable)
+            with patch.object(env.emias, "probe", wraps=env.emias.probe) as probe:
+                await env.engine.outage_monitor.check(Side.EMIAS)
+            return probe.call_count
+
+    assert simulated(scenario()) == probes

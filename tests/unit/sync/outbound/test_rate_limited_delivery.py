@@ -15,6 +15,7 @@ from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK
 from medmost.store.controls import stages
 from medmost.store.records import deliveries
 from medmost.sync.inbound.poll import Poller
+from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.waits.postpone import FAIL_AFTER_SECONDS
 from medmost.systems.contract import Page
 from medmost.systems.http.limits import CallLimits, Operation, request_purpose
@@ -395,5 +396,31 @@ def test_large_claims_keep_their_leases_and_let_current_changes_pass(
                 assert not await env.database.read(lambda tx, at=soon: list(tx.execute(expired, (at,))))
                 if second % 17 == 0:
                     assert await seconds_until_written(env, "organization") <= 1
+
+    simulated(scenario())
+
+
+def test_queued_requests_are_released_in_time_if_batching_ends_after_their_claim(tmp_path: Path) -> None:
+    first_expiry = "SELECT MIN(lease_until) FROM delivery WHERE state = 'in_flight'"
+
+    async def scenario() -> None:
+        limited = limited_env(
+            tmp_path, LimitedApi(60), in_flight=256, connections={**CONNECTIONS, Side.GOSUSLUGI: 4}
+        )
+        async with limited as (env, target):
+            slots = env.engine.deliverers[Side.GOSUSLUGI]._slots
+            enqueue = slots.enqueue
+
+            def end_batching_after_large_claim(requests: list[OutboundRequest]) -> None:
+                enqueue(requests)
+                target.has_bulk_api &= len(requests) < 60
+
+            slots.enqueue = end_batching_after_large_claim
+            await add_old_organizations(env, 400)
+            for _ in range(int(env.engine.context.lease) + 10):
+                await asyncio.sleep(1)
+                (expiry,) = await env.database.read(lambda tx: tx.execute(first_expiry).fetchone())
+                assert expiry is None or expiry > env.engine.context.clock.now() + 2
+            assert not target.has_bulk_api
 
     simulated(scenario())

@@ -19,12 +19,14 @@ async def register_many(clinic: Clinic, count: int) -> list[str]:
     return numbers
 
 
-async def link_all(clinic: Clinic, numbers: list[str]) -> list[tuple[int, str]]:
+async def link_all(
+    clinic: Clinic, numbers: list[str], first_account: int = 0, **options: bool
+) -> list[tuple[int, str]]:
     rows = [
         {"oid": index, "policy_number": number, "consent": {"text": "да"}}
-        for index, number in enumerate(numbers)
+        for index, number in enumerate(numbers, first_account)
     ]
     linked = await bulk_import_service.import_links(
-        clinic.app, ImportLinks(rows, again=True), lambda *_: None
+        clinic.app, ImportLinks(rows, again=True, **options), lambda *_: None
     )
     return [(row.row, row.code) for row in linked.refused]

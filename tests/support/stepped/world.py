@@ -98,7 +98,7 @@ class SpacedClock(TickingClock):
 class SteppedPoller(Poller):
     """A poller that fetches records sequentially, because only a single coroutine can be stepped."""
 
-    async def read_records(self, refs: list[tuple[str, str]]) -> int:
+    async def read_records(self, refs: list[tuple[str, str]], *, is_history: bool = False) -> int:
         read = [await self.system.read(kind, ref) for kind, ref in refs]
         observations = [self.context.map_observation(record) for record in read if record is not None]
         return (

@@ -56,7 +56,8 @@ from medmost.store.records import ended_consents, links, patients
 from medmost.store.records.ended_consents import ConsentHistory
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import review_links
-from medmost.sync.rereads.patient_links import read_backlog
+from medmost.sync.rereads.patient_links import is_one_patient, read_backlog
+from medmost.systems.adapter.paced_reads import PacedReads
 from medmost.translation import gettext as _
 
 LINK_BATCH = 200
@@ -328,7 +329,18 @@ def _open(tx: Transaction, app: App, row: ConsentRow, outcome: ImportResult) -> 
 
 
 async def _read_backlog(app: App, patients: list[bytes]) -> str | None:
-    """Read the backlog for new links. If a system fails, schedule a retry and return its error code."""
+    """Read the backlog for new links. If a system fails, schedule a retry and return its error code.
+
+    A running service reads the backlog of several patients in the background.
+    """
+    if (
+        app.engine.running
+        and patients
+        and not await app.database.read(partial(is_one_patient, patients=patients))
+    ):
+        app.engine.pending_reads.update(BOTH)
+        app.engine.wake_backlog_readers()
+        return None if all(app.engine.reachable.values()) else "MM-SYS-DOWN"
     try:
         await read_backlog(app.context, app.database, app.engine.pollers, patients)
     except Unusable:
@@ -444,13 +456,13 @@ async def _verify(
     unverified = [
         row for row in new if row.birth_date is not None or row.link_request.policy_number not in known
     ]
-    concurrency = asyncio.Semaphore(MAX_CONCURRENT_CHECKS)
+    reads = PacedReads(MAX_CONCURRENT_CHECKS, unpaced=MAX_CONCURRENT_CHECKS)
 
     async def verify(row: ConsentRow) -> tuple[int, ConsentRow | Refused]:
-        async with concurrency:
-            return row.row_number, await verify_row(app, row)
+        return row.row_number, await reads.run(partial(verify_row, app, row))
 
-    results = dict(await asyncio.gather(*map(verify, unverified)))
+    with reads:
+        results = dict(await asyncio.gather(*map(verify, unverified)))
     verified = {
         row_number: result for row_number, result in results.items() if isinstance(result, ConsentRow)
     }

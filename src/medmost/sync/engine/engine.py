@@ -31,6 +31,7 @@ from medmost.store.records import cursors, deliveries, wakeups
 from medmost.store.retention import DAY
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import housekeeping
+from medmost.sync.engine.backlog import BacklogReader
 from medmost.sync.engine.housekeeping import ClockMonitor
 from medmost.sync.engine.lists import ListReaders
 from medmost.sync.engine.outages import OutageMonitor, Subscribe
@@ -86,6 +87,7 @@ class Engine:
         self.wakeup = wakeup
         self.leaders = leaders or Leaders(context.clock, context.writer, database)
         self.pollers = {side: Poller(context, database, system, wakeup) for side, system in systems.items()}
+        self._backlogs = {side: BacklogReader(poller, self.leaders) for side, poller in self.pollers.items()}
         self.deliverers = {
             side: Deliverer(
                 context,
@@ -127,6 +129,7 @@ class Engine:
         loops = [cancel_on_stop(housekeeping_loop, stop), self._wake_on_stop(stop)]
         loops.append(self.leaders.run_until(stop, delivers="deliver" in roles, polls="poll" in roles))
         loops.append(failures.restarting(partial(remap.run, self.context, self.database, stop), stop))
+        loops += [cancel_on_stop(backlog.run(stop), stop) for backlog in self._backlogs.values()]
         if "deliver" in roles:
             loops += [deliverer.run(stop) for deliverer in self.deliverers.values()]
         if "poll" in roles:
@@ -159,6 +162,7 @@ class Engine:
     async def _wake_on_stop(self, stop: asyncio.Event) -> None:
         """Wake the sleeping loops when `stop` is set, because a polling loop can sleep for up to a minute."""
         await stop.wait()
+        self.wake_backlog_readers()
         self.wakeup.notify(
             *(f"{topic}.{side}" for topic in ("deliver", "relay", "poll", "watch") for side in BOTH)
         )
@@ -184,6 +188,7 @@ class Engine:
 
         Return False if there is no progress for `context.wait_timeout` seconds.
         """
+        await self._finish_backlogs()
         min_remaining = math.inf
         deadline = 0.0
         while True:
@@ -250,6 +255,18 @@ class Engine:
             requested: set[tuple[str, str]] = set()  # request each record once, even if it is not returned
             while self.reachable[side] and await self._read_pending_records(side, requested):
                 continue
+        if self.running:
+            await self._finish_backlogs()
+
+    def wake_backlog_readers(self) -> None:
+        """Let the running loops read the records of new links."""
+        for backlog in self._backlogs.values():
+            backlog.wake()
+
+    async def _finish_backlogs(self) -> None:
+        for side, backlog in self._backlogs.items():
+            if self.reachable[side]:
+                await backlog.read()
 
     async def _poll_kind(
         self,
@@ -369,9 +386,12 @@ class Engine:
         requested = set() if requested is None else requested
         requested |= self.pollers[side].read_backoff.active_refs()
         try:
-            more = (
-                await read_pending_records(self.context, self.database, {side: self.pollers[side]}, requested)
-                > 0
+            count = await read_pending_records(
+                self.context,
+                self.database,
+                {side: self.pollers[side]},
+                requested,
+                with_links=not self.running,
             )
         except Unusable:
             raise
@@ -380,6 +400,9 @@ class Engine:
             code = failures.contained(error, "reading single records failed", system=side.value).code
             log.warning("reading single records failed, will retry", system=side.value, code=code)
             return False
+        finally:
+            self._backlogs[side].wake()
+        more = count > 0
         if more or self.pollers[side].read_backoff.ends_soon():
             self.pending_reads.add(side)
         return more

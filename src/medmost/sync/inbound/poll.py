@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -32,6 +33,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.stops.safety_stops import check_emptied
 from medmost.systems.adapter.dependencies import STORED
 from medmost.systems.adapter.kind_router import lists_per_patient
+from medmost.systems.adapter.paced_reads import PacedReads
 from medmost.systems.adapter.paging.guards import EmptyPages
 from medmost.systems.adapter.record_headers import headers_only_for
 from medmost.systems.contract import Cursor, Page, System
@@ -41,6 +43,8 @@ from medmost.systems.isolation import SKIPPED_LISTS
 
 READ_BATCH_SIZE = 200
 MAX_CONCURRENT_READS = 16
+HISTORY_BATCH_SECONDS = 5.0
+"""The intended duration of a batch of paced reads, whose records are stored only at its end."""
 MAX_RETRIES = 5
 MAX_RETRY_DELAY_SECONDS = 60.0
 """The maximum consecutive retries and the maximum delay in seconds for `Retry-After` responses."""
@@ -94,6 +98,7 @@ class Poller:
         self.wakeup = wakeup
         self.side: Side = system.side
         self.read_backoff = ReadBackoff(context)
+        self.claimed: set[Ref] = set()  # the records that a new link is reading for itself
         self._skip_retries: dict[str, SkipRetries] = defaultdict(SkipRetries)
         self.on_records: Callable[[Sequence[Observation]], None] | None = None  # receives every listed record
 
@@ -323,22 +328,29 @@ class Poller:
         in_sync = await run_query(query)
         return in_sync.difference(sample([ref for ref in versions if ref in in_sync]))
 
-    async def read_records(self, refs: list[tuple[str, str]]) -> int:
+    async def read_records(self, refs: list[tuple[str, str]], *, is_history: bool = False) -> int:
         """Read individual records, such as those of a newly linked patient, and ingest them in batches.
 
         `refs` contains kinds and record IDs. A failed read does not block the other records, because a small
         share of requests can always fail. The first error is raised at the end. Return the number of records
-        that contained new data.
+        that contained new data. With `is_history`, the reads take history's turns.
         """
         new_count = 0
         first_error = None
-        for start in range(0, len(refs), READ_BATCH_SIZE):
-            batch = refs[start : start + READ_BATCH_SIZE]
+        reads = PacedReads(MAX_CONCURRENT_READS, unpaced=0 if is_history else math.inf)
+        size = MAX_CONCURRENT_READS if is_history else READ_BATCH_SIZE
+        start = 0
+        failures_in_a_row = 0
+        while batch := refs[start : start + size]:
+            start += size
             requested_at = self.context.clock.now()
-            semaphore = asyncio.Semaphore(MAX_CONCURRENT_READS)
             responses = await asyncio.gather(
-                *(self._read(kind, ref, semaphore) for kind, ref in batch), return_exceptions=True
+                *(self._read(kind, ref, reads) for kind, ref in batch), return_exceptions=True
             )
+            if is_history:
+                per_second = size / max(self.context.clock.now() - requested_at, 0.001)
+                size = min(int(per_second * HISTORY_BATCH_SECONDS), 4 * size, READ_BATCH_SIZE)
+                size = max(size, MAX_CONCURRENT_READS)
             observations = [response for response in responses if isinstance(response, Observation)]
             isolated = IsolatedIngest(partial(self._ingest_read, requested_at=requested_at))
             ingested = await isolated.ingest(observations)
@@ -351,7 +363,8 @@ class Poller:
             }
             self.read_backoff.record_results(batch, {*errors, *isolated.skipped})
             first_error = first_error or next(iter(errors.values()), None)
-            if len(errors) == len(batch):  # every read failed, so the system itself is probably down
+            failures_in_a_row = failures_in_a_row + len(batch) if len(errors) == len(batch) else 0
+            if failures_in_a_row >= READ_BATCH_SIZE:  # the system itself is probably down
                 break
         if first_error is not None:
             raise first_error
@@ -366,12 +379,11 @@ class Poller:
             partial(ingest_mapped, context=self.context, records=records, purpose=READ)
         )
 
-    async def _read(self, kind: str, ref: str, semaphore: asyncio.Semaphore) -> Observation | None:
-        async with semaphore:
-            try:
-                observation = await self.system.read(kind, ref)
-            except Exception as error:
-                raise failures.contained(error, "a read failed", system=self.side.value, kind=kind) from None
+    async def _read(self, kind: str, ref: str, reads: PacedReads) -> Observation | None:
+        try:
+            observation = await reads.run(partial(self.system.read, kind, ref))
+        except Exception as error:
+            raise failures.contained(error, "a read failed", system=self.side.value, kind=kind) from None
         if observation is not None and observation.ref != ref:  # wrong record returned (rule: patient-stays)
             await self.database.write(lambda tx: quarantine_ref(tx, self.context, kind, self.side, ref))
             return None

@@ -6,6 +6,7 @@ The module also runs the other background reads of single records: missing bodie
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from medmost.domain.read_purposes import READ
@@ -74,6 +75,10 @@ def _refs_without_body(
     return refs
 
 
+def is_one_patient(tx: Transaction, patients: list[bytes]) -> bool:
+    return bool(patients) and group(tx, patients[0]).issuperset(patients)
+
+
 async def read_backlog(
     context: Context, database: Database, pollers: dict[Side, Poller], patients: list[bytes]
 ) -> int:
@@ -82,11 +87,39 @@ async def read_backlog(
     A single patient is probably waiting for these records, so they overtake the history of a migration.
     """
     refs = await database.read(lambda tx: waiting_refs(tx, context, patients))
-    count = sum([await pollers[side].read_records(refs[side]) for side in Side])
+    is_one = await database.read(lambda tx: is_one_patient(tx, patients))
+    count = 0
+    try:
+        for side in Side:
+            pollers[side].claimed.update(refs[side])
+        for side in Side:
+            count += await pollers[side].read_records(refs[side], is_history=not is_one)
+    finally:
+        for side in Side:
+            pollers[side].claimed.difference_update(refs[side])
     if context.cipher.has_erasures:
         count += sum([await _read_queued(context, database, pollers[side], set()) for side in Side])
-    if count and patients and await database.read(lambda tx: group(tx, patients[0]).issuperset(patients)):
+    if count and is_one:
         await database.write(lambda tx: advance_history(tx, patients, context.clock.now()))
+    return count
+
+
+async def read_unread_links(
+    context: Context, database: Database, poller: Poller, requested: set[tuple[str, str]]
+) -> int:
+    """Read the backlog of the next batch of unread links as history, and return the number of new records.
+
+    The records in `requested` are skipped, and the others are added to it.
+    """
+    count = 0
+    after = 0
+    while ids := await database.read(partial(pairs.ids_newly_linked, after=after)):
+        skipped = poller.claimed | poller.read_backoff.active_refs()
+        unread = await database.read(partial(_refs_without_body, context=context, ids=ids))
+        refs = [ref for ref in unread[poller.side] if ref not in requested and ref not in skipped]
+        requested.update(refs)
+        count += await poller.read_records(refs, is_history=True)
+        after = ids[-1]
     return count
 
 
@@ -120,13 +153,15 @@ async def read_pending_records(
     database: Database,
     pollers: dict[Side, Poller],
     requested: set[tuple[str, str]] | None = None,
+    *,
+    with_links: bool = True,
 ) -> int:
     """Read a batch of record bodies that may be stored but are missing.
 
     Probes for missing fields run first (`read_probe_records`). A body is missing if the read that follows a
     new link was interrupted, or if the record must be checked again (`sync.drift.missing_values`,
     `sync.drift.held_fields`). `requested` contains the kinds and IDs that were already read, and is updated
-    in place.
+    in place. Without `with_links`, the records of new links are left to `sync.engine.backlog`.
 
     Return the number of items processed, or 0 if no work remains.
     """
@@ -153,10 +188,12 @@ async def read_pending_records(
     backlog_count = sum(
         [await _read_queued(context, database, poller, requested) for poller in pollers.values()]
     )
-    refs = await database.read(lambda tx: _refs_without_body(tx, context, pairs.ids_unread(tx)))
+    refs = await database.read(lambda tx: _refs_without_body(tx, context, pairs.ids_to_reread(tx)))
     pending = {side: [ref for ref in refs[side] if ref not in requested] for side in pollers}
     requested.update(*pending.values())
     backlog_count += sum([await poller.read_records(pending[side]) for side, poller in pollers.items()])
+    for poller in pollers.values() if with_links else ():
+        backlog_count += await read_unread_links(context, database, poller, requested)
     quarantine_count = sum(
         [await quarantine.read_legacy_quarantined(context, database, poller) for poller in pollers.values()]
     )

@@ -11,6 +11,7 @@ import asyncio
 import math
 import re
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from contextlib import suppress
 from contextvars import ContextVar
 from datetime import datetime
 from functools import partial
@@ -24,12 +25,14 @@ from medmost.domain.values import path_writer
 from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.composite_fields import CompositeFields
 from medmost.systems.adapter.definition.language import NamedRecord
+from medmost.systems.adapter.paced_reads import PacedReads, is_listing_history
 from medmost.systems.adapter.paths import keys_at, path_reader
 from medmost.systems.adapter.record import ADDED, UNREADABLE, unreadable_references
 from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.contract import Cursor, Page
 from medmost.systems.error_mapping import RemoteError, rejection_error
 from medmost.systems.http.context_vars import set_temporarily
+from medmost.systems.http.pacing import as_history
 from medmost.systems.isolation import MAX_WITNESSES, read_each, reads_any
 from medmost.translation import gettext as _
 
@@ -55,6 +58,9 @@ class Collection(Protocol):
     def raw_changes(self, collection: str, cursor: Cursor | None) -> AsyncIterator[Page]: ...
 
     async def raw_record(self, collection: str, ref: str, until: float) -> Doc | None: ...
+
+    @property
+    def lists_whole_records(self) -> bool: ...
 
     @property
     def list_scope(self) -> str:
@@ -87,6 +93,9 @@ class _Cache:
         self.listing = asyncio.Lock()
         self.refreshed = -math.inf  # the time at which verification last listed the collection
         self.stale_reads = 0  # the reads by ID that verification has needed since then
+        self.preloading = asyncio.Lock()
+        self.preload_cursor: Cursor | None = None  # the position at which `_preload` resumes
+        self.preloaded = -math.inf  # the time at which its list last ended
 
 
 class NamedRecords:
@@ -102,6 +111,7 @@ class NamedRecords:
         composites: CompositeFields,
         polled: frozenset[str],
         page_size: int,
+        in_flight: int,
     ) -> None:
         """Initialize the resolver. `policies` and `polled` are names of collections."""
         self.enabled = bool(definition or composites.names)
@@ -112,6 +122,7 @@ class NamedRecords:
         self._composites = composites
         self._polled = polled
         self._page_size = page_size
+        self._in_flight = in_flight
         self._now = requests.clock.monotonic
         self._known = {name: _Cache() for name in definition}
 
@@ -124,28 +135,42 @@ class NamedRecords:
         """Add the values of the referenced records to the documents, and return the documents.
 
         In a list and in verification, a referenced record that fails marks its documents as unreadable.
+        In a list, each read gets the time that now remains until the deadline.
         """
-        isolates = is_list or FRESH_SINCE.get() > -math.inf
+        seconds = until - self._now()
+
+        def deadline() -> float:
+            return self._now() + seconds if is_list else until
+
         records = [doc for doc in docs if isinstance(doc, dict)]
         for name, config in self._following(None).items():
-            await self._expand(name, records, [self._ref(config, doc) for doc in records], until, isolates)
+            await self._expand(name, records, [self._ref(config, doc) for doc in records], deadline, is_list)
         for doc in records if self._composites.names else ():
             if members := dict(self._composites.values_in(doc)):
                 doc[ADDED] = {**doc.get(ADDED, {}), **members}
         return docs
 
     async def _expand(
-        self, name: str, docs: list[Doc], refs: list[str | None], until: float, isolates: bool
+        self, name: str, docs: list[Doc], refs: list[str | None], deadline: Callable[[], float], is_list: bool
     ) -> None:
+        is_verifying = FRESH_SINCE.get() > -math.inf
         unique_refs = sorted({ref for ref in refs if ref is not None})
         await self._refresh_from_list(name, unique_refs)
+        if is_list and not is_verifying and is_listing_history():
+            await self._preload(name, unique_refs)
         by_ref = {ref: target for ref in unique_refs if (target := self._fresh(name, ref))}
 
         async def is_available(errors: Mapping[str, MedmostError]) -> bool:
-            return isolates and await self._reads_other(name, set(errors), until)
+            return (is_list or is_verifying) and await self._reads_other(name, set(errors), deadline())
+
+        async def read(ref: str) -> _Target:
+            if is_list:
+                return await reads.run(lambda: self._target(name, ref, deadline()))
+            return await self._target(name, ref, deadline())
 
         stale = [ref for ref in unique_refs if ref not in by_ref]
-        found, errors = await read_each(stale, partial(self._target, name, until=until), is_available)
+        with PacedReads.for_page(self._in_flight) as reads:
+            found, errors = await read_each(stale, read, is_available)
         by_ref |= found | dict.fromkeys(errors, _FAILED)
         targets = [None if ref is None else by_ref[ref] for ref in refs]
         for doc, target in zip(docs, targets, strict=True):
@@ -160,7 +185,7 @@ class NamedRecords:
                 doc[ADDED] = {**doc.get(ADDED, {}), name: target.values.get("") or dict(target.values)}
         for other in self._following(name):
             refs = [target.refs.get(other) if target and target.exists else None for target in targets]
-            await self._expand(other, docs, refs, until, isolates)
+            await self._expand(other, docs, refs, deadline, is_list)
 
     async def _reads_other(self, name: str, failed: set[str], until: float) -> bool:
         """Return whether another record of a collection can be read, or the only one has failed."""
@@ -227,6 +252,35 @@ class NamedRecords:
                     self.cache_records(collection, page.observations)
             known.refreshed = self._now()
             known.stale_reads = 0
+
+    async def _preload(self, name: str, refs: list[str]) -> None:
+        """For a page of history, continue the list of a polled collection while that may save reads by ID.
+
+        The size of the collection is unknown, so no more pages are requested than records are missing.
+        """
+        known = self._known[name]
+        collection = self._configs[name].of
+        client = self._collections(collection)
+        if collection not in self._polled or client.list_scope == "patient" or not client.lists_whole_records:
+            return
+
+        def count_missing() -> int:
+            return sum(self._fresh(name, ref) is None for ref in refs)
+
+        async with known.preloading:
+            if count_missing() <= MIN_READS_PER_LIST or self._now() - known.preloaded < CACHE_SECONDS:
+                return
+            page_count = 0
+            # If the list fails, the records are read by ID.
+            with set_temporarily(KNOWN, None), suppress(Refused, Transient):
+                async for page in as_history(client.raw_changes(collection, known.preload_cursor)):
+                    self.cache_records(collection, page.observations)
+                    known.preload_cursor = page.cursor
+                    page_count += 1
+                    if page_count >= count_missing():
+                        return
+            known.preload_cursor = None
+            known.preloaded = self._now()
 
     async def _fetch(self, name: str, ref: str, until: float) -> _Target:
         collection = self._configs[name].of

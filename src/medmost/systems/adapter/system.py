@@ -94,6 +94,7 @@ class DeclarativeSystem:
             composites=CompositeFields(self.side, system),
             polled=frozenset(name for kind, name in settings.collections.items() if kind not in named),
             page_size=settings.page_size,
+            in_flight=settings.in_flight,
         )
         self._references = self._named if self._named.enabled else references
         self._lists = lists = self._lists_with(self._references)
@@ -189,6 +190,10 @@ class DeclarativeSystem:
             if self._system.lists_changes
             else "all"
         )
+
+    @property
+    def lists_whole_records(self) -> bool:
+        return self._system.list.rows == "whole"
 
     def raw_changes(self, collection: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         """List the changes to a collection without resolving its references."""

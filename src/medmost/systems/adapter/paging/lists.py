@@ -17,6 +17,7 @@ from medmost.domain.record import Doc, ListedVersions, Observation, Side, epoch_
 from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.definition.language import ROOT_PATH, Body, SystemFile
 from medmost.systems.adapter.id_lookups import NamedRecords
+from medmost.systems.adapter.paced_reads import PacedReads
 from medmost.systems.adapter.paging.guards import incomplete_list_error
 from medmost.systems.adapter.paging.links import next_link
 from medmost.systems.adapter.paging.tombstones import TombstoneReader
@@ -83,6 +84,7 @@ class PageReader:
         self._header_reader = RecordHeaderReader(system)
         self._head_form = RecordForm(self.side, system.record, self._header_reader.reader_at)
         self._seconds = settings.list_deadline
+        self._in_flight = settings.in_flight
         self._read = read
         self._recent = RecentReads()
         self._skips = SkipLog(self.side, self.clock)
@@ -217,17 +219,18 @@ class PageReader:
             rows[index] = row
         return rows
 
-    async def _read_each(self, kind: str, rows: list[Any], until: float) -> list[Observation]:
+    async def _read_each(self, kind: str, rows: list[Any], _until: float) -> list[Observation]:
         """Fetch the full record for each summary row, and retain the modification time from the list.
 
         Otherwise, a record that has changed again since it was listed would be out of order. A record that
-        keeps failing gets a placeholder.
+        keeps failing gets a placeholder. Each read has its own deadline, because a page can need more than a
+        minute's calls.
         """
         form = self._record
         missing = invalid_response_error(self.side, _("a listed record does not exist"))
 
         async def read(ref: str) -> Observation:
-            if (observation := await self._read(kind, ref, until)) is None:
+            if (observation := await reads.run(lambda: self._read(kind, ref, self.end()))) is None:
                 raise missing
             return observation
 
@@ -247,7 +250,8 @@ class PageReader:
         if len(listed) < len(rows):
             raise missing
         existing = [ref for ref, row in listed if not form.is_deleted(row)]
-        found = await self._recent.read_each(kind, existing, read)
+        with PacedReads.for_page(self._in_flight) as reads:
+            found = await self._recent.read_each(kind, existing, read)
         return [record_of(ref, row) for ref, row in listed]
 
     async def deleted_since(self, kind: str, since: datetime | None) -> list[Observation]:

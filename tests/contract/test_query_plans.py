@@ -79,7 +79,8 @@ async def run_background_jobs(large: LargeInstallation) -> None:
     expected = (
         "FROM cursor",
         "DELETE FROM conflict",
-        "AS due UNION",
+        "state = 'behind' AND behind = '' AND NOT EXISTS",
+        "SELECT DISTINCT pair.id + 0",
         "FROM books",
         "state = 'waiting' ORDER",
     )

@@ -87,6 +87,8 @@ async def read_backlog(
     A single patient is probably waiting for these records, so they overtake the history of a migration.
     """
     refs = await database.read(lambda tx: waiting_refs(tx, context, patients))
+    if not any(refs.values()) and not context.cipher.has_erasures:
+        return 0
     is_one = await database.read(lambda tx: is_one_patient(tx, patients))
     count = 0
     try:

@@ -34,6 +34,7 @@ from medmost.systems.error_mapping import RemoteError, rejection_error
 from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.pacing import as_history
 from medmost.systems.isolation import MAX_WITNESSES, read_each, reads_any
+from medmost.systems.settings import SystemSettings
 from medmost.translation import gettext as _
 
 CACHE_SECONDS = 3600.0
@@ -110,8 +111,7 @@ class NamedRecords:
         policies: str | None,
         composites: CompositeFields,
         polled: frozenset[str],
-        page_size: int,
-        in_flight: int,
+        settings: SystemSettings,
     ) -> None:
         """Initialize the resolver. `policies` and `polled` are names of collections."""
         self.enabled = bool(definition or composites.names)
@@ -121,8 +121,7 @@ class NamedRecords:
         self._policies = policies
         self._composites = composites
         self._polled = polled
-        self._page_size = page_size
-        self._in_flight = in_flight
+        self._settings = settings
         self._now = requests.clock.monotonic
         self._known = {name: _Cache() for name in definition}
 
@@ -169,7 +168,7 @@ class NamedRecords:
             return await self._target(name, ref, deadline())
 
         stale = [ref for ref in unique_refs if ref not in by_ref]
-        with PacedReads.for_page(self._in_flight) as reads:
+        with PacedReads.for_page(self._settings) as reads:
             found, errors = await read_each(stale, read, is_available)
         by_ref |= found | dict.fromkeys(errors, _FAILED)
         targets = [None if ref is None else by_ref[ref] for ref in refs]
@@ -246,7 +245,7 @@ class NamedRecords:
         if self._collections(collection).list_scope == "patient":
             return
         known.stale_reads += sum(self._fresh(name, ref) is None for ref in refs)
-        if known.stale_reads > max(len(known.targets) / self._page_size, MIN_READS_PER_LIST):
+        if known.stale_reads > max(len(known.targets) / self._settings.page_size, MIN_READS_PER_LIST):
             with set_temporarily(KNOWN, None):
                 async for page in self._collections(collection).raw_changes(collection, None):
                     self.cache_records(collection, page.observations)

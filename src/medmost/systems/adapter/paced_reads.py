@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final, Self, TypeVar
 
 from medmost.systems.http.pacing import Caller, calling_as, current_caller
+from medmost.systems.settings import SystemSettings
 
 T = TypeVar("T")
 FIRST_PAGE_READS: Final = 16
@@ -24,7 +25,8 @@ class PacedReads:
     """A group of reads, none of which starts while another waits for the rate limit.
 
     A read therefore does not spend its deadline in a queue. Leaving the `with` block cancels the reads that
-    have not started. All reads after the first `unpaced` take history's turns.
+    have not started. All reads after the first `unpaced`, or after the first wait, take history's turns.
+    If `unpaced` is infinite, none does.
     """
 
     def __init__(self, concurrency: int, *, unpaced: float = 0) -> None:
@@ -37,11 +39,15 @@ class PacedReads:
         self._is_closed = False
 
     @classmethod
-    def for_page(cls, concurrency: int) -> Self:
-        """Return a group for the reads that complete a page of the current task's list."""
+    def for_page(cls, settings: SystemSettings) -> Self:
+        """Return a group for the reads that complete a page of the current task's list.
+
+        A page of current changes may use half a minute's calls at once.
+        """
         if current_caller().is_history:
-            return cls(concurrency)
-        return cls(concurrency, unpaced=FIRST_PAGE_READS if is_listing_history() else math.inf)
+            return cls(settings.in_flight)
+        unpaced = FIRST_PAGE_READS if is_listing_history() else settings.per_minute // 2
+        return cls(settings.in_flight, unpaced=unpaced)
 
     def __enter__(self) -> Self:
         return self
@@ -63,6 +69,8 @@ class PacedReads:
                 return await read()
 
     def _on_wait(self, waiting: bool) -> None:
+        if self._unpaced < math.inf:
+            self._unpaced = 0
         self._owner.set_waiting(waiting)
         self._waiting_count += 1 if waiting else -1
         if not self._waiting_count:

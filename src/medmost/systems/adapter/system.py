@@ -93,8 +93,7 @@ class DeclarativeSystem:
             policies=settings.collections.get("policy"),
             composites=CompositeFields(self.side, system),
             polled=frozenset(name for kind, name in settings.collections.items() if kind not in named),
-            page_size=settings.page_size,
-            in_flight=settings.in_flight,
+            settings=settings,
         )
         self._references = self._named if self._named.enabled else references
         self._lists = lists = self._lists_with(self._references)

@@ -84,7 +84,7 @@ class PageReader:
         self._header_reader = RecordHeaderReader(system)
         self._head_form = RecordForm(self.side, system.record, self._header_reader.reader_at)
         self._seconds = settings.list_deadline
-        self._in_flight = settings.in_flight
+        self._settings = settings
         self._read = read
         self._recent = RecentReads()
         self._skips = SkipLog(self.side, self.clock)
@@ -250,7 +250,7 @@ class PageReader:
         if len(listed) < len(rows):
             raise missing
         existing = [ref for ref, row in listed if not form.is_deleted(row)]
-        with PacedReads.for_page(self._in_flight) as reads:
+        with PacedReads.for_page(self._settings) as reads:
             found = await self._recent.read_each(kind, existing, read)
         return [record_of(ref, row) for ref, row in listed]
 

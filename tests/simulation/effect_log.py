@@ -107,7 +107,7 @@ class EffectLog:
     moved: dict[str, str] = field(default_factory=dict)
     history: RecordHistory = field(default_factory=RecordHistory)
     shared_numbers: set[str] = field(default_factory=set)  # policy numbers that two people have
-    undone: set[str] = field(default_factory=set)  # rooms and doctors of portal moves that were undone
+    undone: set[str] = field(default_factory=set)  # details of undone portal moves and of deleted visits
     retracted: set[str] = field(default_factory=set)  # outdated copies that medmost has deleted
     replaced: set[str] = field(default_factory=set)
     """The retracted copies that were deleted in order to create them again."""
@@ -396,6 +396,12 @@ class EffectLog:
             self._last_written[field_key] = current
         if previous is not None and tracked.owner == "emias" and is_undone:
             self.undone.add(previous)
+        elif (
+            previous is not None
+            and current is None
+            and tracked.at(side) in self.history.cleared_details(effect)
+        ):
+            self.undone.add(previous)  # as if the copy were deleted with its visit
         elif previous is not None and previous in self.tokens and effect.op != "create":
             self.overwritten.append((effect, tracked.name, previous, current))
 

@@ -32,6 +32,8 @@ Cell = Text | str | float | None
 Table = list[list[Cell]]
 """The header and the rows of a table."""
 
+COPIED = 5_000
+LATENCY_MS = 200
 OPERATION = "Operation"
 ROW_TITLES = {
     "start.help": "`medmost --help`, s",
@@ -138,7 +140,7 @@ def _peers() -> Peers:
 
 
 TABLES: Mapping[str, Callable[[int], Table]] = {
-    "copy": lambda rounds: peers_table(measure_copy(_peers(), NUMBER, rounds)),
+    "copy": lambda rounds: peers_table(measure_copy(_peers(), COPIED, rounds, latency_ms=LATENCY_MS)),
     "unchanged": lambda _: peers_table(measure_unchanged(_peers(), NUMBER)),
     "workers": lambda _: workers_table(_rows("workers")),
     "own": lambda _: standalone_table(_rows("start", "absorb", "deliver", "booking", "document")),

@@ -126,6 +126,12 @@ class RawClient:
             if token is None and len(docs) < PAGE[self.side]:
                 return
 
+    async def add_latency(self, milliseconds: int) -> None:
+        """Make the system delay its responses to every client."""
+        rules = [{"effect": "latency", "ms": milliseconds}]
+        async with self.session.put("/stand/faults", json={"rules": rules}) as response:
+            response.raise_for_status()
+
     async def count(self) -> int:
         return sum([len(page) async for page in self.pages()])
 

@@ -23,11 +23,13 @@ UNCHANGED_ROUNDS = 3
 Results = dict[str, Usage]
 
 
-def measure_copy(peers: Peers, number: int, rounds: int, names: Iterable[str] = copying.PROGRAMS) -> Results:
+def measure_copy(
+    peers: Peers, number: int, rounds: int, names: Iterable[str] = copying.PROGRAMS, latency_ms: int = 0
+) -> Results:
     """Return the medians of each program. Every run gets a new simulator."""
 
     async def copy(name: str) -> Usage:
-        async with copying.copy_env(number) as setup:
+        async with copying.copy_env(number, latency_ms) as setup:
             usage = await copying.measure(copying.PROGRAMS[name], setup, peers)
         _log(f"{name}: {usage}")
         return usage
@@ -66,13 +68,14 @@ def main() -> None:
     parser.add_argument(
         "--only", nargs="+", choices=[*copying.PROGRAMS, "unchanged"], help="the comparisons to run"
     )
+    parser.add_argument("--latency-ms", type=int, default=0, help="the delay of each response in a copy")
     parser.add_argument("--folder", type=Path, default=FOLDER, help="installation directory for the programs")
     args = parser.parse_args()
     peers = Peers(args.folder)
     selected = args.only or [*copying.PROGRAMS, "unchanged"]
     peers.install()
     names = [name for name in selected if name in copying.PROGRAMS]
-    jobs = {"copy": measure_copy(peers, args.number, args.rounds, names)}
+    jobs = {"copy": measure_copy(peers, args.number, args.rounds, names, args.latency_ms)}
     if "unchanged" in selected:
         jobs["unchanged"] = measure_unchanged(peers, args.number)
     table = Table("job", "program", "seconds", "CPU seconds", "API calls")

@@ -30,8 +30,7 @@ AT_GOSUSLUGI = "/api/exchange/v1/slots"
 STATUS = {"FREE": "Свободно", "BUSY": "Занято", "CLOSED": "Закрыто"}
 SYSTEM_FILE = "systems/gosuslugi.yaml"
 IN_FLIGHT = 32
-"""The number of concurrent writes that medmost sends by default."""
-DLT_THREADS = 20
+"""The number of concurrent requests that every program may send, which is medmost's default."""
 TIMEOUT_SECONDS = 600.0
 """The time after which a program is considered to hang."""
 
@@ -60,8 +59,11 @@ Program = Callable[[CopyEnv, Peers], Awaitable[None]]
 
 
 @asynccontextmanager
-async def copy_env(number: int) -> AsyncIterator[CopyEnv]:
-    """Start both systems, synchronize them with medmost, and then create `number` slots in EMIAS."""
+async def copy_env(number: int, latency_ms: int = 0) -> AsyncIterator[CopyEnv]:
+    """Start both systems, synchronize them with medmost, and then create `number` slots in EMIAS.
+
+    From then on, both systems delay each response by `latency_ms`.
+    """
     with (
         tempfile.TemporaryDirectory(prefix="medmost-peers-") as folder,
         run_simulator(Path(folder)) as simulator,
@@ -74,7 +76,10 @@ async def copy_env(number: int) -> AsyncIterator[CopyEnv]:
             }
             _disable_bulk_api(Path(folder))
             run_medmost(simulator, "sync")
-            yield CopyEnv(simulator, Path(folder), clients, number, await _create_slots(clients, number))
+            job = await _create_slots(clients, number) | {"in_flight": IN_FLIGHT}
+            for client in clients.values() if latency_ms else ():
+                await client.add_latency(latency_ms)
+            yield CopyEnv(simulator, Path(folder), clients, number, job)
 
 
 def _disable_bulk_api(folder: Path) -> None:
@@ -199,8 +204,8 @@ async def dlt(setup: CopyEnv, peers: Peers) -> None:
     script = JOBS / "dlt_copy.py"
     # Split the data into as many files as dlt loads concurrently.
     peers.environ |= {
-        "DATA_WRITER__FILE_MAX_ITEMS": str(math.ceil(setup.number / DLT_THREADS)),
-        "LOAD__WORKERS": str(DLT_THREADS),
+        "DATA_WRITER__FILE_MAX_ITEMS": str(math.ceil(setup.number / IN_FLIGHT)),
+        "LOAD__WORKERS": str(IN_FLIGHT),
         "DLT_DATA_DIR": str(setup.folder),
     }
     peers.run(peers.python("dlt", script, str(setup.job_file), str(setup.folder / "dlt")), cwd=setup.folder)

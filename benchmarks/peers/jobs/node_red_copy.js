@@ -2,7 +2,7 @@
 // Usage: `node node_red_copy.js JOB.json FLOWS.json`. The flow prints "copied N" after the last response.
 const fs = require("fs");
 const job = JSON.parse(fs.readFileSync(process.argv[2], "utf8"));
-const IN_FLIGHT = 32;
+const IN_FLIGHT = job.in_flight;
 const node = (id, type, rest, ...wires) => ({ id, type, z: "tab", wires: wires.map(to => [to]), ...rest });
 const request = `
 const token = msg.payload?.nextPageToken;

@@ -1,5 +1,5 @@
 // An OpenFn job that copies new slots from EMIAS to Gosuslugi. The initial state contains the URLs and headers.
-import { each, fn, get, post } from "@openfn/language-http";
+import { fn, get, post } from "@openfn/language-http";
 
 const STATUS = { FREE: "Свободно", BUSY: "Занято", CLOSED: "Закрыто" };
 const formatTime = text => `${text.slice(8, 10)}.${text.slice(5, 7)}.${text.slice(0, 4)} ${text.slice(11, 16)}`;
@@ -22,14 +22,19 @@ const writeSlot = post(
 );
 
 export default [
-  // Each page starts from the initial state, because the state accumulates every response.
+  // Each request starts from the initial state, because the state accumulates every response.
   fn(async state => {
     let token;
+    const slots = [];
     do {
       const { data } = await readPage(token)({ ...state, references: [] });
-      await each("$.slots[*]", writeSlot)({ ...state, references: [], slots: data.items });
+      slots.push(...data.items);
       token = data.nextPageToken;
     } while (token);
+    const write = async () => {
+      while (slots.length) await writeSlot({ ...state, references: [], data: slots.pop() });
+    };
+    await Promise.all(Array.from({ length: state.job.in_flight }, write));
     return {};
   }),
 ];

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import AsyncIterator, Iterable
 from itertools import islice
 from pathlib import Path
@@ -25,6 +26,7 @@ class FhirSource(System):
         super().__init__(folder, Side.EMIAS, population)
         self._url = url
         self._known: Known = {}
+        self.spans: list[tuple[float, float]] = []  # when each request was forwarded and answered
 
     def application(self) -> web.Application:
         application = super().application()  # for its token endpoint
@@ -49,6 +51,7 @@ class FhirSource(System):
 
     async def _forward(self, request: web.Request) -> web.Response:
         """Forward a request with its Host header, so that the links to further pages lead to the proxy."""
+        forwarded = time.monotonic()
         url = URL(self._url).join(request.rel_url)
         data = await request.read() or None
         async with self._session.request(request.method, url, headers=request.headers, data=data) as response:
@@ -56,6 +59,7 @@ class FhirSource(System):
             headers = response.headers.copy()
         for name in CONNECTION_HEADERS:
             headers.popall(name, None)
+        self.spans.append((forwarded, time.monotonic()))
         self.calls["fhir"] += 1
         self.listed += body.count(b'"fullUrl"')
         return web.Response(body=body, status=response.status, headers=headers)

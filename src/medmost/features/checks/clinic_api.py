@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import time
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -15,7 +14,7 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.features.checks.findings import FindingsBuilder
 from medmost.features.checks.schemas import CheckFinding
-from medmost.features.checks.unnoticed_service import check_unnoticed
+from medmost.features.checks.unnoticed_service import check_unnoticed, response_seconds
 from medmost.features.common.search_filters import unknown_placeholder_message, unknown_placeholders
 from medmost.i18n.names import kind_label
 from medmost.sync.engine.schedule import FRESHNESS_TARGET_SECONDS
@@ -84,9 +83,7 @@ async def _check_cycle(findings: FindingsBuilder, app: App) -> None:
         return
     patients = await LinkedPatients(app.context, app.database).count()
     per_minute = app.config.systems.emias.per_minute
-    started_at = time.perf_counter()
-    response_seconds = 0.0 if (await system.probe()).trouble else time.perf_counter() - started_at
-    per_patient = cycle_seconds(len(kinds), per_minute, response_seconds)
+    per_patient = cycle_seconds(len(kinds), per_minute, await response_seconds(app))
     seconds = math.ceil(patients * per_patient)
     message = _(
         "{kinds}: a polling cycle of the per-patient lists takes about {seconds} s ({minutes:.1f} min) for "

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import math
+import time
 from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import Final, get_args
 
 from medmost.app import App
+from medmost.domain.record import Side
 from medmost.domain.rereads import Group
 from medmost.features.checks.findings import FindingsBuilder
 from medmost.features.checks.schemas import ShowUnverified, Unverified, UnverifiedGroup
@@ -19,6 +21,7 @@ from medmost.sync.rereads.promises import Age, Promise, time_for_reading
 from medmost.systems.adapter.definition.capabilities import announces_everything, reports_deletes
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.id_lookups import CACHE_SECONDS
+from medmost.systems.fhir.concurrency import concurrent_searches
 from medmost.translation import Message, join
 from medmost.translation import gettext as _
 
@@ -40,7 +43,8 @@ async def show_unverified(app: App, _request: ShowUnverified) -> Unverified:
 async def check_unnoticed(findings: FindingsBuilder, app: App) -> None:
     """Add a finding for each data type. It is a warning if its time is unlimited or cannot be met."""
     ages = await app.verification.ages()
-    needed = await app.database.read(partial(_pass_seconds, app=app, ages=ages))
+    latency = await response_seconds(app) if any(age.method == "verification" for age in ages) else 0.0
+    needed = await app.database.read(partial(_pass_seconds, app=app, ages=ages, latency=latency))
     for kind, definition in app.verification.definitions.items():
         if not (groups := [age for age in ages if age.kind == kind]):
             continue
@@ -58,6 +62,12 @@ async def check_unnoticed(findings: FindingsBuilder, app: App) -> None:
             str(age.group): math.ceil(age.limit_seconds) for age in groups if age.limit_seconds is not None
         }
         findings.add("UNNOTICED", "warning" if problems else "ok", text, kind=kind, fields=limits)
+
+
+async def response_seconds(app: App) -> float:
+    """Return the duration of one request to the clinic system, or 0 if it fails."""
+    started_at = time.perf_counter()
+    return 0.0 if (await app.systems[Side.EMIAS].probe()).trouble else time.perf_counter() - started_at
 
 
 def _unseen(rule: KindRule, system: SystemFile) -> Iterator[Message]:
@@ -110,7 +120,7 @@ def _problems(groups: list[Age], needed: Mapping[tuple[str, str], float]) -> Ite
             )
 
 
-def _pass_seconds(tx: Transaction, app: App, ages: list[Age]) -> dict[tuple[str, str], float]:
+def _pass_seconds(tx: Transaction, app: App, ages: list[Age], latency: float) -> dict[tuple[str, str], float]:
     """Return the expected duration of each pass, by kind and group.
 
     The passes of a group run in turn, and the groups share the requests, so the others prolong each pass.
@@ -120,9 +130,10 @@ def _pass_seconds(tx: Transaction, app: App, ages: list[Age]) -> dict[tuple[str,
         app.context, app.verification.definitions, settings.collections, settings.page_size
     )
     per_minute = settings.per_minute * app.config.audit.verify_share
+    concurrency = concurrent_searches(settings, app.config.audit.verify_share)
     verified = [Promise(age.kind, age.group, age.method, age.limit_seconds) for age in ages]
     alone = {
-        promise: estimate.of(tx, promise).seconds(per_minute)
+        promise: estimate.of(tx, promise).seconds(per_minute, latency, concurrency)
         for promise in verified
         if promise.method == "verification"
     }

@@ -8,13 +8,15 @@ from typing import Final, NamedTuple
 
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.record import Side
-from medmost.store.records import pair_queries, pairs, upcoming
+from medmost.store.records import memberships, pair_queries, pairs, upcoming
 from medmost.store.records.passes import load_passes
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.rereads.promises import Promise
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.paths import path_reader
+from medmost.systems.fhir.bundles import BATCH_SIZE
+from medmost.systems.fhir.membership import PAGE_SIZE, REPORT
 
 SECONDS_PER_RECORD: Final = 0.0002
 """The processor time for comparing one record."""
@@ -22,11 +24,15 @@ SAMPLE_SIZE: Final = 200
 
 
 class PassCost(NamedTuple):
-    requests: float
+    requests: float  # those that are sent one at a time
     records: int
+    searches: float = 0.0  # further requests, which are sent concurrently
 
-    def seconds(self, requests_per_minute: float) -> float:
-        return 60 * self.requests / requests_per_minute + self.records * SECONDS_PER_RECORD
+    def seconds(self, requests_per_minute: float, latency: float, concurrency: int) -> float:
+        """Return the duration. A request takes its turn in the rate limit or its round trip, if longer."""
+        turn = 60 / requests_per_minute
+        waiting = self.requests * max(turn, latency) + self.searches * max(turn, latency / concurrency)
+        return waiting + self.records * SECONDS_PER_RECORD
 
 
 class CostEstimate:
@@ -58,7 +64,7 @@ class CostEstimate:
         if not existing:
             return by_id
         listed = self._listing(tx, kind, min(existing.values()))
-        return min(by_id, PassCost(listed.requests + len(deleted), listed.records))
+        return min(by_id, listed._replace(requests=listed.requests + len(deleted)))
 
     def _listing(self, tx: Transaction, kind: str, since_ms: int) -> PassCost:
         definition = self._definitions[kind]
@@ -66,9 +72,29 @@ class CostEstimate:
             count = pair_queries.count_since(tx, kind, Side.EMIAS, since_ms)
         else:
             count = pair_queries.count_at_side(tx, Side.EMIAS, kind)
+        if definition.fhir and self._kinds.get(REPORT) == kind:
+            return self._reports(tx, kind, since_ms, count)
         single_reads = count if definition.list.rows == "short" else 0
         requests = self._pages(tx, kind, count) + single_reads + self._reference_reads(tx, kind, count)
-        return PassCost(requests, count)
+        return PassCost(requests, count, count / BATCH_SIZE if definition.fhir else 0.0)
+
+    def _reports(self, tx: Transaction, kind: str, since_ms: int, count: int) -> PassCost:
+        """Return the cost of listing FHIR reports and Observations, and of loading linked patients' parts."""
+        values = self._values_per_report(tx, kind)
+        listed = count * (1 + values)
+        loaded = 2.0 * count  # a patient and an order
+        loaded += pair_queries.count_to_verify(tx, kind, since_ms) * (values + 1)  # and a specimen
+        page_size = load_passes(tx, kind, "all").rows_per_page or min(self._page_size, PAGE_SIZE)
+        return PassCost(math.ceil(listed / page_size), round(listed + loaded), loaded / BATCH_SIZE)
+
+    def _values_per_report(self, tx: Transaction, kind: str) -> float:
+        rows = self._context.load_pairs(tx, pairs.latest_ids(tx, kind, SAMPLE_SIZE)).values()
+        level = {ref for row in rows if (ref := row.pair.emias.ref)}
+        members: set[str] = set()
+        while level:
+            level = {key for key, _ in memberships.by_owners(tx, level)} - members
+            members |= level
+        return len(members) / max(len(rows), 1)
 
     def _pages(self, tx: Transaction, kind: str, count: int) -> int:
         """Return the number of pages, at the size that the last full pass has seen."""

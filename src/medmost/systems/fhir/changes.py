@@ -33,9 +33,12 @@ from medmost.systems.fhir.normalize.owners import REF_PREFIX, keys_of, ref_of
 from medmost.systems.fhir.normalize.standalone import is_laboratory
 from medmost.systems.fhir.reader import PART_TYPES, FhirReader
 from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS
+from medmost.systems.verifying import IS_VERIFYING
 
 BY_TIME = {"_lastUpdated": "ge{since}", "_sort": "_lastUpdated", "_count": "{size}"}
 MAX_CACHED_VERSIONS = 500_000
+_LOADED = "loaded"
+"""Marks the version of a part whose indexed owners have been read with it."""
 
 
 @dataclass
@@ -163,6 +166,10 @@ class ChangeFeed:
         if has_parts and "deletes" not in cycle.cursor:
             async for page in self._all_standalone(cycle):
                 yield page
+        elif has_parts and cycle.type == REPORT and IS_VERIFYING.get():
+            # The reports in the range have just been read with their parts.
+            async for page in self._standalone_since(cycle, instant(cycle.cursor.get("parts")) or since):
+                yield page
         elif has_parts:
             async for page in self._with_changed_parts(cycle, instant(cycle.cursor.get("parts")) or since):
                 yield page
@@ -206,19 +213,43 @@ class ChangeFeed:
             unchanged = await known(cycle.kind, versions)
             changed = [resource for resource in resources if resource.get("id") not in unchanged]
         parts: list[Doc] = []
-        records = await self._reader.records(cycle.kind, changed, PER_REQUEST, parts)
-        if cycle.type == REPORT:
-            records += await self._related(cycle, {ref_of(report) for report in changed}, records)
-        if has_parts and known is not None:
+        needed, headers = await self._split_unlinked(cycle, changed)
+        records = await self._reader.records(cycle.kind, needed, PER_REQUEST, parts) + headers
+        related = await self._related(cycle, {ref_of(report) for report in needed}, records)
+        if has_parts:
             # A later version of a part can also change other records that share it. The first cannot,
             # except for records that are held because it was missing, and those are read again anyway.
             new_parts = [part for part in parts if member(part, "meta", "versionId") == "1"]
             cycle.add(map(_version, (*resources, *new_parts)))
-        return Page(tuple(records), cycle.cursor, batch.total, len(resources) - len(changed))
+        if cycle.type == REPORT and self._reader.index is not None and not related:
+            cycle.add((_LOADED, version) for version in map(_version, parts) if not cycle.is_handled(version))
+        return Page((*records, *related), cycle.cursor, batch.total, len(resources) - len(changed))
+
+    async def _split_unlinked(
+        self, cycle: _Cycle, resources: list[Doc]
+    ) -> tuple[list[Doc], list[Observation]]:
+        """Return the resources whose parts are needed, and the headers of the others.
+
+        Polling needs all parts, because a restriction outlives an order that is deleted before the link.
+        """
+        if not IS_VERIFYING.get():
+            return resources, []
+        headers = await self._reader.unlinked(cycle.kind, resources)
+        await self._index(cycle, [resource for resource in resources if ref_of(resource) in headers])
+        return [resource for resource in resources if ref_of(resource) not in headers], [*headers.values()]
+
+    async def _without_loaded(self, cycle: _Cycle, parts: list[Doc]) -> list[Doc]:
+        """Omit the parts that were loaded with their reports, unless the server knows another owner."""
+        loaded = {part["id"]: part for part in parts if cycle.is_handled((_LOADED, _version(part)))}
+        owners = await self._reader.owners(cycle.type, [*loaded.values()], PER_REQUEST)
+        if all(cycle.is_handled(_version(owner)) for owner in owners):
+            return [part for part in parts if part is not loaded.get(part["id"])]
+        return parts
 
     async def _with_changed_parts(self, cycle: _Cycle, since: datetime) -> AsyncIterator[Page]:
         async for batch in self.scan(PART_TYPES[cycle.type], BY_TIME, since):
-            changed = [part for part in batch.resources if not cycle.is_handled(_version(part))]
+            unseen = [part for part in batch.resources if not cycle.is_handled(_version(part))]
+            changed = await self._without_loaded(cycle, unseen)
             await self._index(cycle, changed)
             failed: set[str] = set()
             owners = await self._reader.owners(cycle.type, changed, PER_REQUEST, failed)
@@ -235,20 +266,26 @@ class ChangeFeed:
                 if _version(used.get(part.get("id"), part)) == _version(part)
             )
             cursor = cycle.advance("parts", self._text(batch.checkpoint))
-            yield Page(tuple(records), cursor, scanned=len(changed))
+            yield Page(tuple(records), cursor, scanned=len(unseen))
 
     async def _all_standalone(self, cycle: _Cycle, *, to_the_end: bool = False) -> AsyncIterator[Page]:
         """Yield every laboratory Observation that belongs to no report."""
         is_enabled = cycle.type == "DiagnosticReport" and self._reader.reads_standalone
         if is_enabled and await self._client.provides("Observation", PER_REQUEST):
             since = instant(cycle.cursor.get("parts"))
-            async for batch in self.scan("Observation", BY_TIME, since, to_the_end=to_the_end):
-                unused = [part for part in batch.resources if not cycle.is_handled(_version(part))]
-                panels = await self._index(cycle, unused)
-                records = await self._as_results(cycle, unused)
-                records += await self._related(cycle, panels, records)
-                cursor = cycle.advance("parts", self._text(batch.checkpoint))
-                yield Page(tuple(records), cursor, scanned=len(unused))
+            async for page in self._standalone_since(cycle, since, to_the_end=to_the_end):
+                yield page
+
+    async def _standalone_since(
+        self, cycle: _Cycle, since: datetime | None, *, to_the_end: bool = False
+    ) -> AsyncIterator[Page]:
+        async for batch in self.scan("Observation", BY_TIME, since, to_the_end=to_the_end):
+            unused = [part for part in batch.resources if not cycle.is_handled(_version(part))]
+            panels = await self._index(cycle, unused)
+            records = await self._as_results(cycle, unused)
+            records += await self._related(cycle, panels, records)
+            cursor = cycle.advance("parts", self._text(batch.checkpoint))
+            yield Page(tuple(records), cursor, scanned=len(unused))
 
     async def _standalone(
         self, cycle: _Cycle, changed: list[Doc], deleted: Iterable[str] = ()
@@ -269,7 +306,10 @@ class ChangeFeed:
             for id_, entry in by_id.items()
             if id_ in paired or (reader.reads_standalone and is_laboratory(entry))
         ]
-        records = await self._records_within_filter(cycle, candidates)
+        unpaired = [ref_of(entry) for entry in candidates if entry.get("id") not in paired]
+        used = await reader.index.in_reports(unpaired) if reader.index else set()
+        needed, headers = await self._split_unlinked(cycle, [e for e in candidates if ref_of(e) not in used])
+        records = await self._records_within_filter(cycle, needed) + headers
         return [r for r in records if not r.gone or r.ref.removeprefix(REF_PREFIX) in paired]
 
     async def _index(self, cycle: _Cycle, resources: list[Doc]) -> set[str]:

@@ -10,7 +10,6 @@ from functools import partial
 
 from medmost.domain.errors import MedmostError, Refused
 from medmost.systems.error_mapping import GatewayError, invalid_response_error
-from medmost.systems.fhir.bundles import BATCH_SIZE
 from medmost.systems.fhir.client import FORBIDDEN, GONE, UNSUPPORTED, FhirClient
 from medmost.systems.fhir.graph import ORDER, Graph, Lookup
 from medmost.systems.fhir.normalize.owners import objects
@@ -90,8 +89,10 @@ class GraphLoader:
     async def load_group(self, graph: Graph, group: list[Lookup], until: float) -> None:
         """Load lookups that differ only in their values."""
         graph.loaded |= {lookup: [] for lookup in group}
-        for start in range(0, len(group), BATCH_SIZE):
-            await self._load_batch(graph, group[start : start + BATCH_SIZE], until)
+        async for __, pending in self._client.in_batches(
+            group, partial(self._load_batch, graph, until=until)
+        ):
+            await self._load_each(graph, pending, until)
 
     async def _is_provided(self, lookup: Lookup, until: float) -> bool:
         client = self._client
@@ -103,18 +104,20 @@ class GraphLoader:
             return (await client.capabilities(until)).has_type(lookup.type)
         return lookup.by != "origin" or await client.provides(lookup.type, until)
 
-    async def _load_batch(self, graph: Graph, batch: list[Lookup], until: float) -> None:
+    async def _load_batch(self, graph: Graph, batch: list[Lookup], until: float) -> list[Lookup]:
+        """Load lookups with one search, and return those that need a request of their own."""
         first = batch[0]
-        pending = batch
-        if first.by not in ("identifier", "version"):
-            error = await attempt(partial(self._search, graph, until=until), batch)
-            if isinstance(error, MedmostError):  # it must work if it has no match
-                nothing = first._replace(
-                    value=first.value.rpartition("/")[0] + "/0" if first.qualifier else "0"
-                )
-                await self._search(Graph({}, graph.today), [nothing], until)
-            else:  # a search index may lag behind, but a read does not
-                pending = [lookup for lookup in batch if first.by in _BY_ID and not graph.loaded[lookup]]
+        if first.by in ("identifier", "version"):
+            return batch
+        error = await attempt(partial(self._search, graph, until=until), batch)
+        if isinstance(error, MedmostError):  # it must work if it has no match
+            nothing = first._replace(value=first.value.rpartition("/")[0] + "/0" if first.qualifier else "0")
+            await self._search(Graph({}, graph.today), [nothing], until)
+            return batch
+        # A search index may lag behind, but a read does not.
+        return [lookup for lookup in batch if first.by in _BY_ID and not graph.loaded[lookup]]
+
+    async def _load_each(self, graph: Graph, pending: list[Lookup], until: float) -> None:
         __, errors = await read_each(
             pending, partial(self._load_one, graph, until=until), partial(self._is_available, until=until)
         )

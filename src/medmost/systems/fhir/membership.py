@@ -19,7 +19,14 @@ from medmost.systems.fhir.datatypes import instant
 from medmost.systems.fhir.graph import Graph
 from medmost.systems.fhir.listing import ListScanner
 from medmost.systems.fhir.loader import GraphLoader
-from medmost.systems.fhir.normalize.owners import REF_PREFIX, keys_of, logical_members, member_keys, ref_of
+from medmost.systems.fhir.normalize.owners import (
+    MAX_PANEL_DEPTH,
+    REF_PREFIX,
+    keys_of,
+    logical_members,
+    member_keys,
+    ref_of,
+)
 from medmost.systems.isolation import attempt
 
 REPORT = "DiagnosticReport"
@@ -121,6 +128,20 @@ class MembershipIndex:
             level = {owner for _, owner in await self.store.by_members(level)} - found
             found |= level
         return {ref for ref in found if ref.startswith(REF_PREFIX) or ":" not in ref}
+
+    async def in_reports(self, refs: Collection[str]) -> set[str]:
+        """Return those of the Observations that a report has included, directly or in a panel."""
+        found: set[str] = set()
+        below = {ref: {ref} for ref in refs}
+        for __ in range(MAX_PANEL_DEPTH):
+            panels: dict[str, set[str]] = {}
+            for key, owner in await self.store.by_members(below):
+                if owner.startswith(REF_PREFIX):
+                    panels.setdefault(owner, set()).update(below[key])
+                else:
+                    found |= below[key]
+            below = panels
+        return found
 
     async def covers(self, moment: datetime) -> bool:
         """Return whether every report that the server stored until `moment` has been indexed."""

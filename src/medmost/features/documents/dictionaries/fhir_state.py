@@ -6,7 +6,8 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 
 from medmost.domain.reasons import Reason, reasons_of
-from medmost.domain.record import Doc, Side
+from medmost.domain.record import Doc, Observation, Side
+from medmost.domain.states import PairState, Presence
 from medmost.features.documents.dictionaries.loader import DictionaryCache
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.store.database import Database
@@ -14,6 +15,7 @@ from medmost.store.records import memberships, pairs
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.working_set import WorkingSet
 
 
 class FhirState:
@@ -48,8 +50,34 @@ class FhirState:
 
         return await self._database.read(read)
 
+    async def unlinked(self, kind: str, headers: Sequence[Observation]) -> set[str]:
+        def read(tx: Transaction) -> set[str]:
+            work = WorkingSet(tx, self._context)
+            work.preload_refs(kind, Side.EMIAS, [header.ref for header in headers])
+            return {header.ref for header in headers if _is_unlinked(work, header)}
+
+        return await self._database.read(read) if headers else set()
+
     def restricts(self, kind: str, doc: Doc) -> bool:
         return self._context.mappings[kind].read(Side.EMIAS, doc).restricted
+
+
+def _is_unlinked(work: WorkingSet, header: Observation) -> bool:
+    pair_id, _ = work.alias(header.kind, Side.EMIAS, header.ref)
+    row = work.rows.get(pair_id or 0)
+    if row is None or row.state != PairState.NO_CONSENT or work.linked(row.patient_index):
+        return False
+    stored = row.pair.emias
+    is_unchanged = stored.presence == Presence.HERE and stored.modified_ms == header.modified_ms
+    if not is_unchanged or stored.restricted or row.pair.gosuslugi.presence == Presence.HERE:
+        return False
+    if not header.doc:
+        return True
+    mapped = work.context.map_observation(header)
+    if mapped.reading is None or mapped.reading.restricted:
+        return False
+    patient = mapped.patient_index
+    return bool(patient and row.patient_index and work.same_patient(patient, row.patient_index))
 
 
 class StoredMemberships:

@@ -1,0 +1,191 @@
+"""What a verification pass and a polling cycle load from a FHIR server, and what they still find."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from urllib.parse import parse_qs
+
+import pytest
+
+from medmost.config.settings import AuditSettings
+from medmost.domain.record import Side
+from medmost.sync.rereads.pass_costs import CostEstimate, PassCost
+from medmost.sync.rereads.promises import stated_times
+from medmost.sync.rereads.verification import Verification
+from support.memory.fhir import FhirServer
+from support.memory.fhir_clinic import (
+    FILE,
+    OTHER_POLICY,
+    Clinic,
+    coded,
+    observation,
+    patient,
+    policy,
+    ref,
+    report,
+)
+
+AUDIT = AuditSettings()
+
+
+def result(name, subject="p", values=2):
+    parts = [
+        observation(f"{name}-{n}", valueInteger=n, category=[coded("laboratory")]) for n in range(values)
+    ]
+    references = (f"Observation/{part['id']}" for part in parts)
+    return [*parts, report(*references, id=name, subject=ref(f"Patient/{subject}"))]
+
+
+def two_patients(values=2):
+    other = patient("q", identifier=[policy(OTHER_POLICY)], birthDate="1950-01-02")
+    clinic = Clinic()
+    clinic.server.now = datetime.now(UTC) - timedelta(hours=1)  # the results are recent
+    clinic.put(patient(), other, *result("own", "p", values), *result("other", "q", values))
+    return clinic
+
+
+def searched_ids(request):
+    is_search = request.url.endswith("/Observation/_search")
+    return (
+        [id_ for ids in parse_qs(request.body.decode()).get("_id", []) for id_ in ids.split(",")]
+        if is_search
+        else []
+    )
+
+
+def count_loads(clinic):
+    loads = Counter()
+    clinic.server.before = lambda request: loads.update(searched_ids(request))
+    return loads
+
+
+@asynccontextmanager
+async def verified(clinic, folder):
+    """Yield a synchronized medmost, and its verification."""
+    async with clinic.synchronized(folder, stated_times=stated_times(FILE.collections, FILE, AUDIT)) as app:
+        yield app, Verification(app.engine.pollers[Side.EMIAS], FILE, clinic.system._settings, AUDIT)
+
+
+def promise_of(verification, group):
+    return next(promise for promise in verification.promises["result"] if promise.group == group)
+
+
+async def run_pass(verification, group="recent"):
+    assert await verification._run_pass(promise_of(verification, group)) is None
+
+
+@pytest.mark.parametrize("group", ["recent", "all"])
+async def test_a_pass_loads_only_linked_parts_and_finds_a_silent_label(tmp_path, group):
+    clinic = two_patients()
+    clinic.put(*result("own"))  # second versions
+    async with verified(clinic, tmp_path) as (app, verification):
+        assert len(app.gosuslugi.refs("result")) == 1
+        clinic.server.records["Observation"]["own-1"]["meta"]["security"] = [{"code": "V"}]
+        loads = count_loads(clinic)
+        await run_pass(verification, group)
+        assert loads == {"own-0": 1, "own-1": 1}
+        await app.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
+        assert app.gosuslugi.refs("result") == []
+
+
+async def test_a_later_link_gets_the_current_values_and_is_verified(tmp_path):
+    clinic = two_patients()
+    async with verified(clinic, tmp_path) as (app, verification):
+        stored = clinic.server.records["Observation"]
+        stored["other-0"]["valueInteger"] = 987654
+        await run_pass(verification)
+        await app.link(OTHER_POLICY)
+        await app.synchronize()
+        assert await app.states("result") == {"level": 2}
+        assert "987654" in str(clinic.sent)
+        stored["other-1"]["valueInteger"] = 876543
+        await run_pass(verification)
+        await app.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
+        assert "876543" in str(clinic.sent)
+
+
+async def test_a_pass_loads_an_unlinked_report_that_names_another_patient(tmp_path):
+    clinic = two_patients()
+    async with verified(clinic, tmp_path) as (_, verification):
+        clinic.server.records["DiagnosticReport"]["other"]["subject"] = ref("Patient/p")
+        loads = count_loads(clinic)
+        await run_pass(verification)
+        assert loads["other-0"] == 1
+
+
+async def test_an_order_that_is_restricted_and_deleted_before_the_link_still_withholds(tmp_path):
+    clinic = two_patients()
+    order = {"resourceType": "ServiceRequest", "id": "order"}
+    clinic.put(order, result("other", "q")[-1] | {"basedOn": [ref("ServiceRequest/order")]})
+    async with verified(clinic, tmp_path) as (app, verification):
+        clinic.put(order | {"meta": {"security": [{"code": "V"}]}})
+        await run_pass(verification)
+        clinic.server.remove("ServiceRequest", "order")
+        await app.link(OTHER_POLICY)
+        await app.synchronize()
+        assert await app.states("result") == {"level": 1, "withheld": 1}
+
+
+async def test_polling_loads_corrected_parts_once(tmp_path):
+    clinic = two_patients()
+    async with clinic.synchronized(tmp_path) as app:
+        clinic.put(*result("own"))
+        loads = count_loads(clinic)
+        await app.engine.pollers[Side.EMIAS].poll_once("result")
+        assert loads == {"own-0": 1, "own-1": 1}
+
+
+@pytest.fixture
+def running(monkeypatch):
+    """Let requests overlap, and count them."""
+    counts = Counter()
+    respond = FhirServer.__call__
+
+    async def overlapping(server, request):
+        counts["now"] += 1
+        counts["most"] = max(counts["most"], counts["now"])
+        await asyncio.sleep(0)
+        counts["now"] -= 1
+        return await respond(server, request)
+
+    monkeypatch.setattr(FhirServer, "__call__", overlapping)
+    return counts
+
+
+@pytest.mark.parametrize(("settings", "most"), [({}, 8), ({"in_flight": 6}, 3), ({"per_minute": 100}, 1)])
+async def test_parts_load_concurrently_within_the_limits(running, settings, most):
+    clinic = Clinic(patient(), *result("own", values=450), **settings)
+    assert len((await clinic.record("result", "own")).doc["contained"]) == 450
+    assert running["most"] == most
+
+
+@pytest.mark.usefixtures("running")
+@pytest.mark.parametrize("status", [403, 500])
+async def test_a_failing_part_in_every_concurrent_search_affects_only_its_report(status):
+    names = [f"r{number:02}" for number in range(16)]
+    clinic = Clinic(patient(), *(resource for name in names for resource in result(name, values=25)))
+    failing = {f"{name}-3" for name in names[::2]}
+
+    def reject(request):
+        ids = {*searched_ids(request), request.url.rpartition("/")[2]}
+        return clinic.server.reject(status, "no") if ids & failing else None
+
+    clinic.server.before = reject
+    records = await clinic.system.read_many("result", names)
+    assert [record.ref for record in records if len(record.doc.get("contained", ())) == 25] == names[1::2]
+
+
+async def test_the_estimate_counts_the_parts_of_linked_patients(tmp_path):
+    async with verified(two_patients(values=95), tmp_path) as (app, verification):
+        estimate = CostEstimate(app.context, verification.definitions, FILE.collections, 50)
+        cost = await app.database.read(partial(estimate.of, promise=promise_of(verification, "all")))
+        assert (cost.requests, cost.searches) == (4, 2)
+
+
+@pytest.mark.parametrize(("per_minute", "seconds"), [(6000, 4), (60, 90)])
+def test_latency_or_the_rate_limit_determines_the_estimate(per_minute, seconds):
+    assert PassCost(10, 0, searches=80).seconds(per_minute, 0.2, 8) == pytest.approx(seconds)

@@ -9,7 +9,7 @@ import argparse
 import asyncio
 import tempfile
 import time
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 import aiohttp
@@ -92,7 +92,7 @@ async def _measure_pass(city: Installation, source: FhirSource, latency: float) 
 
 
 async def measure(folder: Path, options: argparse.Namespace) -> None:
-    patients = _Patients(options.reports, int(time.time()) // DAY * DAY)
+    patients = _Patients(options.reports, int(time.time()) // DAY * DAY, linked=options.linked)
     async with installed(folder, patients, f"sqlite:///{folder}/state.db", options.url) as city:
         city.programs = options.programs
         source = city.systems[Side.EMIAS]
@@ -102,19 +102,18 @@ async def measure(folder: Path, options: argparse.Namespace) -> None:
                 await put_all(session, options.url, _report(patient["id"]))
         with city.configured(SYSTEMS__EMIAS__OVERLAP=1, STAGES__POLICY="observe"):
             await city.command("sync", "--kind", "policy")
-            for linked in (options.reports // 20, options.reports):
-                city.population = replace(patients, linked=linked)
-                await city.link_patients()
-                await city.command("sync")
-                if (copies := city.systems[Side.GOSUSLUGI].writes["result"]) != linked:
-                    raise RuntimeError(f"{copies} results were written instead of {linked}")
-                print(f"{linked} linked: {await _measure_pass(city, source, options.latency)}", flush=True)
+            await city.link_patients()
+            await city.command("sync")
+            if (copies := city.systems[Side.GOSUSLUGI].writes["result"]) != options.linked:
+                raise RuntimeError(f"{copies} results were written instead of {options.linked}")
+            print(await _measure_pass(city, source, options.latency))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("url", help="the base URL of a disposable FHIR server")
     parser.add_argument("--reports", type=int, default=200, help="the number of reports, one per patient")
+    parser.add_argument("--linked", type=int, default=10, help="the number of linked patients")
     parser.add_argument("--latency", type=float, default=0.2, help="the seconds added to each request")
     parser.add_argument("--programs", type=Path, default=PROGRAMS, help="the directory that contains medmost")
     with tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder:

@@ -16,11 +16,13 @@ from medmost.sync.rereads.promises import Promise
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.fhir.bundles import BATCH_SIZE
-from medmost.systems.fhir.membership import PAGE_SIZE, REPORT
+from medmost.systems.fhir.membership import REPORT
 
 SECONDS_PER_RECORD: Final = 0.0002
 """The processor time for comparing one record."""
 SAMPLE_SIZE: Final = 200
+FHIR_PAGE_SIZE: Final = 50
+"""HAPI FHIR's default limit, which is assumed until a pass has seen a page."""
 
 
 class PassCost(NamedTuple):
@@ -84,7 +86,8 @@ class CostEstimate:
         listed = count * (1 + values)
         loaded = 2.0 * count  # a patient and an order
         loaded += pair_queries.count_to_verify(tx, kind, since_ms) * (values + 1)  # and a specimen
-        page_size = load_passes(tx, kind, "all").rows_per_page or min(self._page_size, PAGE_SIZE)
+        seen = max(load_passes(tx, kind, "all").rows_per_page, load_passes(tx, kind, "recent").rows_per_page)
+        page_size = seen or min(self._page_size, FHIR_PAGE_SIZE)
         return PassCost(math.ceil(listed / page_size), round(listed + loaded), loaded / BATCH_SIZE)
 
     def _values_per_report(self, tx: Transaction, kind: str) -> float:

@@ -69,7 +69,8 @@ def _is_unlinked(work: WorkingSet, header: Observation) -> bool:
         return False
     stored = row.pair.emias
     is_unchanged = stored.presence == Presence.HERE and stored.modified_ms == header.modified_ms
-    if not is_unchanged or stored.restricted or row.pair.gosuslugi.presence == Presence.HERE:
+    is_restricted = Reason.RESTRICTED in reasons_of(row.pair)
+    if not is_unchanged or is_restricted or row.pair.gosuslugi.presence == Presence.HERE:
         return False
     if not header.doc:
         return True

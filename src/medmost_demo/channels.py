@@ -24,6 +24,7 @@ from medmost.features.status.schemas import ShowStatus
 from medmost.features.users.schemas import AddUser
 from medmost.server.run import serve_app
 from medmost.store.channels import policy_checks
+from medmost.store.records import backlog
 from medmost.terminal.output import lang, localized, print_localized
 from medmost.terminal.progress import show_progress
 from medmost.translation import gettext as _
@@ -132,6 +133,8 @@ async def _received(app: App, service: str, key: str) -> int:
 
 async def _is_idle(app: App) -> bool:
     """Return whether everything is sent, except for waiting records such as preliminary results."""
+    if await app.database.read(backlog.count_by_kind):
+        return False
     status = await run(app, ShowStatus())
     deliveries = status.deliveries
     return (

@@ -30,13 +30,13 @@ from medmost.features.patients.schemas import (
     ShowPatient,
 )
 from medmost.features.status.collect import status
-from medmost.store.records import cursors, links, number_assignments, pairs, patients
+from medmost.store.records import backlog, cursors, links, number_assignments, pairs, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.working_set import WorkingSet
-from medmost.sync.rereads.patient_links import personal_kinds
+from medmost.sync.rereads.patient_links import personal_kinds, read_backlog
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -119,10 +119,21 @@ async def read_patient(app: App, request: ReadPatient) -> list[int]:
             else store.versions(tx, patients.group(tx, _number_of(tx, request.pair)))
         )
 
+    def linked_numbers(tx: Transaction) -> list[bytes]:
+        if request.pair is None or not backlog.count_by_kind(tx):
+            return []
+        numbers = patients.group(tx, _number_of(tx, request.pair))
+        found = links.of_patients(tx, app.context.cipher, numbers)
+        return (
+            sorted(numbers) if any(link.state == "active" and not link.suspension for link in found) else []
+        )
+
     before = await app.database.read(versions)
     try:
         async with asyncio.timeout(READ_TIMEOUT_SECONDS):
             results = await app.engine.poll_once([POLICY, *personal_kinds(app.context)])
+            if numbers := await app.database.read(linked_numbers):
+                await read_backlog(app.context, app.database, app.engine.pollers, numbers)
     except TimeoutError:
         raise Transient("MM-STALE", _("the read has not finished yet; try again later")) from None
     for (side, __), result in results.items():

@@ -27,7 +27,7 @@ from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database, timed_read
 from medmost.store.leader import Leaders, Leadership, SoleProcess
 from medmost.store.poll_leases import PollLeases
-from medmost.store.records import cursors, deliveries, wakeups
+from medmost.store.records import cursors, deliveries, pairs, wakeups
 from medmost.store.retention import DAY
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import housekeeping
@@ -255,8 +255,6 @@ class Engine:
             requested: set[tuple[str, str]] = set()  # request each record once, even if it is not returned
             while self.reachable[side] and await self._read_pending_records(side, requested):
                 continue
-        if self.running:
-            await self._finish_backlogs()
 
     def wake_backlog_readers(self) -> None:
         """Let the running loops read the records of new links."""
@@ -264,9 +262,15 @@ class Engine:
             backlog.wake()
 
     async def _finish_backlogs(self) -> None:
-        for side, backlog in self._backlogs.items():
-            if self.reachable[side]:
-                await backlog.read()
+        """Read the records of new links for as long as that makes progress."""
+        previous: list[int] | None = None
+        while (unread := await self.database.read(pairs.ids_newly_linked)) != previous:
+            previous = unread
+            for side, backlog in self._backlogs.items():
+                if self.reachable[side]:
+                    await backlog.finish()
+            if unread:  # a pair with two records is no longer listed after the first is read
+                await self.read_single_records()
 
     async def _poll_kind(
         self,

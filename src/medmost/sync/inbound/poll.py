@@ -98,7 +98,7 @@ class Poller:
         self.wakeup = wakeup
         self.side: Side = system.side
         self.read_backoff = ReadBackoff(context)
-        self.claimed: set[Ref] = set()  # the records that a new link is reading for itself
+        self.claimed: set[Ref] = set()  # the records of new links that are being read
         self._skip_retries: dict[str, SkipRetries] = defaultdict(SkipRetries)
         self.on_records: Callable[[Sequence[Observation]], None] | None = None  # receives every listed record
 

@@ -9,12 +9,13 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from medmost.domain.errors import Transient
 from medmost.domain.read_purposes import READ
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.store.controls import comparisons
 from medmost.store.database import Database
-from medmost.store.records import gaps, links, pairs, pending_reads, wakeups
+from medmost.store.records import backlog, gaps, links, pairs, pending_reads, wakeups
 from medmost.store.records.deliveries import advance_history
 from medmost.store.records.patients import group
 from medmost.store.transaction import Transaction
@@ -32,6 +33,8 @@ from medmost.sync.rereads.due_pairs import recheck_next_batch
 from medmost.sync.rereads.field_probes import read_probe_records
 from medmost.sync.waits.optional_parents import restore_references
 
+MAX_UNPACED_REREADS: Final = 50
+"""A larger batch of missing bodies takes history's turns."""
 MAX_SEARCH_BATCHES: Final = 50
 """The maximum number of policy batches that the post-upgrade search processes before other work runs."""
 
@@ -96,6 +99,10 @@ async def read_backlog(
             pollers[side].claimed.update(refs[side])
         for side in Side:
             count += await pollers[side].read_records(refs[side], is_history=not is_one)
+    except Transient:
+        if is_one:
+            await database.write(partial(_queue_unread, context=context, patients=patients))
+        raise
     finally:
         for side in Side:
             pollers[side].claimed.difference_update(refs[side])
@@ -106,22 +113,39 @@ async def read_backlog(
     return count
 
 
+def _queue_unread(tx: Transaction, context: Context, patients: list[bytes]) -> None:
+    """Queue the remaining reads of a patient, so that their retry does not wait for an import."""
+    refs = waiting_refs(tx, context, patients)
+    pending_reads.add(tx, [(kind, side.value, ref) for side in Side for kind, ref in refs[side]])
+
+
 async def read_unread_links(
     context: Context, database: Database, poller: Poller, requested: set[tuple[str, str]]
 ) -> int:
     """Read the backlog of the next batch of unread links as history, and return the number of new records.
 
-    The records in `requested` are skipped, and the others are added to it.
+    Appointments are read first. The records in `requested` are skipped, and the others are added to it.
     """
+    if not (last_link := await database.read(backlog.end_of_batch)):
+        return 0
     count = 0
-    after = 0
-    while ids := await database.read(partial(pairs.ids_newly_linked, after=after)):
-        skipped = poller.claimed | poller.read_backoff.active_refs()
-        unread = await database.read(partial(_refs_without_body, context=context, ids=ids))
-        refs = [ref for ref in unread[poller.side] if ref not in requested and ref not in skipped]
-        requested.update(refs)
-        count += await poller.read_records(refs, is_history=True)
-        after = ids[-1]
+    is_complete = True
+    for kind in sorted(personal_kinds(context), key=lambda name: not context.kind(name).is_appointment):
+        after = 0
+        while ids := await database.read(partial(pairs.ids_newly_linked, after=after, kind=kind)):
+            unread = await database.read(partial(_refs_without_body, context=context, ids=ids))
+            skipped = poller.claimed | poller.read_backoff.active_refs()
+            is_complete = is_complete and skipped.isdisjoint(unread[poller.side])
+            refs = [ref for ref in unread[poller.side] if ref not in requested and ref not in skipped]
+            requested.update(refs)
+            poller.claimed.update(refs)
+            try:
+                count += await poller.read_records(refs, is_history=True)
+            finally:
+                poller.claimed.difference_update(refs)
+            after = ids[-1]
+    if is_complete:
+        await database.write(partial(backlog.advance, side=poller.side, link=last_link))
     return count
 
 
@@ -191,9 +215,14 @@ async def read_pending_records(
         [await _read_queued(context, database, poller, requested) for poller in pollers.values()]
     )
     refs = await database.read(lambda tx: _refs_without_body(tx, context, pairs.ids_to_reread(tx)))
-    pending = {side: [ref for ref in refs[side] if ref not in requested] for side in pollers}
+    pending = {
+        side: [ref for ref in refs[side] if ref not in requested and ref not in poller.claimed]
+        for side, poller in pollers.items()
+    }
     requested.update(*pending.values())
-    backlog_count += sum([await poller.read_records(pending[side]) for side, poller in pollers.items()])
+    for side, poller in pollers.items():
+        is_history = len(refs[side]) > MAX_UNPACED_REREADS
+        backlog_count += await poller.read_records(pending[side], is_history=is_history)
     for poller in pollers.values() if with_links else ():
         backlog_count += await read_unread_links(context, database, poller, requested)
     quarantine_count = sum(

@@ -8,13 +8,19 @@ from contextlib import asynccontextmanager
 import pytest
 
 from contract.system_harness import connected
+from medmost.domain.errors import Transient
 from medmost.domain.record import Side
+from medmost.features.patients.schemas import ReadPatient
+from medmost.features.patients.service import read_patient
+from medmost.features.status.collect import current_status
+from medmost.features.status.schemas import is_in_sync
+from medmost.store.records import links, pairs
 from medmost.systems.http.pacing import as_history
 from support.memory import unannounced_clinic as rest
 from support.memory.app import memory_env
 from support.memory.bulk_links import link_all, register_many
 from support.memory.clinic import Clinic
-from support.memory.patients import result, results
+from support.memory.patients import document, result, results, visit, visits
 from support.memory.rate_limited import EngineClock, LimitedApi, LoopClock, loop_time, simulated
 
 PATIENTS = 5
@@ -22,14 +28,17 @@ RESULTS_EACH = 20
 
 
 @asynccontextmanager
-async def unlinked_patients(folder, api, *, is_running):
+async def unlinked_patients(folder, api, *, is_running, has_copies=False, each=RESULTS_EACH):
     """Yield a clinic whose reads of results each call `api`, its policy numbers, and the IDs read."""
     clock = EngineClock()
     async with memory_env(folder, clock=clock) as env:
         clinic = Clinic(env, clock)
         numbers = await register_many(clinic, PATIENTS)
-        for index, number in enumerate(numbers * RESULTS_EACH):
+        for index, number in enumerate(numbers * each):
             env.emias.put("result", result(number, f"r{index}"))
+            if has_copies:
+                copy = document("result", Side.GOSUSLUGI, policy_number=number, document_id=f"r{index}")
+                env.gosuslugi.put("result", copy)
         await clinic.sync()
         reads = []
         read = env.emias.read
@@ -76,6 +85,98 @@ def test_single_link_overtakes_an_import(tmp_path):
             await link_all(clinic, numbers[-1:], first_account=PATIENTS)
             await asyncio.sleep(2)
             assert loop_time() - start < 5
+            assert str(results(clinic.env, Side.GOSUSLUGI)).count(numbers[-1]) == RESULTS_EACH
+
+    simulated(scenario())
+
+
+def test_import_of_records_that_both_systems_have_leaves_calls(tmp_path):
+    api = LimitedApi(60)
+
+    async def scenario():
+        patients = unlinked_patients(tmp_path, api, is_running=True, has_copies=True, each=120)
+        async with patients as (clinic, numbers, reads):
+            await link_all(clinic, numbers)
+            for _ in range(9):
+                await asyncio.sleep(10)
+                await api.call(1, until=loop_time() + 1)
+            assert len(reads) > 50
+
+    simulated(scenario())
+
+
+def test_unread_records_are_behind_unless_the_clinic_no_longer_has_them(tmp_path):
+    async def scenario():
+        async with unlinked_patients(tmp_path, LimitedApi(60), is_running=True) as (clinic, numbers, _):
+            engine = clinic.env.engine
+            emias = clinic.env.emias
+            read = emias.read
+            missing = emias.refs("result")[0]
+            emias.read = lambda kind, ref: read(kind, "unknown" if ref == missing else ref)
+            await link_all(clinic, numbers[:2])
+            await asyncio.sleep(3)
+            counts = (await current_status(engine)).kinds["result"]
+            assert (counts.behind, counts.no_consent) == (2 * RESULTS_EACH, 3 * RESULTS_EACH)
+            assert await engine.wait_until_idle()
+            assert len(results(clinic.env, Side.GOSUSLUGI)) == 2 * RESULTS_EACH - 1
+            assert is_in_sync(await current_status(engine))
+
+    simulated(scenario())
+
+
+def test_import_reads_appointments_first(tmp_path):
+    async def scenario():
+        async with unlinked_patients(tmp_path, LimitedApi(60), is_running=True) as (clinic, numbers, _):
+            clinic.env.emias.put("visit", visit(Side.EMIAS, numbers[-1], 9))
+            await clinic.env.engine.poll_once()
+            await link_all(clinic, numbers)
+            await asyncio.sleep(5)
+            assert visits(clinic.env, Side.GOSUSLUGI) == [(numbers[-1], 9, "booked")]
+
+    simulated(scenario())
+
+
+def test_reading_one_patient_overtakes_an_import(tmp_path):
+    async def scenario():
+        async with unlinked_patients(tmp_path, LimitedApi(60), is_running=True) as (clinic, numbers, _):
+            await link_all(clinic, numbers)
+            patient = links.patient_index(clinic.env.context.cipher, numbers[-1])
+            (policy,) = await clinic.env.database.read(
+                lambda tx: pairs.ids_of_patient(tx, patient, ["policy"])
+            )
+            await read_patient(clinic.app, ReadPatient(pair=policy))
+            await asyncio.sleep(2)
+            assert str(results(clinic.env, Side.GOSUSLUGI)).count(numbers[-1]) == RESULTS_EACH
+
+    simulated(scenario())
+
+
+def test_reading_an_unlinked_patient_requests_no_record(tmp_path):
+    async def scenario():
+        async with unlinked_patients(tmp_path, LimitedApi(60), is_running=True) as (clinic, numbers, reads):
+            await link_all(clinic, numbers[:-1])
+            patient = links.patient_index(clinic.env.context.cipher, numbers[-1])
+            (policy,) = await clinic.env.database.read(
+                lambda tx: pairs.ids_of_patient(tx, patient, ["policy"])
+            )
+            await read_patient(clinic.app, ReadPatient(pair=policy))
+            assert numbers[-1] not in str([clinic.env.emias.doc("result", ref) for ref in reads])
+
+    simulated(scenario())
+
+
+def test_retry_of_a_single_link_overtakes_an_import(tmp_path):
+    async def fail(kind, ref):
+        raise Transient("MM-SYS-DOWN", "недоступна", "unavailable")
+
+    async def scenario():
+        async with unlinked_patients(tmp_path, LimitedApi(60), is_running=True) as (clinic, numbers, _):
+            await link_all(clinic, numbers[:-1])
+            await asyncio.sleep(5)
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setattr(clinic.env.emias, "read", fail)
+                await link_all(clinic, numbers[-1:], first_account=PATIENTS)
+            await asyncio.sleep(15)
             assert str(results(clinic.env, Side.GOSUSLUGI)).count(numbers[-1]) == RESULTS_EACH
 
     simulated(scenario())

@@ -17,6 +17,7 @@ from medmost.features.notifications.self_checks import certificate_events, disk_
 from medmost.features.patients.coverage import measure_coverage
 from medmost.features.status.collect import status
 from medmost.features.status.conditions import end_outage_from_last_run, save_activity
+from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.store.database import Reader, reading_on
 from medmost.store.history import activity, counters, throughput
@@ -28,6 +29,7 @@ from medmost.systems.http.client_certificates import days_left
 log = structlog.get_logger()
 SIZES_SECONDS: Final = 60.0
 DOWNSAMPLE_SECONDS: Final = 3600.0
+RATE_LIMIT_REPORT_SECONDS: Final = 10.0
 
 
 class MetricsRefresher:
@@ -101,6 +103,14 @@ async def probe_systems(app: App) -> None:
     """Probe both systems, so that a process without the `poll` role can report their health."""
     for side, system in app.systems.items():
         app.engine.reachable[side] = (await system.probe()).reachable
+
+
+async def report_rate_limits(app: App) -> None:
+    """Store this process's recent status 429, so that the status of the other processes shows it too."""
+    until = app.context.clock.now() + 3 * RATE_LIMIT_REPORT_SECONDS
+    for side, system in app.systems.items():
+        if system.health().rate_limited:
+            await app.database.write(partial(settings.set_rate_limited, system=side.value, until=until))
 
 
 async def check_certificate_and_disk(app: App) -> None:

@@ -37,6 +37,16 @@ def pause_system(tx: Transaction, system: str, paused: bool) -> None:
         delete(tx, f"paused.{system}")
 
 
+def set_rate_limited(tx: Transaction, system: str, until: float) -> None:
+    set_setting(tx, f"rate_limited.{system}", str(until))
+
+
+def rate_limited_systems(tx: Transaction, now: float) -> set[str]:
+    """Return the systems for which any process reports a recent status 429."""
+    rows = tx.execute("SELECT name, value FROM setting WHERE name LIKE 'rate_limited.%'")
+    return {name.partition(".")[2] for name, until in rows if float(until) > now}
+
+
 def check_key(tx: Transaction, cipher: Cipher) -> bool:
     """Verify the encryption key and load the data keys into `cipher`.
 

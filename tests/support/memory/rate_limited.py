@@ -71,13 +71,13 @@ class LoopClock:
 class LimitedApi:
     """An API behind a rate limit. `calls` has the time and the number of records of each call."""
 
-    def __init__(self, per_minute: int, processes: int = 1) -> None:
+    def __init__(self, per_minute: int, processes: int = 1, in_flight: int = 64) -> None:
         self.calls: list[tuple[float, int]] = []
         self.statuses: dict[int, int] = {}  # the number of a call -> its status, if that is not 200
         definition = shipped("gosuslugi")
         clock = LoopClock()
         limits = CallLimits(
-            Side.GOSUSLUGI, clock, per_minute=per_minute, in_flight=64, process_count=lambda: processes
+            Side.GOSUSLUGI, clock, per_minute=per_minute, in_flight=in_flight, process_count=lambda: processes
         )
         self._http = HttpClient(
             Side.GOSUSLUGI,

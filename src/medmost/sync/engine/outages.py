@@ -31,6 +31,8 @@ log = structlog.get_logger()
 PROBE_SECONDS = 5.0
 OUTAGE_PROBE_SECONDS = 2.0
 """The intervals between health checks of a reachable system and of an unreachable system."""
+BUSY_PROBE_SECONDS = 60.0
+"""The interval while other calls succeed. A write does not show the system's time, or that lists work."""
 INTERRUPTED_WRITE_CODES = ("MM-SYS-DOWN", "MM-SYS-LOST")
 """The error codes of writes that were interrupted by an outage and may have been applied."""
 LIST_ERROR_CODES = ("MM-SYS-PAGE", RESPONSE_TOO_LARGE, RECORD_FAILED, failures.INTERNAL)
@@ -112,7 +114,8 @@ class OutageMonitor:
 
     def _has_just_responded(self, side: Side, now: float) -> bool:
         """Return whether a recent successful call replaces the health check of a system without problems."""
-        was_healthy = side in self._probed_at and self.reachable[side] and side not in self._auth_failed
+        was_probed = side in self._probed_at and 0 <= now - self._probed_at[side] < BUSY_PROBE_SECONDS
+        was_healthy = was_probed and self.reachable[side] and side not in self._auth_failed
         if not was_healthy or self._context.in_maintenance(side):
             return False
         try:

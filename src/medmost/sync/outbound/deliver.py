@@ -156,7 +156,7 @@ class Deliverer:
         caller = Caller(
             is_history=request.priority.is_history,
             on_wait=lambda waiting: self._slots.set_waiting(request, waiting, self.context.clock.now()),
-            was_queued=partial(self._slots.may_have_been_delayed, request),
+            was_queued=lambda: self._slots.may_have_been_delayed(request, self.context.clock.now()),
             check_write=partial(self._send_guard.allows, request),
         )
         try:

@@ -1,4 +1,4 @@
-"""Check a claimed write again after the rate limit has delayed it (rule: checked-after-waiting).
+"""Check a claimed write again after the rate limit or a queue has delayed it (rule: checked-after-waiting).
 
 The check only reads. A write that fails it returns to the outbox, and the next claim decides how the delivery
 continues. It must therefore pass every write that a claim would prepare.

@@ -29,3 +29,19 @@ def test_recent_success_replaces_the_probe(tmp_path: Path, age: int, reachable: 
             return probe.call_count
 
     assert simulated(scenario()) == probes
+
+
+def test_busy_system_is_still_probed_every_minute(tmp_path: Path) -> None:
+    """Successful writes show neither the system's time nor whether it can be read."""
+
+    async def scenario() -> int:
+        clock = EngineClock()
+        async with memory_env(tmp_path, clock=clock) as env:
+            with patch.object(env.emias, "probe", wraps=env.emias.probe) as probe:
+                for _ in range(20):
+                    env.emias.state = replace(env.emias.state, last_ok=iso(clock.now() - 1))
+                    await env.engine.outage_monitor.check(Side.EMIAS)
+                    clock.skip(7)
+            return probe.call_count
+
+    assert simulated(scenario()) == 3

@@ -10,20 +10,23 @@ from typing import Any
 
 import aiohttp
 import pytest
+from msgspec.structs import replace
 from tools.ports import free_port
 
 from medmost.bootstrap import poll_metrics_callback
 from medmost.config import load_config, write_defaults
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
+from medmost.features.status.collect import current_status
 from medmost.mapping import load_mappings
 from medmost.metrics import Metrics
 from medmost.server.http import serve
 from medmost.server.jobs import job_table
-from medmost.server.monitoring_jobs import probe_systems
+from medmost.server.monitoring_jobs import probe_systems, report_rate_limits
 from medmost.server.run import operation_runner
 from medmost.server.worker import work
 from medmost.server.worker_metrics import serve_console, serve_metrics
+from medmost.store import settings
 from medmost.store.history.throughput import Throughput
 from medmost.sync.engine.roles import ALL, ROLES, parse
 from medmost.sync.inbound.poll import PollResult
@@ -73,6 +76,7 @@ async def test_roles_together_run_all_jobs(tmp_path: Path) -> None:
         by_role = {role: job_names(frozenset({role})) for role in ROLES}
         assert set().union(*by_role.values()) == job_names(ALL) | {"probe_systems"}
         assert "probe_systems" in by_role["console"] - job_names(ALL)  # polling probes the systems itself
+        assert all("report_rate_limits" in names for names in by_role.values())
         assert {"link_consents", "TrialMonitor.step"} <= by_role["schedule"] - by_role["deliver"]
 
 
@@ -118,6 +122,18 @@ async def test_standalone_console_detects_outage(tmp_path: Path) -> None:
         await probe_systems(env.app)
         assert not env.backend.engine.reachable[Side.EMIAS]
         assert env.backend.engine.reachable[Side.GOSUSLUGI]
+
+
+async def test_status_shows_the_rate_limit_that_another_process_met(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env:
+        emias = env.backend.emias
+        emias.state = replace(emias.state, rate_limited=True)
+        await report_rate_limits(env.app)
+        emias.state = replace(emias.state, rate_limited=False)
+        systems = (await current_status(env.app.engine)).systems
+        assert [name for name, system in systems.items() if system.rate_limited] == ["emias"]
+        later = env.app.context.clock.now() + 31
+        assert not await env.app.database.read(lambda tx: settings.rate_limited_systems(tx, later))
 
 
 def with_ports(app: Any, *, numbers: int | None = None, console: int = 0) -> Any:

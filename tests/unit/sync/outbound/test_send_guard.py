@@ -238,3 +238,24 @@ def test_only_a_successful_write_exempts_the_next_one(status: int) -> None:
 
     simulated(scenario())
     assert len(api.calls) == (2 if status == 200 else 1)
+
+
+@pytest.mark.parametrize("control", ["paused system", "safety stop"])
+def test_writes_of_a_rejected_batch_obey_a_new_control(tmp_path: Path, control: str) -> None:
+    """They are sent individually, so most of them wait for a connection."""
+    api = LimitedApi(600_000, in_flight=1)
+    api.statuses[2] = 413
+
+    async def scenario() -> None:
+        connections = dict.fromkeys(Side, 1)
+        async with limited_env(tmp_path, api, in_flight=256, connections=connections) as (env, _):
+            add_organizations(env, 80)
+            await env.engine.poll_once()
+            await asyncio.sleep(3)
+            await apply(env, CONTROLS[control])
+            sent = len(env.gosuslugi.refs("organization"))
+            assert 10 < sent < 50
+            await asyncio.sleep(10)
+            assert len(env.gosuslugi.refs("organization")) == sent
+
+    simulated(scenario())

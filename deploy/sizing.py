@@ -186,7 +186,8 @@ def waiting_hours(people: float, assumptions: Mapping[str, float]) -> float:
     searched = searched_creates(kinds, assumptions)
     batched = sum(volume.pairs for volume in kinds.values()) - searched
     requests = min(assumptions["requests_in_flight"], assumptions["records_in_flight"])
-    round_trips = (2 * searched / requests + batched / assumptions["records_in_flight"]) / HISTORY_SHARE
+    records = assumptions["records_in_flight"] // requests * requests  # every request has an equal share
+    round_trips = (2 * searched / requests + batched / records) / HISTORY_SHARE
     seconds = round_trips * assumptions["latency_ms"] / 1000 / assumptions["migration_processes"]
     calls_a_second = HISTORY_SHARE * assumptions["calls_a_minute"] / 60
     for kind, volume in kinds.items():

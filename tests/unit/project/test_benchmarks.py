@@ -219,6 +219,7 @@ def test_sizing_includes_latency_and_fhir_parts() -> None:
     hours = "first migration, hours"
     assert sizing("--set=latency_ms=900")[hours] > sizing()[hours]
     assert sizing("--set=records_in_flight=8")[hours] > sizing()[hours]
+    assert sizing("--set=records_in_flight=63")[hours] == sizing("--set=records_in_flight=32")[hours]
     waiting = ("--set=verify_ms_a_record=0", "--set=linked=1", "--set=page_size=100")
     recent_results = (
         *waiting,

@@ -28,6 +28,7 @@ from support.memory.fhir_clinic import (
     ref,
     report,
 )
+from support.memory.results import withdraw_consent
 
 AUDIT = AuditSettings()
 
@@ -117,17 +118,51 @@ async def test_a_pass_loads_an_unlinked_report_that_names_another_patient(tmp_pa
         assert loads["other-0"] == 1
 
 
-async def test_an_order_that_is_restricted_and_deleted_before_the_link_still_withholds(tmp_path):
+@pytest.mark.parametrize("holder", [-1, 0], ids=["report", "value"])
+async def test_an_order_that_is_restricted_and_deleted_before_the_link_still_withholds(tmp_path, holder):
     clinic = two_patients()
     order = {"resourceType": "ServiceRequest", "id": "order"}
-    clinic.put(order, result("other", "q")[-1] | {"basedOn": [ref("ServiceRequest/order")]})
     async with verified(clinic, tmp_path) as (app, verification):
+        clinic.put(order, result("other", "q")[holder] | {"basedOn": [ref("ServiceRequest/order")]})
+        await app.synchronize()
+        await app.synchronize()
         clinic.put(order | {"meta": {"security": [{"code": "V"}]}})
         await run_pass(verification)
         clinic.server.remove("ServiceRequest", "order")
         await app.link(OTHER_POLICY)
         await app.synchronize()
         assert await app.states("result") == {"level": 1, "withheld": 1}
+
+
+async def test_an_order_that_a_report_shares_with_its_values_needs_no_parts(tmp_path):
+    clinic = two_patients()
+    ordered = (entry | {"basedOn": [ref("ServiceRequest/order")]} for entry in result("other", "q"))
+    clinic.put({"resourceType": "ServiceRequest", "id": "order"}, *ordered)
+    async with verified(clinic, tmp_path) as (_, verification):
+        loads = count_loads(clinic)
+        await run_pass(verification)
+        assert set(loads) == {"own-0", "own-1"}
+
+
+async def test_a_pass_loads_an_unlinked_report_that_has_silently_lost_a_value(tmp_path):
+    clinic = two_patients()
+    async with verified(clinic, tmp_path) as (_, verification):
+        clinic.server.records["DiagnosticReport"]["other"]["result"].pop()
+        loads = count_loads(clinic)
+        await run_pass(verification)
+        assert loads["other-0"] == 1
+
+
+async def test_a_pass_loads_the_parts_of_a_copy_whose_consent_was_withdrawn(tmp_path):
+    clinic = two_patients()
+    async with verified(clinic, tmp_path) as (app, verification):
+        await withdraw_consent(app)
+        await app.synchronize()
+        assert len(app.gosuslugi.refs("result")) == 1
+        clinic.server.records["Observation"]["own-1"]["meta"]["security"] = [{"code": "V"}]
+        await run_pass(verification)
+        await app.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
+        assert app.gosuslugi.refs("result") == []
 
 
 async def test_polling_loads_corrected_parts_once(tmp_path):

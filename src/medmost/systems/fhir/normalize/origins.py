@@ -30,7 +30,7 @@ def restricting_resources(record: Normalized, resource: Doc, graph: Graph) -> tu
     origins: list[Doc] = []
     while pending:
         holder, path = pending.pop()
-        for name, query in _queries(holder, graph):
+        for name, query in origin_queries(holder, graph):
             if query.by == "origin" and (query.type, query.value) in seen:
                 continue
             found = graph.lookup(query)
@@ -52,7 +52,7 @@ def restricting_resources(record: Normalized, resource: Doc, graph: Graph) -> tu
     return owners, origins
 
 
-def _queries(resource: Doc, graph: Graph) -> Iterator[tuple[str, Lookup]]:
+def origin_queries(resource: Doc, graph: Graph) -> Iterator[tuple[str, Lookup]]:
     """Yield the member and the query for each stored origin of a resource and its contained resources."""
     for holder in (resource, *objects(resource.get("contained"))):
         for name, type_ in _LINKS.items():

@@ -282,10 +282,10 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
         systems,
         wakeup,
         PollInterval(config.poll.min, config.poll.max),
-        in_flight=config.deliver.in_flight,
+        in_flight=config.deliver.batched_in_flight,
         connections={
-            Side.GOSUSLUGI: system_settings.gosuslugi.in_flight,
-            Side.EMIAS: system_settings.emias.in_flight,
+            Side.GOSUSLUGI: min(config.deliver.in_flight, system_settings.gosuslugi.in_flight),
+            Side.EMIAS: min(config.deliver.in_flight, system_settings.emias.in_flight),
         },
         subscribe=subscribe,
         on_results=write_metrics_callback(metrics, throughput, context.clock),

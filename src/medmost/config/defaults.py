@@ -59,7 +59,7 @@ lang = "ru"                       # ru | en
 # hosts = ["api.telegram.org"]    # узлы, разрешённые в веб-консоли / hosts allowed in addresses entered in the console; default: any
 
 [deliver]
-# in_flight = 256                 # одновременных записей в одну систему / records in flight per system
+# in_flight = 64                  # одновременных записей в одну систему / records in flight per system
 deadline = 20                     # секунд на одну запись / write timeout in seconds
 
 # [horizon]                       # глубина истории в днях / days of history to synchronize; default: all

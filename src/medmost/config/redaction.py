@@ -22,6 +22,7 @@ def describe(config: Config) -> dict[str, Any]:
     """
     redacted = _redact(config, (), config.references)
     redacted.pop("references")
+    redacted["deliver"].pop("batched_in_flight")
     return dict(redacted)
 
 

@@ -301,10 +301,13 @@ class DeliverySettings(_Section, frozen=True, kw_only=True):
     Attributes:
         in_flight: The maximum number of records that are being written to one system at a time.
         deadline: The timeout for one write, in seconds.
+        batched_in_flight: The limit that includes batches. It is not a setting: the loader replaces it with
+            an explicit `in_flight`.
     """
 
-    in_flight: int = 256
+    in_flight: int = 64
     deadline: float = 20
+    batched_in_flight: int = 256
 
 
 class RetentionSettings(_Section, frozen=True, kw_only=True):

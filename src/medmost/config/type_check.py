@@ -25,7 +25,11 @@ _TYPE_NAMES: dict[Any, Message] = {
     tuple: _("a list in [brackets]"),
     dict: _("a table"),
 }
-_DERIVED_FIELDS: dict[Key, set[str]] = {(): {"folder", "references"}, ("state",): {"path"}}
+_DERIVED_FIELDS: dict[Key, set[str]] = {
+    (): {"folder", "references"},
+    ("state",): {"path"},
+    ("deliver",): {"batched_in_flight"},
+}
 """Fields that the loader computes. Users cannot set them."""
 
 

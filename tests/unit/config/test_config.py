@@ -605,3 +605,10 @@ def test_overlap_is_derived_from_the_polling_interval_unless_it_is_set(directory
 def test_key_must_be_32_bytes_in_base64(directory: Path, key: str) -> None:
     (directory / "medmost.key").write_text(key)
     assert "32 random bytes in base64" in load_error(directory).en
+
+
+@pytest.mark.parametrize(("explicit", "limits"), [(None, (64, 256)), ("64", (64, 64)), ("500", (500, 500))])
+def test_only_an_explicit_limit_of_records_in_flight_includes_batches(directory, explicit, limits):
+    overrides = {"MEDMOST_DELIVER__IN_FLIGHT": explicit} if explicit else {}
+    deliver = load_config(directory, {**ENVIRON, **overrides}).deliver
+    assert (deliver.in_flight, deliver.batched_in_flight) == limits

@@ -38,7 +38,7 @@ class PassCost(NamedTuple):
 
 
 class CostEstimate:
-    """The estimates for one installation. `collections` has the collection of each polled kind."""
+    """The estimates for one installation. `collections` overrides the names in the system file."""
 
     def __init__(
         self,
@@ -49,7 +49,10 @@ class CostEstimate:
     ) -> None:
         self._context = context
         self._definitions = definitions
-        self._kinds = {name: kind for kind, name in collections.items() if kind in context.mappings}
+        self._kinds: dict[str, str] = {}
+        for kind, definition in definitions.items():
+            names = {**(definition.collections or {}), **collections}
+            self._kinds[names.get(kind) or context.declared_kind(kind).collection] = kind
         self._page_size = page_size
 
     def of(self, tx: Transaction, promise: Promise) -> PassCost:

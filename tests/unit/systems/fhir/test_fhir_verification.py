@@ -216,7 +216,7 @@ async def test_a_failing_part_in_every_concurrent_search_affects_only_its_report
 
 async def test_the_estimate_counts_the_parts_of_linked_patients(tmp_path):
     async with verified(two_patients(values=95), tmp_path) as (app, verification):
-        estimate = CostEstimate(app.context, verification.definitions, FILE.collections, 50)
+        estimate = CostEstimate(app.context, verification.definitions, {}, 50)
         cost = await app.database.read(partial(estimate.of, promise=promise_of(verification, "all")))
         assert (cost.requests, cost.searches) == (4, 2)
 

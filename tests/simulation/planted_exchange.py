@@ -190,7 +190,7 @@ def older_version_replaces_newer(patch: Patch) -> None:
 
 
 @violates(
-    "stale",
+    "lost",
     forced=(*20 * ("killed at a commit",), "webhook lost"),
     poll_interval=(300.0, 900.0),
     actions=30,

@@ -254,8 +254,14 @@ INVALID_PAGES: dict[str, tuple[Body | None, Any, str]] = {
 }
 
 
-@for_each_system
-@pytest.mark.parametrize("case", INVALID_PAGES)
+SKIPPED_ROW = ("a record without an id", "emias")
+"""The clinic's other records still arrive; see `test_isolation.py`."""
+
+
+@pytest.mark.parametrize(
+    ("case", "system"),
+    [(case, system) for case in INVALID_PAGES for system in OTHER if (case, system) != SKIPPED_ROW],
+)
 async def test_invalid_page_stops_polling_cycle(env: Environment, system: str, case: str) -> None:
     fault, body, code = INVALID_PAGES[case]
     _, refs = env.policy() if len(env.policies) > 8 else env.policies[0]

@@ -101,12 +101,13 @@ class RecordHistory:
         )
 
     def cleared_details(self, effect: Effect) -> set[str]:
-        """Return the details that a write empties in the ended copy of a visit that staff have deleted."""
+        """Return the details that a write empties in the ended copy of a deleted or reassigned visit."""
         if (effect.side, effect.collection, effect.op) != ("gosuslugi", "visits", "put"):
             return set()
         related = self.related(("gosuslugi", "visits", effect.ref))
         versions = (version for other in related for version in self.versions[other])
-        is_deleted = any((e.side, e.op, e.by) == ("emias", "delete", "person") for e in versions)
+        by_staff = (e for e in versions if (e.side, e.by) == ("emias", "person"))
+        is_deleted = any(e.op == "delete" or _is_reassignment(e) for e in by_staff)
         if not is_deleted or status_of("gosuslugi", effect.after) not in ENDED:
             return set()
         return {name for name in DETAILS if effect.before.get(name) and not effect.after.get(name)}

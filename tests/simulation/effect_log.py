@@ -400,8 +400,9 @@ class EffectLog:
             previous is not None
             and current is None
             and tracked.at(side) in self.history.cleared_details(effect)
+            and self._may_be_blocked(effect)
         ):
-            self.undone.add(previous)  # as if the copy were deleted with its visit
+            self.undone.add(previous)  # like the edits of a blocked copy that is deleted
         elif previous is not None and previous in self.tokens and effect.op != "create":
             self.overwritten.append((effect, tracked.name, previous, current))
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from medmost.domain import pairing
+from medmost.domain.appointments.table import Action, Flow, Phase
+from medmost.domain.appointments.values import assess
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Observation, Pair, Reading, Side
 from medmost.domain.states import Hold, Presence
@@ -165,7 +167,7 @@ def match(work: UnitOfWork, record: MappedObservation, origin_row: PairRow | Non
         if state.ref is None or state.presence == Presence.GONE:
             _vacate(row.pair, observation.side)
             return row
-        if row.key_live:
+        if row.key_live and not _has_unmoved_copy(kind, row.pair, observation.side):
             has_duplicate = True
     previous_row = _by_sent_key(work, record) or _by_previous_key(work, record)
     if previous_row is not None:
@@ -178,6 +180,19 @@ def match(work: UnitOfWork, record: MappedObservation, origin_row: PairRow | Non
     if has_duplicate and not kind.key_released(reading.fields):
         row.pair.holds.add(Hold.DUPLICATE)
     return row
+
+
+def _has_unmoved_copy(kind: Kind, pair: Pair, side: Side) -> bool:
+    """Return whether the clinic has moved a visit whose copy on `side` is still at the previous time.
+
+    A booking of the new time then replaces that copy, whichever of the two changes is read first.
+    """
+    if not kind.is_appointment or side is not Side.GOSUSLUGI or pair.gosuslugi.sent is not None:
+        return False
+    situation = assess(pair, kind, Flow.OPEN)
+    if situation is None or situation.action is not Action.SHOW:
+        return False
+    return situation.portal.phase is Phase.BOOKED and situation.portal.slot != situation.clinic.slot
 
 
 def is_for_other_patient(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:

@@ -20,7 +20,7 @@ from medmost.domain.pairing import record_pending_write
 from medmost.domain.record import Doc, Fields, Pair, Sent, Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.domain.rollout.stages import Stage
-from medmost.domain.states import DeliveryState, Presence
+from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.mapping.compiler import KindMapping
 from medmost.store.controls.held_changes import DELETES
@@ -384,7 +384,8 @@ def _prepare_retraction(claim: Claim, plan: Plan) -> OutboundRequest | None:
     request = _build_request(claim, sent, unconfirmed=False, read_only=False, deadline_passed=False)
     request.reads_for_notice = reads_for_notice
     if planned.op == "put":
-        is_renumbered = claim.delivery.reason == WaitReason.PARENT and not (pair.hold or pair.misplaced)
+        is_patient_certain = pair.holds <= {Hold.DUPLICATE} and not (pair.owner_unclear or pair.misplaced)
+        is_renumbered = claim.delivery.reason == WaitReason.PARENT and is_patient_certain
         fields = planned.fields | (current_number_field(work, row, side, {}) if is_renumbered else {})
         request.amend = partial(_amend, mapping, side, fields, planned.note)
     return request

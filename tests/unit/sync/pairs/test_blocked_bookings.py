@@ -15,7 +15,7 @@ from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome, send
 from medmost.sync.rereads.patient_links import close_link
-from support.memory.clinic import FIRST, SECOND
+from support.memory.clinic import ANNA, FIRST, SECOND
 from support.memory.conflicts import resolve_conflicts
 from support.memory.patients import records, visit, visits
 
@@ -95,6 +95,30 @@ async def test_booking_that_is_submitted_twice_reaches_the_clinic_once(clinic, c
         ("rejected", "Вы уже записаны на это время."),
     ]
     assert await env.states("visit") == {"level": 2}
+
+
+@pytest.mark.parametrize("first", BOTH)
+async def test_booking_of_the_time_to_which_the_clinic_moves_a_visit_becomes_its_copy(clinic, card, first):
+    env = clinic.env
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, 11), await book(clinic, Side.EMIAS, 9))
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 11))
+    for side in (first, first.other):
+        await env.engine.pollers[side].poll_once("visit")
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, 11, "booked")]
+    assert await env.states("visit") == {"level": 1}
+
+
+async def test_duplicate_booking_is_rejected_under_the_renewed_policy(clinic, card):
+    env = clinic.env
+    for _ in range(2):
+        env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
+    clinic.renumber(Side.EMIAS, ANNA, SECOND)
+    await env.engine.poll_once(["policy"])
+    await env.engine.run_until_idle()
+    env.gosuslugi.reject_writes("visit", "unknown_reference", when=lambda doc: doc["Номер полиса"] == FIRST)
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.GOSUSLUGI) == [(SECOND, 9, "rejected"), (FIRST, 9, "booked")]
 
 
 async def test_booking_from_before_a_suspended_link_is_rejected(clinic, card):
@@ -204,11 +228,12 @@ async def test_canceled_duplicate_is_released_while_its_rival_has_no_copy(clinic
     env = clinic.env
     env.emias.put("visit", visit(Side.EMIAS, FIRST, 9), await book(clinic, Side.EMIAS, 10))
     await env.engine.poll_once(["visit"])
+    await env.database.write(lambda tx: claim(tx, env.context, Side.GOSUSLUGI, 1))  # the move is in flight
     booking = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
     env.gosuslugi.reject_writes(
         "visit", "slot_taken", when=lambda _: (FIRST, 9, "booked") in visits(env, Side.GOSUSLUGI)
     )
-    await clinic.wait_minutes(1)
+    await clinic.wait_minutes(2)
     assert visits(env, Side.GOSUSLUGI) == [(FIRST, 9, "booked")]  # the copy at the old time is withdrawn
     env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9, "cancelled"), booking)
     await clinic.wait_minutes(2)

@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from medmost.domain.record import POLICY, Reading, Side, SideState
+from medmost.domain.record import POLICY, Doc, Reading, Side, SideState
 from medmost.domain.rereads import MISSING, Known, Reread, Verdict, content_digest, judge
 from medmost.domain.restores import compare_times
 from medmost.domain.states import Presence
 from medmost.domain.summaries import summarize
 from medmost.mapping.drift.lost_values import value_at
-from medmost.mapping.preview import wire_at
 from medmost.store.controls import drift
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.patient_cards import card_ids
 from medmost.sync.pairs.rewording import has_other_findings
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.adapter.record import ADDED, unreadable_references
@@ -67,10 +67,15 @@ def assess(work: WorkingSet, record: MappedObservation) -> Assessment:
 
 
 def _is_older(state: SideState, record: MappedObservation) -> bool:
-    """Return whether a version is lower. With a later time, it is an edit (rule: restored-system)."""
+    """Return whether a version is lower. With a later time, it is an edit (rule: restored-system).
+
+    An earlier deletion does not count, unless it has the stored time: a FHIR report that is withdrawn in
+    place no longer includes the versions of its parts.
+    """
     observation = record.observation
+    has_stored_time = state.modified_ms is not None and observation.modified_ms == state.modified_ms
     is_edit = compare_times(state.modified_ms, observation.modified_ms) > 0
-    return observation.version < state.version and not is_edit and not observation.gone
+    return observation.version < state.version and not is_edit and (has_stored_time or not observation.gone)
 
 
 def reread_of(
@@ -173,24 +178,33 @@ def is_renumbered(work: WorkingSet, row: PairRow, record: MappedObservation) -> 
         and work.same_patient(row.patient_index, record.patient_index)
     ):
         return True
-    if not observation.may_be_revised:  # a reference to another patient would have got a new version
-        return True
-    stored = state.doc
-    doc = observation.doc
-    if doc is None:
-        return False
-    if stored is None:
-        return "patient" in doc.get(ADDED, {}) and not _names_other_card(work, row, record)
-    return {**stored, ADDED: None} == {**doc, ADDED: None}
+    return observation.doc is not None and _is_on_same_card(work, row, record, state.doc, observation.doc)
 
 
-def _names_other_card(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
-    """Return whether a record refers to a known card with its new number, and neither number has moved."""
-    path = work.context.stated_times.card_paths.get(row.pair.kind)
-    card_id = wire_at(record.observation.doc, path) if path else None
-    if card_id is None:
+def _is_on_same_card(
+    work: WorkingSet, row: PairRow, record: MappedObservation, stored: Doc | None, doc: Doc
+) -> bool:
+    """Return whether a record may still refer to its card. If it names none, a version counter decides."""
+    previous_card, card = card_ids(work.context, row.pair.kind, stored or {}, doc)
+    if record.observation.may_be_revised:
+        if stored is not None:
+            return {**stored, ADDED: None} == {**doc, ADDED: None}
+        return "patient" in doc.get(ADDED, {}) and not _is_other_card(work, row, record, card)
+    if card != previous_card and stored is not None:
         return False
-    pair_id, _ = work.alias(POLICY, Side.EMIAS, str(card_id))
+    may_state_number = "resourceType" in doc and (not card or card.startswith("#"))
+    if may_state_number:
+        return record.patient_index is None or _has_number_moved(work, row, record)
+    return stored is not None or not _is_other_card(work, row, record, card)
+
+
+def _is_other_card(work: WorkingSet, row: PairRow, record: MappedObservation, card_id: str) -> bool:
+    """Return whether a known card has the record's new number, and neither number has moved."""
+    pair_id, _ = work.alias(POLICY, Side.EMIAS, card_id)
     card = work.rows.get(pair_id or 0)
-    has_moved = work.numbers.history(row.patient_index) or work.numbers.history(record.patient_index)
-    return card is not None and card.patient_index == record.patient_index and not has_moved
+    has_new_number = card is not None and card.patient_index == record.patient_index
+    return has_new_number and not _has_number_moved(work, row, record)
+
+
+def _has_number_moved(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
+    return bool(work.numbers.history(row.patient_index) or work.numbers.history(record.patient_index))

@@ -1,4 +1,4 @@
-"""Detect that the clinic has moved a record to a card whose patient is unknown (rule: retractions-pass)."""
+"""Detect that the clinic has moved a record to another patient's card (rule: retractions-pass)."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ def is_on_unknown_card(context: Context, pair: Pair, record: MappedObservation) 
         return True
     if (stored := state.doc) is None:
         return False
-    previous, current = _cards(context, pair.kind, stored, doc)
+    previous, current = card_ids(context, pair.kind, stored, doc)
     was_identified = bool(previous) or state.current is not None
     return was_identified and current not in ("", previous)
 
 
-def _cards(context: Context, kind: str, stored: Doc, doc: Doc) -> list[str]:
+def card_ids(context: Context, kind: str, stored: Doc, doc: Doc) -> list[str]:
     """Return the ID from which each document's policy number is looked up, or "" if it has none."""
     mapping = context.mappings[kind]
     places = (field.emias for field in mapping.rule.fields if field.name == mapping.kind.patient)

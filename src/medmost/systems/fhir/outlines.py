@@ -44,6 +44,6 @@ async def sufficient(store: MembershipStore, resources: Iterable[Doc]) -> list[D
 
 
 def _key(resource: Doc) -> str:
-    """Return a key that changes if the result gains or loses a value."""
-    text = "|".join([ref_of(resource), *sorted(member_keys(resource))])
+    """Return a key that changes if the result gains or loses a value, or gets another status."""
+    text = "|".join([ref_of(resource), str(resource.get("status")), *sorted(member_keys(resource))])
     return "outline:" + hashlib.blake2b(text.encode(), digest_size=12).hexdigest()

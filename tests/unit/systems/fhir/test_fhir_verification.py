@@ -20,8 +20,10 @@ from support.memory.fhir import FhirServer
 from support.memory.fhir_clinic import (
     FILE,
     OTHER_POLICY,
+    POLICY,
     Clinic,
     coded,
+    immunization,
     observation,
     patient,
     policy,
@@ -116,6 +118,99 @@ async def test_a_pass_loads_an_unlinked_report_that_names_another_patient(tmp_pa
         loads = count_loads(clinic)
         await run_pass(verification)
         assert loads["other-0"] == 1
+
+
+@pytest.fixture
+def settle(monkeypatch):
+    """Return a function that verifies a kind, confirms its suspicions and returns the owner of each copy."""
+    monkeypatch.setattr("medmost.sync.rereads.verification.COMMAND_WAIT_SECONDS", 0)
+
+    async def run(app, verification, kind="result"):
+        assert await verification._run_pass(verification.promises[kind][-1]) is None
+        assert await verification.confirm_for_command([kind]) == {}
+        await app.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
+        copies = [await app.gosuslugi.read(kind, id_) for id_ in app.gosuslugi.refs(kind)]
+        return sorted(app.context.map_observation(copy).reading.fields["policy_number"] for copy in copies)
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "owners"),
+    [
+        (ref("Patient/p"), ref("Patient/q"), [OTHER_POLICY]),
+        ({"identifier": policy()}, {"identifier": policy(OTHER_POLICY)}, [OTHER_POLICY]),
+        (ref("Patient/p"), ref("Patient/unknown"), []),
+        (ref("Patient/p"), {"identifier": policy()}, [POLICY]),
+    ],
+    ids=["card", "number", "unknown card", "same patient"],
+)
+@pytest.mark.parametrize("kind", ["result", "vaccination"])
+async def test_a_copy_follows_a_silently_moved_record(tmp_path, settle, *, kind, before, after, owners):
+    clinic = two_patients()
+    clinic.server.remove("DiagnosticReport", "other")
+    for id_ in ("other-0", "other-1"):
+        clinic.server.remove("Observation", id_)
+    clinic.put(result("own")[-1] | {"subject": before}, immunization(patient=before))
+    async with verified(clinic, tmp_path) as (app, verification):
+        await app.link(OTHER_POLICY)
+        await app.synchronize()
+        assert await settle(app, verification, kind) == [POLICY]
+        clinic.server.records["DiagnosticReport"]["own"]["subject"] = after
+        clinic.server.records["Immunization"]["i"]["patient"] = after
+        assert await settle(app, verification, kind) == owners
+
+
+@pytest.mark.parametrize("is_linked_later", [False, True])
+async def test_an_unlinked_report_that_silently_moves_reaches_its_patient(tmp_path, settle, is_linked_later):
+    clinic = two_patients()
+    async with verified(clinic, tmp_path) as (app, verification):
+        clinic.server.records["DiagnosticReport"]["other"]["subject"] = ref("Patient/p")
+        if is_linked_later:
+            await app.link(OTHER_POLICY)
+            await app.synchronize()
+        assert await settle(app, verification) == [POLICY, POLICY]
+
+
+async def test_a_silent_move_withdraws_a_copy_without_consent(tmp_path, settle):
+    clinic = two_patients()
+    async with verified(clinic, tmp_path) as (app, verification):
+        await withdraw_consent(app)
+        clinic.server.records["DiagnosticReport"]["own"]["subject"] = ref("Patient/q")
+        assert await settle(app, verification) == []
+
+
+@pytest.mark.parametrize("is_polled", [False, True])
+@pytest.mark.parametrize(("card", "number"), [("p", OTHER_POLICY), ("q", POLICY)])
+async def test_a_strangers_number_on_a_card_moves_no_report(tmp_path, settle, card, number, is_polled):
+    clinic = two_patients()
+    async with verified(clinic, tmp_path) as (app, verification):
+        clinic.put(clinic.server.records["Patient"][card] | {"identifier": [policy(number)]})
+        if is_polled:
+            await app.engine.pollers[Side.EMIAS].poll_once("policy")
+        assert await settle(app, verification) == [POLICY]
+
+
+@pytest.mark.parametrize("name", ["own", "other"])
+async def test_a_pass_finds_a_report_that_was_silently_entered_in_error(tmp_path, settle, name):
+    clinic = two_patients()
+    async with verified(clinic, tmp_path) as (app, verification):
+        clinic.server.records["DiagnosticReport"][name]["status"] = "entered-in-error"
+        assert await settle(app, verification) == ([] if name == "own" else [POLICY])
+        await app.link(OTHER_POLICY)
+        await app.synchronize()
+        assert await app.states("result") == {"level": 1}
+
+
+@pytest.mark.usefixtures("settle")
+async def test_a_new_link_finds_a_report_that_was_silently_entered_in_error(tmp_path):
+    clinic = two_patients()
+    async with verified(clinic, tmp_path) as (app, verification):
+        clinic.server.records["DiagnosticReport"]["other"]["status"] = "entered-in-error"
+        await app.link(OTHER_POLICY)
+        await app.synchronize()
+        await verification.confirm_for_command(["result"])
+        assert await app.states("result") == {"level": 1}
 
 
 @pytest.mark.parametrize("holder", [-1, 0], ids=["report", "value"])

@@ -15,30 +15,25 @@ DATE: Final = re.compile(
     r"|[«\"]?\d\d?[»\"]?[- ][а-яa-z]{3,9}[-., ]+(?:\d{4}|\d\d))(?!\d)"
 )
 """A possible date. Stored marks depend on this pattern through `paper_key`, so it must not change."""
-_QUALIFIERS: Final = (
-    r"(?>(?:(?:срок|период|врем|момент|достиж|истеч|оконч|заверш|прекращени|утрат)\w*|дня|даты|конца|весь|все"
-    r"|выполнения|выше|оператором|пдн|до|для|их|\w*(?:ого|его|ой|ей|ый|ых|их|ми)),? ){0,8}"
+_GENERAL_WORD: Final = (
+    r"(?:(?:срок|период|врем|момент|достиж|выполнени|истеч|оконч|заверш|прекращени|утрат)\w*|дня|даты|конца"
+    r"|(?:обработк|автоматизир|хранени|необходим|персональн|информаци|сведени|оператор|субъект)\w*|цели|целей"
+    r"|данных(?: пациента)?|пдн?|(?<!обработки )(?:документ\w+|карты|истории болезни)|весь|все|выше|до|для|их"
+    r"|его|или|либо|в случае|\w+(?:ого|его|ой|[ощ]ей|ый|ых|их|ми)(?! обработки| необходимости))\b"
 )
-"""Words that name no event: points and spans of time, adjectives and pronouns."""
-_DATA_PROCESSING: Final = (
-    r"обработки(?! (?!\w*[ыи]х\b|пд|перс|сведений|информации|оператор|либо|согласно)[а-я]{4})"
-)
-"""The processing of anything else, such as an application, is an event that ends the consent."""
-_OPEN_SUBJECT: Final = rf"(?:отзыва|цел(?:и|ей)|{_DATA_PROCESSING}|хранения|необходимости)\b"
+"""A word about time or data processing, or an adjective, except as in «санитарной обработки»."""
 OPEN_LIMIT: Final = (
     r"(?:до|на(?= (?:весь|все|срок|период|время))|(?<=действует )по(?= достиж)|в течени[еи]) "
-    rf"{_QUALIFIERS}{_OPEN_SUBJECT}"
-    rf"(?:(?: {_QUALIFIERS}обработки)?,? {_QUALIFIERS}(?:или|либо) "
-    rf"(?:в случае )?{_QUALIFIERS}{_OPEN_SUBJECT})*"
+    rf"(?>{_GENERAL_WORD},? ){{0,8}}?(?:отзыва|(?:цели|целей|обработки|хранения|необходимости)\b"
+    rf"(?>(?: {_GENERAL_WORD})*)(?: отзыва|(?! (?!согласно|если|пока|бессрочно)[а-я]{{3}})))"
 )
-"""A limit of every consent: withdrawal, or the end of the processing, its purposes or the storage."""
-_OR_OTHER_EVENT: Final = rf"[\w ]* (?:или|либо) (?:до )?(?:момента )?\w+ия (?![\w ]*{_OPEN_SUBJECT})"
+"""A limit that every consent has. It consists of general words, because any other word may name an event."""
 NO_END: Final = (
     r"бе[сз]{1,2}рочн\w*|бесср\b|б/с(?:рочн\w*)?\b|постоянн\w*|пожизненн\w*|навсегда|неограничен\w*|∞"
     r"|не (?:ограничен|указан|установлен|определен)\w*|без (?:срока|ограничени\w*)|неопредел[её]нн\w+"
     r"|до (?:\w+ ){0,4}(?:отзыва|отмены|заявления)|до востребования"
     r"|(?:до тех пор,? )?пока не (?:будет )?(?:отзов|отозв)\w+"
-    rf"|(?>{OPEN_LIMIT})(?!{_OR_OTHER_EVENT})|до достижения цел\w+"
+    rf"|{OPEN_LIMIT}|до достижения цел\w+"
     r"|(?:срок|период|врем)\w* (?:действия полиса|хранения|прикрепления|(?:\w+ )?обслуживания|оказания)"
     r"|unlimited|indefinite\w*|permanent\w*|no expiry|never|until (?:withdrawn|revoked)"
 )

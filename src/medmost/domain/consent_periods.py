@@ -69,12 +69,12 @@ _FOR_CHILD: Final = re.compile(rf"\b(?:для|на) {_CHILD}")
 """In a term column, «для детей 5 лет» is a term and not an age."""
 _PERMITTED_STORAGE: Final = re.compile(
     r"\b(?:на|и|(?:сбор|обработк[ау]|передач[ау]|\w+(?:ние|цию)),(?: (?!\w+но,)[а-я]+,){0,9}) хранение"
-    r"|(?:действия|обработки|ать)(?: и |/)хран\w+|\bхран\w+(?: и|,) (?:обраб|переда|использ)"
+    r"|(?:действия|обработки|ать)(?: и |/)хран\w+"
 )
 """Storage as one of the operations that the patient consents to. Its period is the consent's term."""
 _STORAGE: Final = re.compile(
-    rf"{DURATION} хранения|(?:\b(?:срок|период)\w* )?\bхран(?:ения согласия|\w+ сроком)?"
-    rf"{_SAME_CLAUSE}(?:{DURATION}|\b(?:до|по) (?:{_DAY}|(?:конца )?20\d\d))"
+    rf"{DURATION} хранения|(?:\b(?:срок|период)\w* )?\bхран(?!\w+(?: и|,) (?:обраб|переда|использ))"
+    rf"(?:ения согласия|\w+ сроком)?{_SAME_CLAUSE}(?:{DURATION}|\b(?:до|по) (?:{_DAY}|(?:конца )?20\d\d))"
     # Further periods each name their place: «25 лет в стационаре, 5 лет в поликлинике».
     rf"(?:{_SAME_CLAUSE}(?:,| и) (?:{DURATION}(?=[-–— ]+{_PLACE})|{_PLACE}{_SAME_CLAUSE}{DURATION}))*"
 )
@@ -135,6 +135,7 @@ _OTHER_START: Final = re.compile(
     r"(?:подпис|выдачи|дачи|оформлени|получения соглас|предоставлени|согласия|sign)|прав|возможн|[ \w]*отзыв)"
 )
 _NO_END: Final = re.compile(rf"(?:\b(?:на|в течение) (?:весь |всего |все )?)?(?<!\w)(?:{NO_END})")
+_ONLY_STORAGE: Final = re.compile(r"^(?:(?!до )[\w|]+ )*хранения _")
 _UNREAD_TERM: Final = re.compile(
     r"\bсроком (?:на|до) [^\s|]|\bсрок(?: действия)?(?: согласия)?[-–—: ]+(?:до )?\d"
     r"|\bна (?:весь |все )?(?:срок|время|период) [^\s|]"
@@ -200,19 +201,6 @@ def misread_period(text: str, *, is_term: bool = False) -> Period:
     return period if is_term or "сроком" in text.casefold() else period._replace(durations=())
 
 
-def _without_storage_periods(text: str) -> str:
-    """Remove storage periods. One that follows as a remark does not make the term before it open-ended."""
-    permitted = [range(*match.span()) for match in _PERMITTED_STORAGE.finditer(text)]
-
-    def replacement(match: re.Match[str]) -> str:
-        if any(match.start() in span for span in permitted):
-            return match[0]
-        is_remark = re.search(r"[,;(.] ?(?:(?!на |до |в )\w+ )*$", text[: match.start()])
-        return "" if is_remark else "срока хранения"
-
-    return _STORAGE.sub(replacement, text)
-
-
 class _Reader:
     """The unread part of a text, in which "|" replaces each phrase that has been read."""
 
@@ -236,7 +224,7 @@ class _Reader:
         self._rest = _LAW_NUMBER.sub("|", _UNRELATED_DATE.sub("|", self._rest))
         self._rest = _AGE_GROUP.sub("_", self._rest)
         if not with_unrelated:
-            self._rest = _without_storage_periods(self._rest)
+            self._rest = _STORAGE.sub("хранения _", _PERMITTED_STORAGE.sub("обработки", self._rest))
         until_age = self._take_age_limit()
         extended = self._take_days(_EXTENDED)
         renews_itself = bool(self._take(_RENEWS_ITSELF))
@@ -256,7 +244,7 @@ class _Reader:
         last_days += self._take_calendar_ends()
         ends_with_year = bool(self._take(_END_OF_SIGNING_YEAR))
         durations = self._take_durations()
-        has_no_end = bool(self._take(_NO_END))
+        has_no_end = bool(self._take(_NO_END) or self._take(_ONLY_STORAGE))
         has_end = bool(extended or last_days or durations or until_age or ends_with_year)
         if self._is_term and not (has_end or has_no_end):
             self._is_unreadable |= not first_days or re.search(r"\w", self._rest) is not None

@@ -10,6 +10,7 @@ import msgspec
 
 from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Side
+from medmost.domain.states import Presence
 from medmost.features.citizen import history
 from medmost.features.citizen.history import SentRecord
 from medmost.features.citizen.policies import PolicyChoice
@@ -128,6 +129,8 @@ def _record(record: SentRecord, row: PairRow) -> dict[str, Any]:
     sides = {
         side.value: row.pair.side(side).current for side in Side if row.pair.side(side).current is not None
     }
+    if row.pair.emias.presence == Presence.GONE:  # the stored copy may have details that are not shown
+        sides = dict.fromkeys(sides, record.fields)
     summary = {
         "kind": record.kind,
         "state": row.state,

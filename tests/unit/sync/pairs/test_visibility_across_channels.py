@@ -187,6 +187,28 @@ async def test_restricted_booking_is_canceled_only_by_the_citizen(tmp_path: Path
         assert channel.hub.client.notifications == []
 
 
+async def test_deleted_fer_booking_is_shown_without_its_details(tmp_path: Path) -> None:
+    async with delivered("fer", tmp_path) as channel:
+        env = channel.env
+        pages = citizen_pages(env)
+        anna = session_of(env, ANNA)
+
+        async def has_comment() -> list[bool]:
+            await channel.settle()
+            (copy,) = await pages.copies(anna)
+            (record,) = copy.records
+            return ["Перезвонить" in str(data) for data in (record, await pages.export(anna))]
+
+        (ref,) = env.emias.refs("visit")
+        env.emias.edit("visit", ref, comment="Перезвонить мужу")
+        original = env.emias.doc("visit", ref)
+        assert all(await has_comment())
+        env.emias.remove("visit", ref)
+        assert not any(await has_comment())
+        env.emias.put("visit", original, ref)
+        assert all(await has_comment())
+
+
 async def change_pair(env: MemoryEnv, change: Callable[[UnitOfWork, PairRow], None]) -> None:
     def write(tx: Transaction) -> None:
         ((id_,),) = tx.execute("SELECT pair FROM document")

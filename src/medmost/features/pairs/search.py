@@ -12,6 +12,7 @@ from medmost.domain.states import PairState
 from medmost.domain.values import parse
 from medmost.domain.values.pair_ids import parse_pair_id
 from medmost.features.common.service import masked_key
+from medmost.features.documents.remd.outcomes import registered_versions
 from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES
 from medmost.store.channels import documents
 from medmost.store.records import links, pairs, patients, refs
@@ -42,7 +43,10 @@ def find_pair_ids(tx: Transaction, app: App, name: str) -> list[int]:
     ids = _find_by_identifier(tx, app, name) + _find_by_document_number(tx, app, name)
     cipher = app.context.cipher
     numbers = [link.policy_number for link in links.all_for_account(tx, cipher, name)]
-    if not (ids or numbers or snils or policy):
+    names_patient = bool(numbers or snils or policy)
+    if not (ids or names_patient):
+        ids = _find_by_remd_number(tx, app, name)
+    if not (ids or names_patient):
         raise Fatal(
             "MM-CLI-SEARCH",
             _(
@@ -66,6 +70,20 @@ def _find_by_document_number(tx: Transaction, app: App, number: str) -> list[int
             index = app.context.cipher.blind(f"key {name}", number)
             ids += pairs.ids_by_keys(tx, name, [index]).get(index, [])
     return ids
+
+
+def _find_by_remd_number(tx: Transaction, app: App, number: str) -> list[int]:
+    """Search only the records that need attention, because the number is encrypted and has no index."""
+    context = app.context
+    kinds = [name for name in context.mappings if context.declared_kind(name).channel == "remd"]
+    if not (kinds and number[:1].isdigit()):
+        return []
+    ids = pairs.ids_in_states(tx, kinds, MANUAL_REVIEW_STATES, _MAX_COMPARED)
+    return [
+        id_
+        for id_, row in pairs.by_ids(tx, context.cipher, ids).items()
+        if any(document.contents.emdr_id == number for document in registered_versions(tx, context, row))
+    ]
 
 
 def patients_with_snils(tx: Transaction, app: App, snils: str) -> set[bytes]:

@@ -7,11 +7,12 @@ from pathlib import Path
 import pytest
 
 from medmost.dispatch import run
-from medmost.features.pairs.schemas import ShowCard
+from medmost.features.pairs.schemas import FindPairs, ShowCard
 from medmost.features.tasks.schemas import ListTasks, ShowLetter, ShowTask, WriteLetter
 from support.console.server import app_of
 from support.documents.clinic import clinic, deliver, record, sign_all
 from support.documents.samples import example
+from support.fakes.fer_hub import BORIS
 from support.fakes.remd import Register
 
 
@@ -24,7 +25,8 @@ async def only_letter(app):
     return details, group
 
 
-async def test_withdrawal_is_requested_from_the_operator_by_number(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_moved", [False, True])
+async def test_withdrawal_is_requested_from_the_operator_by_number(tmp_path: Path, is_moved: bool) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
         register.connect(env)
@@ -32,7 +34,10 @@ async def test_withdrawal_is_requested_from_the_operator_by_number(tmp_path: Pat
         await deliver(env)
         await sign_all(env, tmp_path)
         await register.work()
-        env.emias.remove("result", ref)
+        if is_moved:
+            env.emias.edit("result", ref, policyNumber=BORIS)
+        else:
+            env.emias.remove("result", ref)
         await deliver(env)
         app = app_of(env, tmp_path)
         details, group = await only_letter(app)
@@ -40,6 +45,7 @@ async def test_withdrawal_is_requested_from_the_operator_by_number(tmp_path: Pat
         assert (details.recipients[0].name["en"], group.request) == ("REMD operator", "remd_withdrawal")
         assert group.remark.startswith(f"REMD number: {number},")
         assert group.remark.endswith("OID: 1.2.643.5.1.13.13.12.2.77.10425")
+        assert [row.pair for row in await run(app, FindPairs(number))] == [details.records[0].pair]
 
 
 @pytest.mark.parametrize(

@@ -357,6 +357,23 @@ async def test_fhir_report_is_marked_only_for_its_findings(tmp_path, resources, 
         assert await differences(env) == []
 
 
+@pytest.mark.parametrize(
+    ("code", "words"),
+    [
+        ({"text": "Мазок из правой ноздри"}, ["исправлен"]),
+        ({"text": "Мазок из левой ноздри и зева"}, ["дополнен"]),
+        ({"text": "мазок  из ЛЕВОЙ ноздри."}, []),
+        ({"text": "Мазок из левой ноздри"} | coded("6463-4", "http://loinc.org"), []),
+    ],
+)
+async def test_words_of_a_fhir_title_are_findings(tmp_path, code, words) -> None:
+    before = glucose_report() | {"code": {"text": "Мазок из левой ноздри"}}
+    clinic = Clinic(patient(), BLOOD, glucose(), before)
+    async with clinic.synchronized(tmp_path) as env:
+        clinic.put(before | {"code": code})
+        assert await marks_of(env) == words
+
+
 async def deliver_as_released(clinic: Clinic, env: MemoryEnv, reword=lambda _: None) -> None:
     """Store and deliver a report as release 0.5.0 did: with its version, and without stated findings."""
     old = await clinic.record("result", "r")

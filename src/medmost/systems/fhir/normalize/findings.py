@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import Any, Final
 
@@ -35,6 +36,8 @@ def facts_of(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) -> l
     listed = {specimen.stated for specimen in specimens if any(specimen.stated)}
     used = set()
     facts: list[Any] = [*map(stated_name, elements(report, "conclusionCode"))]
+    title = stated_name(element(report, "code")).casefold()
+    facts += {("title", word) for word in re.findall(r"\w+", title)}
     series: dict[bytes, list[tuple[float | str, Any]]] = {}
     for row in rows:
         if (finding := _finding(row)) is None:

@@ -13,6 +13,7 @@ from playwright.async_api import Page, expect
 from browser.chromium import MARKS, MonitoredBrowser, axe_violations, has_no_overflow
 from medmost.features.tasks import views
 from medmost.store.controls import safety_stops
+from medmost.web.params import LIST_PAGE_SIZE
 from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
 from support.memory.app import ManualClock
@@ -69,6 +70,14 @@ async def test_conflict_has_two_controls_until_another_arrives(env: ConsoleEnv, 
     await expect(page.get_by_label("New note")).to_have_value("Called the registry")
     await page.get_by_role("button", name="Keep: EMIAS").first.click()
     await expect(page.locator("tr.done")).to_have_count(1)
+
+
+async def test_last_page_with_one_record_keeps_the_bulk_actions(env: ConsoleEnv, page: Page) -> None:
+    await env.create_conflicts(LIST_PAGE_SIZE + 1)
+    await page.goto(f"{env.url}/tasks?next=")
+    await page.get_by_role("link", name="Next", exact=True).click()
+    await expect(page.locator("[data-conflict]")).to_have_count(1)
+    await expect(page.get_by_role("button", name="Propose the decision for all")).to_be_visible()
 
 
 async def test_filters_of_a_short_list_are_collapsed(

@@ -48,6 +48,13 @@ async def test_aliases_respond_like_their_endpoints(tmp_path: Path) -> None:
     assert statuses == {401, 403, 503}  # the busy backend responds to an authorized request with 503
 
 
+async def test_alias_returns_the_schema_of_its_release(tmp_path: Path) -> None:
+    async with opened(tmp_path) as env:
+        paths = with_published_names(env.app.openapi_schema.to_schema(), published_names())["paths"]
+    assert '/schemas/Brake"' in json.dumps(paths["/api/v1/brakes/"])
+    assert '/schemas/SafetyStop"' in json.dumps(paths["/api/v1/brakes"])
+
+
 async def test_renamed_class_keeps_its_published_name(tmp_path: Path) -> None:
     async with opened(tmp_path) as env:
         text = json.dumps(env.app.openapi_schema.to_schema())

@@ -343,10 +343,10 @@ commands:
         - Разделите данные на части или остановите medmost и повторите команду.
     MM-CLI-SEARCH:
       en:
-        - No record matches the search.
+        - No record matches the search, or `medmost patient show` found several patients.
         - Search by policy number (16 digits, or 9 for a temporary certificate), SNILS (11 digits with a valid checksum), a system's record ID, or a number from a list.
       ru:
-        - Запись не найдена.
+        - Запись не найдена, или команда `medmost patient show` нашла нескольких пациентов.
         - Укажите номер полиса (16 цифр, у временного свидетельства 9), СНИЛС (11 цифр с верным контрольным числом), идентификатор записи в системе или номер из списка.
     MM-TASK-NONE:
       en:

@@ -13,7 +13,7 @@ from medmost.config.custom_system import fill_missing_credentials
 from medmost.config.errors import ConfigErrors, Key, Source
 from medmost.config.secrets import ReferenceResolver
 from medmost.config.settings import Config, Systems
-from medmost.config.type_check import check, path_hook, report_unknown, type_at
+from medmost.config.type_check import check, path_hook, report_unknown, settings_in, type_at
 from medmost.config.validation import ConfigValidator
 from medmost.files.validation import unwrap_type
 from medmost.systems.settings import MAX_DEFAULT_OVERLAP_SECONDS, MIN_DEFAULT_OVERLAP_SECONDS
@@ -102,9 +102,7 @@ class _RawConfig:
         type_ = type_at(key)
         if type_ is None:
             parent = type_at(key[:-1])
-            allowed = (
-                list(parent.__struct_fields__) if parent and hasattr(parent, "__struct_fields__") else []
-            )
+            allowed = list(settings_in(parent, key[:-1])) if hasattr(parent, "__struct_fields__") else []
             report_unknown(
                 key,
                 allowed or ["state", "queue", "console", "poll", "systems"],

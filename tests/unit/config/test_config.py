@@ -612,3 +612,7 @@ def test_only_an_explicit_limit_of_records_in_flight_includes_batches(directory,
     overrides = {"MEDMOST_DELIVER__IN_FLIGHT": explicit} if explicit else {}
     deliver = load_config(directory, {**ENVIRON, **overrides}).deliver
     assert (deliver.in_flight, deliver.batched_in_flight) == limits
+
+
+def test_an_unknown_variable_suggests_no_derived_field(directory):
+    assert load_error(directory, MEDMOST_DELIVER__BATCH="5").en.endswith("valid names: in_flight, deadline")

@@ -123,7 +123,9 @@ public class ServeHapi {
     var capabilities = new ServerCapabilityStatementProvider(fhir);
     capabilities.setRestResourceRevIncludesEnabled(false);
     fhir.setServerConformanceProvider(capabilities);
-    fhir.setPagingProvider(beans.getBean(DatabaseBackedPagingProvider.class));
+    var paging = beans.getBean(DatabaseBackedPagingProvider.class);
+    paging.setMaximumPageSize(Integer.getInteger("hapi.page", paging.getMaximumPageSize()));
+    fhir.setPagingProvider(paging);
     fhir.registerInterceptor(new Permissions());
     ServletContextHandler handler = new ServletContextHandler("/");
     handler.addServlet(new ServletHolder(fhir), "/fhir/*");

@@ -99,7 +99,7 @@ class ChangeFeed:
 
     async def everything(self, kind: str) -> AsyncIterator[Page]:
         type_ = self._types[kind]
-        await self._reader.prepare(PER_REQUEST, recheck=type_ == "Patient")
+        await self._reader.prepare(PER_REQUEST, force=type_ == "Patient")
         async for batch in self.scan(type_, self._lists.definition.ask, None, to_the_end=True):
             yield await self._page(_Cycle(kind, type_, {}, set()), batch)
         async for page in self._all_standalone(_Cycle(kind, type_, {}, set()), to_the_end=True):
@@ -112,7 +112,7 @@ class ChangeFeed:
         last_cursor, versions = self._last_cycles.get(kind, (None, set()))
         earlier = versions if is_stored and cursor == last_cursor else set()
         cycle = _Cycle(kind, self._types[kind], self._start(cursor or {}), earlier)
-        await self._reader.prepare(PER_REQUEST, recheck=cycle.type == "Patient")
+        await self._reader.prepare(PER_REQUEST, force=cycle.type == "Patient")
         await self._finish_rechecks(cursor or {})
         pending: Page | None = None  # held back, so that a short cycle needs only one commit
         try:

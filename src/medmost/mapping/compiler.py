@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from copy import copy as shallow_copy
-from functools import cache
+from functools import cache, lru_cache
+from types import CodeType
 from typing import Any
 
 import msgspec
@@ -368,8 +369,14 @@ def _compile(
     own, namespace["in_rows"] = path_writer.split_constants(side_constants, written)
     writes = writer_source(parts, own)
     source = f"{reads}\n\n{writes}"
-    exec(compile(source, f"<mapping {side}>", "exec"), namespace)  # noqa: S102  # generated from validated rules
+    exec(_bytecode(source, side), namespace)  # noqa: S102  # generated from validated rules
     return namespace["read"], namespace["write"], source
+
+
+@lru_cache(128)
+def _bytecode(source: str, side: Side) -> CodeType:
+    """Compile generated code once. Validation and overlays often generate the same code again."""
+    return compile(source, f"<mapping {side}>", "exec")
 
 
 def _part(number: int, field: RowField, location: Place, side: Side, *, plain: bool = False) -> FieldPlan:

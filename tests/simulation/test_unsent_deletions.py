@@ -15,7 +15,6 @@ from simulation.silent_runs import SilentProcess
 from simulation.silent_scenario import UPCOMING, Scenario
 from simulation.system_model import Response
 
-pytestmark = pytest.mark.smoke
 CANCELED = {STATUS["gosuslugi"]: "Отменена"}
 
 

@@ -17,7 +17,13 @@ LONG_PATHS = (
     "unit/files/test_malformed_input.py",
     "unit/mapping/test_mapping_lenses.py",
     "unit/store/test_large_states.py",
+    "unit/sync/inbound/test_correction_histories.py",
+    "unit/sync/outbound/test_rate_limited_delivery.py",
+    "unit/sync/rereads/test_isolation.py",
+    "unit/sync/rereads/test_suspicions.py",
+    "unit/systems/fhir/test_fhir_request_counts.py",
     "unit/systems/fhir/test_fhir_value_routes.py",
+    "unit/systems/test_large_pages.py",
 )
 LONG_MARKERS = frozenset({"slow", "full", "browser", "gost"})
 LONGEST_FILES = (

@@ -174,6 +174,7 @@ async def memory_env(
     channels: Mapping[str, Any] | None = None,
     database: Database | None = None,
     threads: bool = False,
+    compiled: dict[str, KindMapping] | None = None,
     **context_options: Any,
 ) -> AsyncIterator[MemoryEnv]:
     """Create a medmost with an empty database, or reopen the one in `folder`.
@@ -188,9 +189,10 @@ async def memory_env(
         database: An open database to use instead of a file. It is closed on exit.
         threads: Whether the database file is accessed on separate threads, as in production. Tests of
             concurrent tasks need this. For other tests, switching threads only adds a third to the CPU time.
+        compiled: Mappings to use instead of the built-in ones, so that tests can share them.
         context_options: Keyword arguments for the engine's `Context`.
     """
-    kind_mappings = load_mappings(overlay) if overlay is not None else dict(mappings())
+    kind_mappings = load_mappings(overlay) if overlay is not None else dict(compiled or mappings())
     kind_mappings = with_channels(kind_mappings, channels or {})
     context_options.setdefault("clock", SkippingClock())
     context = Context(kind_mappings, Cipher(master), **context_options)

@@ -184,7 +184,7 @@ class Clinic:
         portal.write = record_and_write  # type: ignore[method-assign]  # a spy
         systems: Any = {Side.GOSUSLUGI: portal, Side.EMIAS: self.system}
         options["normalized_kinds"] = frozenset({"result", "vaccination"})
-        async with memory_env(folder, overlay=FOLDERS, systems=systems, **options) as app:  # type: ignore[arg-type]  # also accepted
+        async with memory_env(folder, compiled=MAPPINGS, systems=systems, **options) as app:
             self.system.use_state(FhirState(app.database, app.context, DictionaryCache(), samples=True))
             await app.link(POLICY)
             await app.synchronize()

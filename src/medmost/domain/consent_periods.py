@@ -244,7 +244,7 @@ class _Reader:
         last_days += self._take_calendar_ends()
         ends_with_year = bool(self._take(_END_OF_SIGNING_YEAR))
         durations = self._take_durations()
-        has_no_end = bool(self._take(_NO_END) or self._take(_ONLY_STORAGE))
+        has_no_end = bool(self._take(_NO_END) or _ONLY_STORAGE.match(self._rest))
         has_end = bool(extended or last_days or durations or until_age or ends_with_year)
         if self._is_term and not (has_end or has_no_end):
             self._is_unreadable |= not first_days or re.search(r"\w", self._rest) is not None

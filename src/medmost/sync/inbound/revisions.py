@@ -192,6 +192,8 @@ def _is_on_same_card(
         return "patient" in doc.get(ADDED, {}) and not _is_other_card(work, row, record, card)
     if card != previous_card and stored is not None:
         return False
+    if not card and (identifiers := doc.get(ADDED, {}).get("card_identifiers")):
+        return (stored or {}).get(ADDED, {}).get("card_identifiers") in (None, identifiers)
     may_state_number = "resourceType" in doc and (not card or card.startswith("#"))
     if may_state_number:
         return record.patient_index is None or _has_number_moved(work, row, record)

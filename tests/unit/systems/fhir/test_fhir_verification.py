@@ -191,6 +191,39 @@ async def test_a_strangers_number_on_a_card_moves_no_report(tmp_path, settle, ca
         assert await settle(app, verification) == [POLICY]
 
 
+def card_number(card):
+    return {"system": "urn:clinic:cards", "value": card}
+
+
+def identified_by_card_number():
+    """Return a clinic whose report "own" names its patient only by the clinic's own identifier."""
+    clinic = two_patients()
+    for id_, card in clinic.server.records["Patient"].items():
+        card["identifier"].append(card_number(id_))
+    clinic.put(result("own")[-1] | {"subject": {"identifier": card_number("p")}})
+    return clinic
+
+
+@pytest.mark.parametrize("has_consent", [True, False])
+@pytest.mark.parametrize("number", ["7752410895000045", OTHER_POLICY], ids=["renewed", "mistyped"])
+async def test_a_new_number_moves_no_report_with_a_logical_reference(tmp_path, settle, number, has_consent):
+    clinic = identified_by_card_number()
+    async with verified(clinic, tmp_path) as (app, verification):
+        if not has_consent:
+            await withdraw_consent(app)
+        await app.link(OTHER_POLICY)
+        clinic.put(patient(identifier=[policy(number), card_number("p")]))
+        assert await settle(app, verification) == [POLICY, OTHER_POLICY]
+
+
+async def test_a_silently_changed_logical_reference_withdraws_the_copy(tmp_path, settle):
+    clinic = identified_by_card_number()
+    async with verified(clinic, tmp_path) as (app, verification):
+        assert await settle(app, verification) == [POLICY]
+        clinic.server.records["DiagnosticReport"]["own"]["subject"] = {"identifier": card_number("q")}
+        assert await settle(app, verification) == []
+
+
 @pytest.mark.parametrize("name", ["own", "other"])
 async def test_a_pass_finds_a_report_that_was_silently_entered_in_error(tmp_path, settle, name):
     clinic = two_patients()

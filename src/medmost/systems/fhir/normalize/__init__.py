@@ -46,9 +46,10 @@ def normalize(resource: Doc, graph: Graph, *, as_report: bool = False) -> Normal
     record = Normalized(copied(resource))
     record.doc.pop(ADDED, None)
     graph.errors.clear()
+    card_identifiers = []
     try:
         try:
-            identify_all(record.doc, graph)
+            card_identifiers = identify_all(record.doc, graph)
             if as_report:
                 standalone.standalone_observation(record, graph)
             elif (normalizer := _NORMALIZERS.get(str(resource.get("resourceType")))) is not None:
@@ -70,6 +71,8 @@ def normalize(resource: Doc, graph: Graph, *, as_report: bool = False) -> Normal
     if graph.errors and not record.withdrawn:
         record.error = graph.errors[0]
         record.doc[HELD] = [UNREADABLE, 0]
+    if card_identifiers:
+        record.doc.setdefault(ADDED, {})["card_identifiers"] = card_identifiers
     if record.unread:
         record.doc.setdefault(ADDED, {})["unread"] = list(dict.fromkeys(record.unread))
     return record

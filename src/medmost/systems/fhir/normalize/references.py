@@ -11,12 +11,21 @@ from medmost.systems.fhir.identifiers import belongs_to, current_identifier, val
 from medmost.systems.fhir.normalize.patient import current_policy, survivor
 
 
-def identify_all(resource: Doc, graph: Graph) -> None:
-    """Identify every reference in a resource, except in its contained resources."""
+def identify_all(resource: Doc, graph: Graph) -> list[str]:
+    """Identify every reference in a resource, except in its contained resources.
+
+    Return the identifiers, such as a SNILS, by which a patient's policy number was looked up.
+    """
+    card_identifiers = []
     members = {name: member for name, member in resource.items() if name != "contained"}
     for path, reference in list(descendants(members)):
         if isinstance(reference.get("reference"), str) or isinstance(reference.get("identifier"), dict):
+            stated = value_of(element(reference, "identifier"))
             identify(reference, resource, graph, _USUAL_TYPES.get(path, ""))
+            is_logical = reference.get("type") == "Patient" and "reference" not in reference
+            if is_logical and stated != value_of(element(reference, "identifier")):
+                card_identifiers.append(stated)
+    return card_identifiers
 
 
 _USUAL_TYPES = {

@@ -63,7 +63,21 @@ def apply_version(
         pair, kind, observation.side, in_flight=in_flight, deadline_passed=deadline_passed
     )
     state.edits = _edits(state, previous_fields)
+    if pair.pending_decisions and kind.is_appointment and observation.side is Side.EMIAS:
+        _end_decisions_on_attendance(pair, kind, previous_fields or state.baseline or {})
     return True
+
+
+def _end_decisions_on_attendance(pair: Pair, kind: Kind, previous: Fields) -> None:
+    """Discard the decisions that have not reached a visit before its patient (rule: clinic-decides)."""
+    visit = pair.emias.current
+    is_attended = visit is not None and not (kind.has_initial_status(visit) or kind.key_released(visit))
+    if not (is_attended and kind.has_initial_status(previous)):
+        return
+    for name, decision in list(pair.pending_decisions.items()):
+        if Side.EMIAS in decision.pending_sides:
+            del pair.pending_decisions[name]
+            (pair.emias.baseline or {}).pop(name, None)  # the clinic's value now counts as its change
 
 
 def _edits(state: SideState, previous_fields: Fields | None) -> dict[str, Edit]:

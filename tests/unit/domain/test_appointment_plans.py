@@ -233,6 +233,23 @@ def test_operators_choice_is_delivered_first():
     assert outcome(pair) == ({Side.GOSUSLUGI: NOON, Side.EMIAS: NOON}, [])
 
 
+@pytest.mark.parametrize(
+    ("agreed", "change", "chosen", "writes"),
+    [
+        ({}, DONE, "portal", {Side.GOSUSLUGI: DONE | {"comment": "clinic"}}),
+        ({}, DONE, "clinic", {Side.GOSUSLUGI: DONE | {"comment": "clinic"}}),
+        ({}, {}, "portal", {Side.EMIAS: {"comment": "portal"}}),
+        (DONE, {}, "portal", {Side.EMIAS: {"comment": "portal"}}),
+    ],
+)
+def test_attendance_ends_an_earlier_decision_against_the_clinic(agreed, change, chosen, writes):
+    pair = visit({"comment": "portal"}, {"comment": "clinic"}, agreed)
+    decisions.decide(pair, "comment", chosen)
+    version = Observation(side=Side.EMIAS, kind="visit", ref="e", version=3, doc={})
+    pairing.apply_version(pair, VISIT, version, Reading(pair.emias.current | change, ()))
+    assert outcome(pair) == (writes, [])
+
+
 def test_attended_visit_has_no_field_under_review():
     pair = visit({"comment": "a"}, agreed=DONE, review_fields=["comment"])
     assert outcome(pair) == ({Side.GOSUSLUGI: {"comment": AGREED["comment"]}}, [])

@@ -92,15 +92,26 @@ def reread_of(
     differs = row is None or _differs(work, row, record)
     is_hashed = differs or row is None or row.pair.suspicion is not None
     is_verified = observation.side is Side.EMIAS and observation.kind in work.context.stated_times.kinds
+    may_follow_merge = differs and row is not None and _may_follow_merge(work, row, record)
     return Reread(
         observation.version,
         content_digest(record.reading) if is_hashed else _NOT_COMPARED,
         requested_at,
         differs=differs,
         is_deleted=observation.gone,
-        is_incomplete=is_verified and bool(unreadable_references(observation.doc)),
+        is_incomplete=is_verified and (may_follow_merge or bool(unreadable_references(observation.doc))),
         confirms_after=confirms_after,
     )
+
+
+def _may_follow_merge(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a record has moved to another card although its version counter is unchanged.
+
+    A merge of two cards looks the same until they are polled, so the move must be confirmed.
+    """
+    if record.observation.may_be_revised or not work.context.declared_kind(row.pair.kind).personal:
+        return False
+    return record.patient_index not in (None, row.patient_index) and not is_renumbered(work, row, record)
 
 
 def _differs(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:

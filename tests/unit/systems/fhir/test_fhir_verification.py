@@ -191,6 +191,23 @@ async def test_a_strangers_number_on_a_card_moves_no_report(tmp_path, settle, ca
         assert await settle(app, verification) == [POLICY]
 
 
+async def test_a_silent_merge_that_is_verified_before_its_cards_withdraws_nothing(tmp_path, settle):
+    clinic = two_patients()
+    snils = {"system": "urn:oid:1.2.643.100.3", "value": "11223344595"}
+    clinic.put(patient(identifier=[policy(), snils]))
+    async with verified(clinic, tmp_path) as (app, verification):
+        copies = app.gosuslugi.refs("result")
+        clinic.put(patient("new", identifier=[policy("7752410895000045"), snils]))
+        link = {"type": "replaced-by", "other": ref("Patient/new")}
+        clinic.put(clinic.server.records["Patient"]["p"] | {"active": False, "link": [link]})
+        clinic.server.records["DiagnosticReport"]["own"]["subject"] = ref("Patient/new")
+        assert await verification._run_pass(verification.promises["result"][-1]) is None
+        await app.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
+        await app.engine.pollers[Side.EMIAS].poll_once("policy")
+        assert len(await settle(app, verification)) == 1
+        assert app.gosuslugi.refs("result") == copies
+
+
 def card_number(card):
     return {"system": "urn:clinic:cards", "value": card}
 

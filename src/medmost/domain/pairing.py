@@ -275,19 +275,20 @@ def _resolve_unconfirmed_field(pair: Pair, kind: Kind, target: Side, sent: Sent,
         record_late_values(state, {name: sent_value})  # not applied, so the target is still out of date
         return
     field = kind.field(name)
-    if kind.source is not None or field.source is not None:
-        return  # the authoritative side always wins
     if field.style is not Style.REPLACE:
         return  # forward-only statuses, their followers and histories are merged by value
-    # The system may not have stored the value, so do not assume that a user cleared it.
-    if sent.op == "create" and remote_value is None:
-        _set_dropped_field_baseline(state, other, sent, name)
-        return
-    if sent.op == "create":  # the origin ID confirms the create, so a difference is a later change
+    # The origin ID confirms a create, so a different value is a later change.
+    if sent.op == "create" and remote_value is not None:
         # The value may come from an earlier, abandoned attempt, after which the source changed.
         from_earlier_attempt = remote_value in state.late_values.get(name, ())
         set_baseline(state, name, remote_value if from_earlier_attempt else sent_value)
         set_baseline(other, name, remote_value if from_earlier_attempt else sent.source.get(name))
+        return
+    if kind.source is not None or field.source is not None:
+        return  # the authoritative side always wins
+    # The system may not have stored the value, so do not assume that a user cleared it.
+    if sent.op == "create":
+        _set_dropped_field_baseline(state, other, sent, name)
         return
     if field.owner is Owner.LATEST or (kind.is_appointment and name in kind.slot_fields):
         return  # the merge compares the timestamps, or the clinic decides

@@ -135,6 +135,19 @@ def test_retraction_is_resolved_without_the_values_of_the_record(shown, baseline
     assert (pair.gosuslugi.sent, pair.emias.baseline["status"]) == (None, baseline)
 
 
+@pytest.mark.parametrize(("at_clinic", "writes"), [("4.1", {}), ("6.9", {Side.GOSUSLUGI: "delete"})])
+def test_edit_of_a_copy_before_its_create_is_confirmed_is_not_the_clinics_correction(at_clinic, writes):
+    pair = delivered(RESULT, gosuslugi={"conclusion": "edited on the portal"})
+    pair.emias.baseline = pair.gosuslugi.baseline = None
+    pair.gosuslugi.origin = "own"
+    pairing.record_pending_write(
+        pair, Side.GOSUSLUGI, op="create", fields=FIELDS["result"], doc=None, key="", origin="own", until=0
+    )
+    pair.emias.current["conclusion"] = at_clinic
+    pairing.resolve_unconfirmed_write(pair, RESULT, Side.GOSUSLUGI, in_flight=False, deadline_passed=False)
+    assert outcome(pair, RESULT)[1] == writes
+
+
 def test_a_wrong_copy_counts_until_it_is_withdrawn():
     assert shows_wrong_copy(delivered(RESULT, disowned=True), "no_consent", "")
     assert shows_wrong_copy(delivered(RESULT, retraction="failed"), "refused", "")

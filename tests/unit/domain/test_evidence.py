@@ -35,6 +35,7 @@ def test_error_bound_matches_scipy(stats: ModuleType, of: int, wrong: int, alpha
 
 
 @given(st.integers(0, 400), st.integers(0, 400))
+@pytest.mark.slow
 def test_mcnemar_p_value_matches_scipy(stats: ModuleType, medmost_errors: int, user_errors: int) -> None:
     assert criteria.mcnemar_p(medmost_errors, user_errors) == pytest.approx(
         stats.binom.cdf(medmost_errors, medmost_errors + user_errors, 0.5), rel=1e-9

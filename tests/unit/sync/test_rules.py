@@ -50,11 +50,13 @@ def comments(path: Path, *wanted: re.Pattern[str]) -> Iterator[str]:
                 yield str(inner.value.value)
 
 
+@pytest.mark.slow
 def test_cited_rules_match_documented_rules() -> None:
     cited = {name for path in SOURCES for remark in comments(path, CITED) for name in CITED.findall(remark)}
     assert cited == set(rules())
 
 
+@pytest.mark.slow
 def test_comments_do_not_cite_external_documents() -> None:
     """Public standards (RFC, AMQP, OpenID) may be cited by section."""
     found = [

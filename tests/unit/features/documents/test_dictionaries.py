@@ -136,6 +136,7 @@ def test_index_file_provides_versions_and_row_counts(tmp_path: Path) -> None:
         read_dictionaries([tmp_path])
 
 
+@pytest.mark.slow
 def test_all_official_dictionaries_are_read() -> None:
     if not DICTIONARIES.is_dir():
         pytest.skip(f"the official dictionaries are not here: {DICTIONARIES}")

@@ -25,6 +25,7 @@ from support.signing_keys import ecdsa_files
 from support.stored_links import all_links
 
 
+@pytest.mark.slow
 async def test_document_waits_indefinitely_for_the_doctors_signature(tmp_path: Path) -> None:
     clock = ManualClock()
     async with clinic(tmp_path, clock=clock) as env:

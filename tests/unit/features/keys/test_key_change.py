@@ -231,6 +231,7 @@ def kill_at(step: int, monkeypatch: pytest.MonkeyPatch, env: MemoryEnv) -> list[
     return completed_steps
 
 
+@pytest.mark.slow
 async def test_rotation_survives_a_kill_at_every_step(tmp_path: Path) -> None:
     first = tmp_path / "first"
     first.mkdir()

@@ -250,6 +250,28 @@ def test_attendance_ends_an_earlier_decision_against_the_clinic(agreed, change, 
     assert outcome(pair) == (writes, [])
 
 
+def test_cancellation_by_the_clinic_does_not_end_a_decision():
+    pair = visit({"comment": "portal"}, {"comment": "clinic"})
+    decisions.decide(pair, "comment", "portal")
+    version = Observation(side=Side.EMIAS, kind="visit", ref="e", version=3, doc={})
+    pairing.apply_version(pair, VISIT, version, Reading(pair.emias.current | CANCELLED, ()))
+    assert outcome(pair) == ({Side.GOSUSLUGI: CANCELLED, Side.EMIAS: {"comment": "portal"}}, [])
+
+
+@pytest.mark.parametrize(
+    ("agreed", "writes"),
+    [({}, {Side.GOSUSLUGI: DONE | {"comment": "clinic"}}), (DONE, {Side.EMIAS: {"comment": "portal"}})],
+)
+def test_only_new_attendance_ends_a_decision_after_an_unstored_version(agreed, writes):
+    pair = visit({"comment": "portal"}, {"comment": "clinic"}, agreed)
+    decisions.decide(pair, "comment", "portal")
+    attended = Reading(pair.emias.current | DONE, ())
+    unstore(pair, Side.EMIAS)
+    version = Observation(side=Side.EMIAS, kind="visit", ref="e", version=3, doc={})
+    pairing.apply_version(pair, VISIT, version, attended)
+    assert outcome(pair) == (writes, [])
+
+
 def test_attended_visit_has_no_field_under_review():
     pair = visit({"comment": "a"}, agreed=DONE, review_fields=["comment"])
     assert outcome(pair) == ({Side.GOSUSLUGI: {"comment": AGREED["comment"]}}, [])

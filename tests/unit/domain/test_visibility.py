@@ -148,6 +148,18 @@ def test_edit_of_a_copy_before_its_create_is_confirmed_is_not_the_clinics_correc
     assert outcome(pair, RESULT)[1] == writes
 
 
+def test_copy_from_an_earlier_create_attempt_is_withdrawn():
+    pair = delivered(RESULT, emias={"conclusion": "6.9"})
+    pair.emias.baseline = pair.gosuslugi.baseline = None
+    pair.gosuslugi.origin = "own"
+    pairing.record_late_values(pair.gosuslugi, FIELDS["result"])
+    pairing.record_pending_write(
+        pair, Side.GOSUSLUGI, op="create", fields=pair.emias.current, doc=None, key="", origin="own", until=0
+    )
+    pairing.resolve_unconfirmed_write(pair, RESULT, Side.GOSUSLUGI, in_flight=False, deadline_passed=False)
+    assert outcome(pair, RESULT) == (Display.CORRECTING, {Side.GOSUSLUGI: "delete"})
+
+
 def test_a_wrong_copy_counts_until_it_is_withdrawn():
     assert shows_wrong_copy(delivered(RESULT, disowned=True), "no_consent", "")
     assert shows_wrong_copy(delivered(RESULT, retraction="failed"), "refused", "")

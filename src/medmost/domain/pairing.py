@@ -277,14 +277,18 @@ def _resolve_unconfirmed_field(pair: Pair, kind: Kind, target: Side, sent: Sent,
     field = kind.field(name)
     if field.style is not Style.REPLACE:
         return  # forward-only statuses, their followers and histories are merged by value
+    is_one_way = kind.source is not None or field.source is not None
+    earlier_values = state.late_values.get(name, ())
+    if is_one_way and any(value != sent_value for value in earlier_values):
+        return  # any of the attempts may have been applied, so the delivered value is unknown
     # The origin ID confirms a create, so a different value is a later change.
     if sent.op == "create" and remote_value is not None:
         # The value may come from an earlier, abandoned attempt, after which the source changed.
-        from_earlier_attempt = remote_value in state.late_values.get(name, ())
+        from_earlier_attempt = remote_value in earlier_values
         set_baseline(state, name, remote_value if from_earlier_attempt else sent_value)
         set_baseline(other, name, remote_value if from_earlier_attempt else sent.source.get(name))
         return
-    if kind.source is not None or field.source is not None:
+    if is_one_way:
         return  # the authoritative side always wins
     # The system may not have stored the value, so do not assume that a user cleared it.
     if sent.op == "create":

@@ -148,8 +148,9 @@ def test_edit_of_a_copy_before_its_create_is_confirmed_is_not_the_clinics_correc
     assert outcome(pair, RESULT)[1] == writes
 
 
-def test_copy_from_an_earlier_create_attempt_is_withdrawn():
-    pair = delivered(RESULT, emias={"conclusion": "6.9"})
+@pytest.mark.parametrize("stored", ["4.1", "4,10"], ids=["as sent", "normalized"])
+def test_copy_from_an_earlier_create_attempt_is_withdrawn(stored):
+    pair = delivered(RESULT, emias={"conclusion": "6.9"}, gosuslugi={"conclusion": stored})
     pair.emias.baseline = pair.gosuslugi.baseline = None
     pair.gosuslugi.origin = "own"
     pairing.record_late_values(pair.gosuslugi, FIELDS["result"])

@@ -34,14 +34,19 @@ def is_owner_unclear(work: WorkingSet, row: PairRow) -> bool:
 def is_misplaced(work: WorkingSet, row: PairRow) -> bool:
     """Return whether Gosuslugi shows a record to a person who may not be its owner."""
     copy = row.pair.gosuslugi
-    if copy.presence != Presence.HERE or not (owners := owners_of(work, row)):
+    if copy.presence != Presence.HERE or not owners_of(work, row):
         return False
     if work.context.kind(row.pair.kind).is_remote(Side.GOSUSLUGI):
-        history = work.numbers.history(number_at(work, row, Side.GOSUSLUGI))
-        return not all_same(owners, shown(history, Side.GOSUSLUGI))
+        return shows_other_person(work, row, number_at(work, row, Side.GOSUSLUGI))
     # A federal channel addresses the person who was linked at the time, not a policy.
     link = work.link(row.patient_index)
     return link is not None and copy.sent_at >= int(link.created_at) and is_owner_unclear(work, row)
+
+
+def shows_other_person(work: WorkingSet, row: PairRow, number: bytes | None) -> bool:
+    """Return whether a number at Gosuslugi belongs to a person who may not be the record's owner."""
+    owners = owners_of(work, row)
+    return bool(owners) and not all_same(owners, shown(work.numbers.history(number), Side.GOSUSLUGI))
 
 
 def blocking_policy(work: WorkingSet, row: PairRow, target: Side) -> int | None:

@@ -11,11 +11,12 @@ from medmost.domain.appointments import answers
 from medmost.domain.record import Side
 from medmost.features.audit.compare import audit
 from medmost.features.audit.repair import repair
+from medmost.store.records import deliveries
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link
-from support.memory.clinic import FIRST
+from support.memory.clinic import FIRST, ZOYA
 from support.memory.conflicts import open_fields
-from support.memory.patients import records, visit, visits
+from support.memory.patients import document, records, visit, visits
 
 BLOCKS = {
     "suspended": lambda tx, context: report_death(tx, context, 1),
@@ -74,6 +75,25 @@ async def test_notice_is_created_once_although_a_response_is_lost(clinic, card, 
     monkeypatch.setattr(env.gosuslugi, method, lose_response)
     await clinic.wait_minutes(4)
     assert (shown(env), env.emias.written("visit")) == ([(9, "rejected", answers.NOT_AT_CLINIC.ru)], [])
+
+
+async def test_notice_is_not_created_for_the_next_holder_of_the_number(clinic, card, monkeypatch):
+    portal = clinic.env.gosuslugi
+    await move_while_blocked(clinic, "revoked")
+    portal.reject_writes("visit", "invalid", "", lambda _: len(portal.written("visit")) > 6)  # ends a loop
+
+    async def time_out(*_):
+        raise TimeoutError
+
+    with monkeypatch.context() as outage:
+        outage.setattr(portal, "write", time_out)
+        await clinic.wait_minutes(1)
+        policy = document("policy", Side.GOSUSLUGI, **ZOYA, policy_number=FIRST)
+        portal.put("policy", policy, *portal.refs("policy"))
+        await clinic.sync()
+    await clinic.wait_minutes(8)
+    assert [write.op for write in portal.written("visit")] == ["create", "delete"]
+    assert await clinic.env.database.read(deliveries.next_wake) is None
 
 
 async def test_notice_that_the_portal_rejects_needs_no_operator(clinic, card):

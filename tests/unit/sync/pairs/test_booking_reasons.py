@@ -14,7 +14,7 @@ from medmost.features.audit.repair import repair
 from medmost.store.records import deliveries
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link
-from support.memory.clinic import FIRST, ZOYA
+from support.memory.clinic import FIRST, SECOND, ZOYA
 from support.memory.conflicts import open_fields
 from support.memory.patients import document, records, visit, visits
 
@@ -34,6 +34,10 @@ async def book(clinic, hour, side=Side.EMIAS):
 def shown(env):
     copies = records(env, Side.GOSUSLUGI, "visit")
     return [(int(copy["starts_at"][11:13]), copy["status"], copy["cancel_reason"]) for copy in copies]
+
+
+async def time_out(*_):
+    raise TimeoutError
 
 
 async def move_while_blocked(clinic, cause):
@@ -81,10 +85,6 @@ async def test_notice_is_not_created_for_the_next_holder_of_the_number(clinic, c
     portal = clinic.env.gosuslugi
     await move_while_blocked(clinic, "revoked")
     portal.reject_writes("visit", "invalid", "", lambda _: len(portal.written("visit")) > 6)  # ends a loop
-
-    async def time_out(*_):
-        raise TimeoutError
-
     with monkeypatch.context() as outage:
         outage.setattr(portal, "write", time_out)
         await clinic.wait_minutes(1)
@@ -94,6 +94,28 @@ async def test_notice_is_not_created_for_the_next_holder_of_the_number(clinic, c
     await clinic.wait_minutes(8)
     assert [write.op for write in portal.written("visit")] == ["create", "delete"]
     assert await clinic.env.database.read(deliveries.next_wake) is None
+
+
+@pytest.mark.parametrize("is_moved", [False, True])
+async def test_nothing_is_shown_under_a_reassigned_former_number(clinic, card, monkeypatch, is_moved):
+    env = clinic.env
+    portal = env.gosuslugi
+    ref = await book(clinic, 9)
+    await clinic.edit(card, policy_number=SECOND)
+    env.emias.put("visit", visit(Side.EMIAS, SECOND, 9), ref)
+    await env.engine.poll_once(["visit"])  # the copy still has the former number
+    await env.database.write(lambda tx: BLOCKS["revoked"](tx, env.context))
+    if is_moved:
+        env.emias.put("visit", visit(Side.EMIAS, SECOND, 11), ref)
+    portal.reject_writes("visit", "invalid", "", lambda _: len(portal.written("visit")) > 6)  # ends a loop
+    with monkeypatch.context() as outage:
+        outage.setattr(portal, "write", time_out)
+        await clinic.wait_minutes(1)
+        policy = document("policy", Side.GOSUSLUGI, **ZOYA, policy_number=FIRST)
+        portal.put("policy", policy, *portal.refs("policy"))
+        await clinic.sync()
+    await clinic.wait_minutes(8)
+    assert [write.op for write in portal.written("visit")] == ["create", "delete"]
 
 
 async def test_notice_that_the_portal_rejects_needs_no_operator(clinic, card):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import TypeVar
 
@@ -13,14 +13,13 @@ T = TypeVar("T")
 @contextmanager
 def set_temporarily(variable: ContextVar[T], value: T) -> Iterator[None]:
     """Set a context variable for the duration of the block."""
-    previous = variable.get()
-    variable.set(value)
+    token = variable.set(value)
     try:
         yield
     finally:
-        # Do not use `reset`. An abandoned task is finalized in the context that discards it, and a reset
-        # token is not valid there.
-        variable.set(previous)
+        # An abandoned task is finalized in the context that discards it, whose value must not change.
+        with suppress(ValueError):
+            variable.reset(token)
 
 
 KNOWN_FOR_SECONDS: ContextVar[float | None] = ContextVar("known_for_seconds", default=None)

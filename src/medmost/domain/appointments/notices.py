@@ -61,7 +61,9 @@ def plan_notice(pair: Pair, kind: Kind, reasons: frozenset[Reason], now: float) 
     return {Side.GOSUSLUGI: PlannedWrite("create", dict(notice))} if is_upcoming else {}
 
 
-def update_notice(pair: Pair, kind: Kind, planned: PlannedWrite | None, *, retracts: bool) -> None:
+def update_notice(
+    pair: Pair, kind: Kind, planned: PlannedWrite | None, *, retracts: bool, is_due: bool = False
+) -> None:
     """Follow the two steps of a replacement, and erase the values when no step needs them."""
     copy = pair.gosuslugi
     portal = value_of(kind, copy)
@@ -69,5 +71,6 @@ def update_notice(pair: Pair, kind: Kind, planned: PlannedWrite | None, *, retra
         pair.has_notice = True
     elif portal is not None and portal.stands:
         pair.has_notice = False
-    if copy.sent is None and not (retracts and planned and planned.op != "put"):
+    is_replacing = retracts and planned is not None and planned.op != "put"
+    if copy.sent is None and not (is_replacing or is_due):
         pair.notice = None

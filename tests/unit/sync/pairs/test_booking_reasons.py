@@ -11,10 +11,10 @@ from medmost.domain.appointments import answers
 from medmost.domain.record import Side
 from medmost.features.audit.compare import audit
 from medmost.features.audit.repair import repair
-from medmost.store.records import deliveries
+from medmost.store.records import deliveries, pairs
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link
-from support.memory.clinic import FIRST, SECOND, ZOYA
+from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA
 from support.memory.conflicts import open_fields
 from support.memory.patients import document, records, visit, visits
 
@@ -83,17 +83,51 @@ async def test_notice_is_created_once_although_a_response_is_lost(clinic, card, 
 
 async def test_notice_is_not_created_for_the_next_holder_of_the_number(clinic, card, monkeypatch):
     portal = clinic.env.gosuslugi
-    await move_while_blocked(clinic, "revoked")
     portal.reject_writes("visit", "invalid", "", lambda _: len(portal.written("visit")) > 6)  # ends a loop
+    await postpone_notice(clinic, monkeypatch, "revoked")
+    assert [write.op for write in portal.written("visit")] == ["create", "delete"]
+    assert await clinic.env.database.read(deliveries.next_wake) is None
+
+
+async def postpone_notice(clinic, monkeypatch, cause):
+    """Give the portal's policy another person's details while the notice cannot be written."""
+    portal = clinic.env.gosuslugi
+    await move_while_blocked(clinic, cause)
     with monkeypatch.context() as outage:
         outage.setattr(portal, "write", time_out)
         await clinic.wait_minutes(1)
-        policy = document("policy", Side.GOSUSLUGI, **ZOYA, policy_number=FIRST)
-        portal.put("policy", policy, *portal.refs("policy"))
+        show_holder(portal, ZOYA)
         await clinic.sync()
     await clinic.wait_minutes(8)
-    assert [write.op for write in portal.written("visit")] == ["create", "delete"]
-    assert await clinic.env.database.read(deliveries.next_wake) is None
+
+
+def show_holder(portal, person):
+    policy = document("policy", Side.GOSUSLUGI, **person, policy_number=FIRST)
+    portal.put("policy", policy, *portal.refs("policy"))
+
+
+@pytest.mark.parametrize("cause", BLOCKS)
+async def test_postponed_notice_appears_when_the_holder_is_corrected(clinic, card, monkeypatch, cause):
+    await postpone_notice(clinic, monkeypatch, cause)
+    assert shown(clinic.env) == []
+    show_holder(clinic.env.gosuslugi, ANNA)
+    await clinic.wait_minutes(2)
+    assert shown(clinic.env) == [(9, "rejected", answers.NOT_AT_CLINIC.ru)]
+
+
+async def test_postponed_notice_is_erased_after_the_visit(clinic, card, monkeypatch):
+    env = clinic.env
+
+    def has_values(tx):
+        (row,) = env.context.load_pairs(tx, pairs.ids_in_states(tx, ["visit"], pairs.OPEN, 9)).values()
+        return bool(row.pair.notice)
+
+    await postpone_notice(clinic, monkeypatch, "revoked")
+    assert await env.database.read(has_values)
+    pass_the_morning(clinic)
+    clinic.clock.at += 24 * 3600
+    await clinic.wait_minutes(2)
+    assert not await env.database.read(has_values)
 
 
 @pytest.mark.parametrize("is_moved", [False, True])

@@ -256,7 +256,10 @@ class RestoreSimulation(Simulation):
             restore()
         elif disasters and self.process is not None and self.process.ready and not self.needs_repair:
             restores_system = self.workload_rng.choice(disasters) == SYSTEM_RESTORE
-            self.pending = self._back_up_system() if restores_system else self._back_up_database()
+            if restores_system:
+                self.pending = self._back_up_system()
+            elif len(self.log.links) == len(self.patients) - 1:  # an earlier backup would lack the links
+                self.pending = self._back_up_database()
 
     def _back_up_system(self) -> Callable[[], None]:
         system = self.systems[self.workload_rng.choice(BOTH)]
@@ -292,9 +295,8 @@ class RestoreSimulation(Simulation):
         backup = self.path.read_bytes()
         copied = set(self.log.copied)
         patient = self.workload_rng.choice(self.patients[:2])
-        if len(self.log.links) == len(self.patients) - 1:
-            self.log.withdrawing.add(patient)
-            self.process.withdraw(patient)
+        self.log.withdrawing.add(patient)
+        self.process.withdraw(patient)
 
         def restore() -> None:
             assert self.process is not None

@@ -227,7 +227,8 @@ def follow_moved_visit(
     """
     if row.pair.side(observation.side).ref != observation.ref:
         return False
-    successor_pair_id = work.alias(observation.kind, observation.side, successor)[0] or row.pair.id
+    bound_pair_id, gone_version = work.alias(observation.kind, observation.side, successor)
+    successor_pair_id = bound_pair_id or row.pair.id
     if successor_pair_id == row.pair.id:
         work.bind(observation.kind, observation.side, successor, row.pair.id)
         _vacate(row.pair, observation.side, successor)
@@ -236,6 +237,8 @@ def follow_moved_visit(
         state.presence = Presence.HERE
         state.current = None
         state.doc = None
+        if gone_version is not None:  # polling has passed its tombstone
+            work.request_read(observation.kind, observation.side, successor)
     elif _is_empty(row.pair) or merge_halves(
         work, row, work.rows[successor_pair_id], except_side=observation.side
     ):  # the successor was ingested first

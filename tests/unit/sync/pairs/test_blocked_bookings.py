@@ -209,6 +209,26 @@ async def test_late_read_back_does_not_revive_a_visit_that_was_moved_and_deleted
     assert rows[request.pair].pair.emias.presence == Presence.GONE
 
 
+@pytest.mark.parametrize("is_linked", [True, False])
+async def test_moved_visit_ends_if_the_deletion_of_its_successor_is_read_first(clinic, card, is_linked):
+    env = clinic.env
+    if not is_linked:
+        await block(env, "revoked")
+    moved = await book(clinic, Side.EMIAS, 9)
+    successor = env.emias.put("visit", visit(Side.EMIAS, FIRST, 10) | {"movedFrom": moved})
+    env.emias.remove("visit", successor)
+    await clinic.sync()
+    env.emias.edit("visit", moved, status="CANCELLED", movedTo=successor)
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.GOSUSLUGI) == ([(FIRST, 9, "cancelled")] if is_linked else [])
+
+    def read_visits(tx):
+        ids = [id_ for (id_,) in tx.execute("SELECT id FROM pair WHERE kind = 'visit'")]
+        return pairs.by_ids(tx, env.context.cipher, ids).values()
+
+    assert [row.pair.emias.presence for row in await env.database.read(read_visits)] == [Presence.GONE]
+
+
 async def test_duplicate_is_released_when_the_canceled_rival_gets_its_own_counterpart(clinic, card):
     env = clinic.env
     booking = await book(clinic, Side.GOSUSLUGI, 9)

@@ -77,6 +77,8 @@ UNITS = {
 MAY_BE_ZERO = ("growth.sqlite.idle", "workers.2.locked")
 TIMEOUT_SECONDS = 1200  # the run needs two CPU minutes, and shares two cores with the other tests
 
+pytestmark = pytest.mark.timeout(TIMEOUT_SECONDS + 60)  # each subprocess has its own timeout
+
 
 def smoke_test(folder: Path, *arguments: str) -> set[str]:
     """Run benchmarks without the servers of this test run, check their rows and return the row names."""
@@ -107,7 +109,6 @@ def smoke_test(folder: Path, *arguments: str) -> set[str]:
 
 @pytest.mark.slow
 @pytest.mark.full
-@pytest.mark.timeout(TIMEOUT_SECONDS + 60)  # the subprocess has its own timeout
 def test_each_benchmark_produces_complete_rows(tmp_path: Path) -> None:
     assert smoke_test(tmp_path) == ROWS
 

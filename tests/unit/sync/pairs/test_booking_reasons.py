@@ -11,7 +11,7 @@ from medmost.domain.appointments import answers
 from medmost.domain.record import Side
 from medmost.features.audit.compare import audit
 from medmost.features.audit.repair import repair
-from medmost.store.records import deliveries, pairs
+from medmost.store.records import deliveries, pairs, rechecks
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA
@@ -115,19 +115,44 @@ async def test_postponed_notice_appears_when_the_holder_is_corrected(clinic, car
     assert shown(clinic.env) == [(9, "rejected", answers.NOT_AT_CLINIC.ru)]
 
 
-async def test_postponed_notice_is_erased_after_the_visit(clinic, card, monkeypatch):
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_postponed_notice_is_erased_after_the_visit(clinic, card, monkeypatch, is_deleted):
     env = clinic.env
 
     def has_values(tx):
-        (row,) = env.context.load_pairs(tx, pairs.ids_in_states(tx, ["visit"], pairs.OPEN, 9)).values()
+        ids = [id_ for (id_,) in tx.execute("SELECT id FROM pair WHERE kind = 'visit'")]
+        (row,) = pairs.by_ids(tx, env.context.cipher, ids).values()
         return bool(row.pair.notice)
 
     await postpone_notice(clinic, monkeypatch, "revoked")
     assert await env.database.read(has_values)
+    if is_deleted:
+        env.emias.remove("visit", *env.emias.refs("visit"))
+        await clinic.wait_minutes(2)
     pass_the_morning(clinic)
     clinic.clock.at += 24 * 3600
     await clinic.wait_minutes(2)
     assert not await env.database.read(has_values)
+
+
+@pytest.mark.parametrize("method", ["delete", "write"])
+async def test_erasure_is_attempted_once_while_a_write_is_unconfirmed(clinic, card, monkeypatch, method):
+    await move_while_blocked(clinic, "revoked")
+    monkeypatch.setattr(clinic.env.gosuslugi, method, time_out)
+    await clinic.wait_minutes(2)
+    pass_the_morning(clinic)
+    clinic.clock.at += 24 * 3600
+    take_due = rechecks.take_due
+    taken = []
+
+    def count_entries(tx, now):
+        entries = take_due(tx, now) if len(taken) < 5 else []  # ends a loop
+        taken.extend(entries)
+        return entries
+
+    monkeypatch.setattr(rechecks, "take_due", count_entries)
+    await clinic.wait_minutes(2)
+    assert len(taken) == 1
 
 
 @pytest.mark.parametrize("is_moved", [False, True])

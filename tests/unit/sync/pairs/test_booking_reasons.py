@@ -11,6 +11,7 @@ from medmost.domain.appointments import answers
 from medmost.domain.record import Side
 from medmost.features.audit.compare import audit
 from medmost.features.audit.repair import repair
+from medmost.store import settings
 from medmost.store.records import deliveries, pairs, rechecks
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link
@@ -115,24 +116,59 @@ async def test_postponed_notice_appears_when_the_holder_is_corrected(clinic, car
     assert shown(clinic.env) == [(9, "rejected", answers.NOT_AT_CLINIC.ru)]
 
 
-@pytest.mark.parametrize("is_deleted", [False, True])
-async def test_postponed_notice_is_erased_after_the_visit(clinic, card, monkeypatch, is_deleted):
-    env = clinic.env
-
-    def has_values(tx):
+async def has_notice_values(env):
+    def read(tx):
         ids = [id_ for (id_,) in tx.execute("SELECT id FROM pair WHERE kind = 'visit'")]
         (row,) = pairs.by_ids(tx, env.context.cipher, ids).values()
         return bool(row.pair.notice)
 
+    return await env.database.read(read)
+
+
+async def test_postponed_notice_of_a_canceled_visit_is_erased_after_a_withdrawal(clinic, card, monkeypatch):
+    env = clinic.env
+    await postpone_notice(clinic, monkeypatch, "suspended")
+    env.emias.edit("visit", *env.emias.refs("visit"), status="CANCELLED")
+    await clinic.sync()
+    await env.database.write(lambda tx: BLOCKS["revoked"](tx, env.context))
+    await clinic.wait_minutes(2)
+    assert await has_notice_values(env)
+    pass_the_morning(clinic)
+    clinic.clock.at += 24 * 3600
+    await clinic.wait_minutes(2)
+    assert not await has_notice_values(env)
+
+
+async def test_unsent_notice_is_erased_when_the_link_is_confirmed(clinic, card, monkeypatch):
+    env = clinic.env
+    delete = env.gosuslugi.delete
+
+    async def pause_and_delete(*arguments):
+        await env.database.write(lambda tx: settings.pause_system(tx, Side.GOSUSLUGI.value, True))
+        return await delete(*arguments)
+
+    monkeypatch.setattr(env.gosuslugi, "delete", pause_and_delete)
+    await move_while_blocked(clinic, "suspended")
+    await clinic.wait_minutes(2)
+    assert await has_notice_values(env)
+    await clinic.confirm()
+    await clinic.wait_minutes(2)
+    assert shown(env) == []
+    assert not await has_notice_values(env)
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_postponed_notice_is_erased_after_the_visit(clinic, card, monkeypatch, is_deleted):
+    env = clinic.env
     await postpone_notice(clinic, monkeypatch, "revoked")
-    assert await env.database.read(has_values)
+    assert await has_notice_values(env)
     if is_deleted:
         env.emias.remove("visit", *env.emias.refs("visit"))
         await clinic.wait_minutes(2)
     pass_the_morning(clinic)
     clinic.clock.at += 24 * 3600
     await clinic.wait_minutes(2)
-    assert not await env.database.read(has_values)
+    assert not await has_notice_values(env)
 
 
 @pytest.mark.parametrize("method", ["delete", "write"])

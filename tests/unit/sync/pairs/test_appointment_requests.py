@@ -87,6 +87,20 @@ async def test_booking_that_needs_no_answer_is_left_alone(unlinked, cause):
 
 
 @pytest.mark.parametrize("unlinked", ["decline"], indirect=True)
+async def test_visit_that_is_read_after_its_booking_was_declined_appears_with_the_link(unlinked):
+    env = unlinked.env
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, SECOND, 9))
+    await env.engine.poll_once(["visit"])
+    env.emias.put("visit", visit(Side.EMIAS, SECOND, 9))
+    await env.engine.run_until_idle(0.0)
+    await unlinked.wait_minutes(2)
+    assert visits(env, Side.GOSUSLUGI) == [(SECOND, 9, "rejected")]
+    await unlinked.link(SECOND)
+    await unlinked.wait_minutes(2)
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(SECOND, 9, "booked")]
+
+
+@pytest.mark.parametrize("unlinked", ["decline"], indirect=True)
 async def test_visit_that_waits_for_a_slot_appears_when_a_false_booking_is_declined(unlinked):
     env = unlinked.env
     await unlinked.register(FIRST, ANNA)

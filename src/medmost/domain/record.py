@@ -144,7 +144,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     is_cancelled: bool = False
     booked_until: float | None = None  # the start of an appointment that is still only booked
     delivered_digest: bytes | None = None  # of the baseline
-    was_cancelled: bool = False  # in the baseline or in a version since then
+    was_cancelled: bool = False  # in the baseline or since then, except a user's current cancellation
     is_unconfirmed: bool = (
         False  # the status of an appointment is unreadable or has been called into question
     )

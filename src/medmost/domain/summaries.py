@@ -59,8 +59,16 @@ def summarize(kind: Kind, state: SideState, version: int, reading: Reading) -> S
         booked_until=start if is_booked else None,
         is_unconfirmed=_puts_status_in_question(kind, reading.problems),
         delivered_digest=delivered,
-        was_cancelled=was_cancelled or bool(previous and (previous.is_cancelled or previous.was_cancelled)),
+        was_cancelled=was_cancelled or _has_earlier_cancellation(kind, previous, fields),
     )
+
+
+def _has_earlier_cancellation(kind: Kind, previous: Summary | None, fields: Fields) -> bool:
+    """Return whether a record was canceled before. A user's cancellation that lasts is still the same one."""
+    if previous is None:
+        return False
+    is_reopened = previous.is_cancelled and not _is_cancelled(kind, fields)
+    return previous.was_cancelled or previous.is_own_ending or is_reopened
 
 
 def filled_details(kind: Kind, fields: Fields) -> list[str]:

@@ -191,6 +191,39 @@ async def test_copy_is_replaced_if_the_portal_rejects_its_previous_time(clinic, 
     assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
 
 
+@pytest.mark.parametrize("cause", BLOCKS)
+async def test_cancellation_that_is_edited_before_its_delivery_is_sent_once(clinic, card, cause):
+    env = clinic.env
+    booking = await book(clinic, Side.GOSUSLUGI, 9)
+    await block(env, cause)
+    env.gosuslugi.edit("visit", booking, **{"Статус записи": "Отменена"})
+    await env.engine.poll_once(["visit"])
+    env.gosuslugi.edit("visit", booking, **{"Причина отмены": "Не смогу прийти"})
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.EMIAS) == [(FIRST, 9, "cancelled")]
+    env.emias.edit("visit", *env.emias.refs("visit"), status="BOOKED")
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
+
+
+@pytest.mark.parametrize("cause", BLOCKS)
+async def test_cancellation_that_is_read_twice_reaches_the_clinic(clinic, card, cause):
+    env = clinic.env
+    booking = await book(clinic, Side.GOSUSLUGI, 9)
+    await block(env, cause)
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, 11), *env.emias.refs("visit"))
+    delete = env.gosuslugi.delete
+
+    async def cancel_first(*arguments):
+        env.gosuslugi.edit("visit", booking, **{"Статус записи": "Отменена"})
+        await env.engine.poll_once(["visit"])
+        return await delete(*arguments)  # the version conflict causes the second read
+
+    env.gosuslugi.delete = cancel_first
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.EMIAS) == [(FIRST, 11, "cancelled")]
+
+
 async def test_late_read_back_does_not_revive_a_visit_that_was_moved_and_deleted(clinic, card):
     env = clinic.env
     booking = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))

@@ -224,6 +224,33 @@ async def test_cancellation_that_is_read_twice_reaches_the_clinic(clinic, card, 
     assert visits(env, Side.EMIAS) == [(FIRST, 11, "cancelled")]
 
 
+@pytest.mark.parametrize("cause", BLOCKS)
+async def test_reopened_visit_stays_booked_when_the_clinic_edits_it(clinic, card, cause):
+    env = clinic.env
+    booking = await book(clinic, Side.GOSUSLUGI, 9)
+    await block(env, cause)
+    env.gosuslugi.edit("visit", booking, **{"Статус записи": "Отменена"})
+    await clinic.wait_minutes(1)
+    for change in ({"status": "BOOKED"}, {"roomNumber": "5"}):
+        env.emias.edit("visit", *env.emias.refs("visit"), **change)
+        await clinic.wait_minutes(1)
+    assert visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
+
+
+@pytest.mark.parametrize("cause", BLOCKS)
+async def test_own_rejection_with_an_edited_reason_does_not_cancel_the_visit(clinic, card, cause):
+    env = clinic.env
+    await book(clinic, Side.GOSUSLUGI, 9)
+    await block(env, cause)
+    env.emias.edit("visit", *env.emias.refs("visit"), status="UNKNOWN")
+    await clinic.wait_minutes(1)
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 9, "rejected")]
+    env.gosuslugi.edit("visit", *env.gosuslugi.refs("visit"), **{"Причина отмены": "Уточню в регистратуре"})
+    env.emias.edit("visit", *env.emias.refs("visit"), status="BOOKED")
+    await clinic.wait_minutes(2)
+    assert visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
+
+
 async def test_late_read_back_does_not_revive_a_visit_that_was_moved_and_deleted(clinic, card):
     env = clinic.env
     booking = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))

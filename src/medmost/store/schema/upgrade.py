@@ -38,6 +38,7 @@ RELEASES = {
     "0052": "0.4.0",
     "0056": "0.5.0",
     "0058": "0.6.0",
+    "0059": "0.7.0",
 }
 """The version of each release by its schema revision."""
 UPGRADED_FROM = "upgraded_from"

@@ -1,4 +1,4 @@
-"""End-to-end test of docs/en/going-live.md on the simulator, using only public commands.
+"""End-to-end test of docs/en/going-live.md and trials.md on the simulator, using only public commands.
 
 Simulated clerks make mistakes. Each run uses a new seed, which varies the patients, the mistakes and the
 moments at which the migration is killed.

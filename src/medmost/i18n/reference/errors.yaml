@@ -630,10 +630,10 @@ rollout:
     MM-STAGE-CANCEL:
       en:
         - The trial cannot be canceled.
-        - Review the differences with `medmost entries list`, and check the [conditions](going-live.md#cancel-a-trial).
+        - Review the differences with `medmost entries list`, and check the [conditions](trials.md#cancel-a-trial).
       ru:
         - Опытную эксплуатацию нельзя отменить.
-        - Разберите расхождения (`medmost entries list`) и проверьте [условия отмены](going-live.md#отмена-опытной-эксплуатации).
+        - Разберите расхождения (`medmost entries list`) и проверьте [условия отмены](trials.md#отмена-опытной-эксплуатации).
     MM-GATE-SHUT:
       en:
         - The data type does not satisfy the promotion criteria yet.
@@ -1932,10 +1932,10 @@ records:
     MM-GATE-BACK:
       en:
         - The data type returned to double entry or shadow because medmost made errors.
-        - Review the errors with `medmost entries list`. See [returning to an earlier stage](going-live.md#automatic-return-to-the-trial).
+        - Review the errors with `medmost entries list`. See [returning to an earlier stage](trials.md#automatic-return-to-the-trial).
       ru:
         - Из-за ошибок medmost тип данных возвращён на двойной ввод или в теневой режим.
-        - Просмотрите ошибки командой `medmost entries list`. См. [возврат на предыдущий этап](going-live.md#автоматический-возврат-в-опытную-эксплуатацию).
+        - Просмотрите ошибки командой `medmost entries list`. См. [возврат на предыдущий этап](trials.md#автоматический-возврат-в-опытную-эксплуатацию).
     MM-BRAKE-MAPPING:
       en:
         - A data type's field mapping has changed.

@@ -299,8 +299,8 @@ audit.recent_days:
   en: The number of days after its last change for which a record counts as recent
   ru: Сколько дней после последнего изменения запись считается недавней
 gate.profile:
-  en: 'The set of [promotion criteria](going-live.md): `production`, or `demo` for the simulator'
-  ru: 'Набор [критериев перехода](going-live.md): `production` или `demo` для стенда'
+  en: 'The set of [promotion criteria](reports.md#promotion-criteria): `production`, or `demo` for the simulator'
+  ru: 'Набор [критериев перехода](reports.md#критерии-перехода): `production` или `demo` для стенда'
 gate.people:
   en: The number of users who must agree to a stage that allows more writes. `1` disables the second approval
   ru: Сколько пользователей нужно для перехода на этап, расширяющий запись. `1` отключает второе подтверждение

@@ -50,6 +50,7 @@ CODE_PREFIXES = {
 }
 """Prefixes that the program matches error codes against. They are not codes themselves."""
 ERROR_CATALOG = "src/medmost/i18n/reference/errors.yaml"
+MAX_PARAGRAPH_WORDS = 80
 
 
 def read_text(path: Path) -> str:
@@ -245,6 +246,20 @@ def test_manual_has_no_history_or_test_names(lang: str) -> None:
     matches = {page.name: re.findall(pattern, read_text(page)) for page in DOCS.glob(f"{lang}/*.md")}
     assert {name: hits for name, hits in matches.items() if hits} == {}, (
         "Move history to CHANGELOG.md, and test names to docs/dev/."
+    )
+
+
+def test_paragraphs_are_short() -> None:
+    """Check the limit of CONTRIBUTING.md. Each list item and table cell counts as a paragraph."""
+    boundary = re.compile(r"\n\s*\n|\n *(?:-|\d+\.) |(?<!\\)\|")
+    too_long = [
+        f"{page.relative_to(ROOT)}: {paragraph[:60]}"
+        for page in ALL_DOCUMENTS
+        for paragraph in boundary.split(without_code(read_text(page)))
+        if len(paragraph.split()) > MAX_PARAGRAPH_WORDS
+    ]
+    assert too_long == [], (
+        "State the rule first, use a table for cases, and move rare exceptions to docs/dev/edge-cases.md."
     )
 
 

@@ -217,8 +217,8 @@ notices.disk_paths:
   en: Additional directories whose disks are checked for `notices.disk_free`, such as PostgreSQL's volume
   ru: Дополнительные каталоги, на дисках которых проверяется `notices.disk_free`, например том PostgreSQL
 deliver.in_flight:
-  en: The maximum number of records that are being written to one system at a time, including those in batches. If it is not set, a system with a bulk API may use 256
-  ru: Максимум записей, одновременно отправляемых в одну систему, включая записи в пакетах. Если не задан, в систему с пакетным API отправляется до 256
+  en: The maximum number of records that are being written to one system at a time, including those in batches. If it is not set, a system with a bulk API may use 256. To raise it, choose a multiple of the system's `in_flight`
+  ru: Максимум записей, одновременно отправляемых в одну систему, включая записи в пакетах. Если не задан, в систему с пакетным API отправляется до 256. Увеличивая значение, выбирайте число, кратное `in_flight` системы
 deliver.deadline:
   en: The timeout for one write, in seconds
   ru: Тайм-аут одного запроса на запись, в секундах
@@ -363,8 +363,8 @@ systems.*.per_minute:
   en: The rate limit, in requests per minute
   ru: Лимит запросов в минуту
 systems.*.in_flight:
-  en: The maximum number of concurrent requests
-  ru: Максимум одновременных запросов
+  en: The maximum number of concurrent requests. A batch is one request
+  ru: Максимум одновременных запросов. Пакет считается одним запросом
 systems.*.connect:
   en: The connection timeout, in seconds
   ru: Тайм-аут соединения, в секундах

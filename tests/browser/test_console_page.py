@@ -181,6 +181,9 @@ async def test_page_updates_automatically(screen: Screen) -> None:
     screen.backend.kinds["policy"]["level"] = 1000
     await expect(wall.locator("[data-system=emias] h2 .pill")).to_have_text("Нет связи")
     await expect(page.locator("[data-health=unhealthy]")).to_be_visible()
+    await expect(page.locator("[data-connection=emias] .pill")).to_have_text("Нет связи")
+    await expect(page.locator("[data-kind=policy] .percent")).to_contain_text("100")
+    await expect(page.locator("[data-chart=carried] canvas")).to_be_visible()
     await expect(wall.locator("[data-kind=policy] .percent")).to_contain_text("100")
     await expect(wall.locator("[data-system=gosuslugi] .warning")).to_contain_text("ECDSA")
     banner = page.locator("[data-banner=outage]")

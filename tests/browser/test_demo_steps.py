@@ -105,7 +105,8 @@ async def link_policy(page: Page, step: Step) -> None:
     await page.get_by_role("button", name="Согласиться и подключить").click()
     await expect(page.get_by_role("status")).to_contain_text("полис подключён")
     await save_translated_screenshots(page, "link-linked")
-    await page.get_by_role("link", name="Вернуться на Госуслуги").click()
+    await expect(page.locator("a[href='/link/export']")).to_be_hidden()
+    await page.get_by_role("link", name="Перейти на Госуслуги").click()
     await page.get_by_role("link", name=health).first.click()
     await reload_until(page, "Показатель")
 

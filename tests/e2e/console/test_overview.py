@@ -96,8 +96,30 @@ async def test_overview_has_three_figures_and_systems_has_the_queue(env: Console
     assert review == "Open tasks 0 of which urgent: 0"
     assert outdated.startswith("Outdated copies on display 0")
     assert 'data-attention="outage"' in overview
-    assert ("data-chart" in overview, "data-chart" in systems) == (False, True)
+    assert (overview.count("data-chart"), systems.count("data-chart")) == (1, 4)
     assert "All records are in sync" not in overview
+    assert systems.index('id="traffic"') < systems.index('id="queue"') < systems.index('id="unverified"')
+
+
+async def test_overview_shows_both_systems_and_puts_warnings_before_the_traffic(env: ConsoleEnv) -> None:
+    await start_outage(env, 1)
+    async with env.browser("viewer") as client:
+        html = await fetch_page(client, "/?lang=en")
+    assert texts(html, r'data-connection="\w+">(.*?)</p>') == ["Gosuslugi Unreachable", "EMIAS Connected"]
+    assert (
+        html.index("data-attention") < html.index('data-chart="carried"') < html.index('data-kind="policy"')
+    )
+
+
+async def test_role_without_access_to_tasks_learns_who_handles_them(env: ConsoleEnv) -> None:
+    note = "Your role cannot open tasks."
+    async with env.browser("auditor") as auditor, env.browser("operator") as operator:
+        assert note not in await fetch_page(auditor, "/?lang=en")
+        await env.create_conflicts(1)
+        html = await fetch_page(auditor, "/")
+        assert note in html
+        assert 'href="/tasks' not in html
+        assert note not in await fetch_page(operator, "/?lang=en")
 
 
 async def test_overview_explains_invisible_records_and_never_calls_them_in_sync(env: ConsoleEnv) -> None:

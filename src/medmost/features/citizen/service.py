@@ -78,6 +78,7 @@ class CitizenService:
         self._database = engine.database
         self._back = console + RETURN
         self._portal = _origin(portal)
+        self.portal_url = portal
         self.terms = terms
         self.mappings = engine.context.mappings
         self.home_url = console + "/link"

@@ -80,6 +80,7 @@ async def home(request: CitizenRequest, ports: Ports) -> Response[Any]:
         session,
         "home.html",
         choices=choices_of(await service.choices(session), lang, service.terms),
+        portal_url=service.portal_url,
         confirmation=request.query_params.get("done", ""),
         consequences=consequences_of(service.terms)[lang],
         receipts=[presenters.receipt_of(item, lang) for item in await service.receipts(session)],

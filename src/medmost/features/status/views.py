@@ -29,6 +29,10 @@ from medmost.web.rendering import page, render_screen, render_template
 UPDATE_INTERVAL_SECONDS: Final = 2.0  # seconds between server-sent updates
 
 
+LIVE_PARTS: Final = {"queue": "queue.html", "now": "summary.html", "kinds": "kinds.html"}
+"""The template of each server-sent event."""
+
+
 TONES: Final = {"all_paused": "bad", "unhealthy": "bad", "partly_paused": "busy"}
 """The color for each health state. It applies to every console page and its browser tab."""
 
@@ -131,7 +135,7 @@ async def events(request: WebRequest, ports: Ports) -> ServerSentEvent:
                 yield ServerSentEventMessage(
                     event=system.side, data=render_template("system.html", lang, system=system)
                 )
-            for event, template in (("now", "summary.html"), ("kinds", "kinds.html")):
+            for event, template in LIVE_PARTS.items():
                 yield ServerSentEventMessage(
                     event=event,
                     data=render_template(template, lang, overview=view, me=me, banners=inline_banners),

@@ -1,4 +1,4 @@
-// The charts of the Systems page and the wall display: throughput, backlog, errors and latency, with outages shaded.
+// The console's charts: throughput, backlog, errors and latency, with outages shaded.
 "use strict";
 (() => {
   const english = document.documentElement.lang === "en";

@@ -137,7 +137,7 @@ async def test_routine_work_scans_no_growing_table(
     scans_by_job["idle cycle"] = large.scans()
     await run_background_jobs(large)
     scans_by_job["background jobs"] = large.scans()
-    for name in ("status", "counts", "shift.show"):
+    for name in ("status", "counts", "shift.show", "clinics.activity"):
         await large.operate(name)
     scans_by_job["status"] = large.scans()
     await list_pairs(large.app, ListPairs())

@@ -13,6 +13,7 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.history import clinic_activity
 from medmost.store.records import deliveries
 from medmost.store.transaction import Transaction
 from support.memory.app import ManualClock, memory_env
@@ -68,6 +69,19 @@ async def test_cost_per_link_and_per_result(
     assert 0 < links["statements"] <= count
     assert 0 < spread["statements"] <= 1.2 * count
     assert count < history["rows"] <= 1.5 * spread["rows"]
+
+
+async def test_counters_of_700_clinics_need_one_statement(
+    tmp_path: Path, fresh_postgresql: Callable[[], str]
+) -> None:
+    database = await PostgresqlDatabase(fresh_postgresql()).open()
+    delete = "DELETE FROM clinic_activity"
+    changes = [clinic_activity.Change(f"1.2.{number}", 1e9, True) for number in range(700)]
+    async with memory_env(tmp_path, database=database):
+        await database.write(lambda tx: tx.execute(delete).rowcount)  # loads the keys
+        one_statement = await cost(database.write(lambda tx: tx.execute(delete)))
+        counted = await cost(database.write(lambda tx: clinic_activity.add(tx, changes, 1e9, "main")))
+    assert counted - one_statement == {"rows": 700}
 
 
 async def test_claims_do_not_revisit_completed_deliveries(fresh_postgresql: Callable[[], str]) -> None:

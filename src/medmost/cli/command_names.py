@@ -14,7 +14,7 @@ class Section(NamedTuple):
 
 SECTIONS: Final = (
     Section("Getting started", "demo init access check accept".split()),
-    Section("Running the service", "run worker status sync pause resume".split()),
+    Section("Running the service", "run worker status clinics sync pause resume".split()),
     Section(
         "Resolving problems",
         "tasks shift conflicts records failed-deliveries safety-stops notifications".split(),

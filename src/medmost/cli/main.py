@@ -22,6 +22,7 @@ from medmost.cli.usage import COMPLETE_VARIABLE, Commands, run_commands
 from medmost.domain.errors import MedmostError
 from medmost.features.acceptance.cli import accept
 from medmost.features.checks.cli import check
+from medmost.features.clinics.cli import clinics
 from medmost.features.conflicts.cli import conflicts_app
 from medmost.features.database.cli import back_up_state, print_restored, restore_summary
 from medmost.features.erasure.cli import erase
@@ -272,6 +273,7 @@ def shift(
 
 
 app.command("tasks")(tasks)
+app.command("clinics")(clinics)
 
 
 app.command("migrate")(migrate)

@@ -16,6 +16,7 @@ from medmost.features.booking import schemas as booking
 from medmost.features.bulk import schemas as bulk
 from medmost.features.checks import schemas as checks
 from medmost.features.citizen import schemas as citizen
+from medmost.features.clinics import schemas as clinics
 from medmost.features.conflicts import schemas as conflicts
 from medmost.features.documents import schemas as documents
 from medmost.features.double_entry import schemas as double_entry
@@ -220,6 +221,7 @@ ROUTES: Final = (
     route("GET /api/v1/unverified", checks.ShowUnverified, "status"),
     route("GET /api/v1/counts", status.ShowCounts, "status", automatic=True),
     route("GET /api/v1/shift", status.ShowShift, "status", query={"hours": Hours}),
+    route("GET /api/v1/clinics/activity", clinics.ListClinicActivity, "status", query={"search": ShortText}),
     route("GET /api/v1/schedule", schedule.ShowSchedule, "status"),
     route("POST /api/v1/schedule/{kind:str}/now", schedule.ReadNow, "status"),
     route("PUT /api/v1/limits/{place:str}", schedule.SetLimits, "status", body=("values", "reason")),

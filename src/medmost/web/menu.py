@@ -24,6 +24,7 @@ GROUPS: Final[tuple[tuple[Label | None, tuple[tuple[str, Label, Right], ...]], .
     (
         Label("Synchronization"),
         (
+            ("/clinics", Label("Clinics"), Right.STATE),
             ("/stages", Label("Rollout stages"), Right.STATE),
             ("/runs", Label("Audits and migrations"), Right.STATE),
             ("/brakes", Label("Safety stops"), Right.STATE),

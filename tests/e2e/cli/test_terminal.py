@@ -47,6 +47,7 @@ COMMANDS = (
     "runs list",
     "notify list",
     "shift",
+    "clinics",
     "mapping drift",
     "dictionaries list",
     "documents list",

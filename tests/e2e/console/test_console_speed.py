@@ -41,6 +41,7 @@ PAGES = (
     "/mappings",
     "/systems",
     "/schedule",
+    "/clinics",
     "/notices",
     "/bulk",
     "/entries",

@@ -31,6 +31,7 @@ PAGES = (
     "/runs",
     "/brakes",
     "/schedule",
+    "/clinics",
     "/systems",
     "/mappings",
     "/mappings/policy/try",

@@ -12,7 +12,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import identifying_fields
 
 KIND: Final = "organization"
-MAX_CLINICS: Final = 300
+MAX_CLINICS: Final = 2000
 
 
 async def list_clinics(app: App, _: ListClinics) -> list[Clinic]:

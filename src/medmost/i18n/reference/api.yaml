@@ -89,6 +89,7 @@ GET /api/v1/brakes: Действующие защитные остановки
 GET /api/v1/brakes/{id}: Изменения, задержанные защитной остановкой
 POST /api/v1/brakes/{id}/release: Снять защитную остановку полностью или частично
 GET /api/v1/clinics: Поликлиники, записи которых требуют проверки
+GET /api/v1/clinics/activity: Активность клиник; первыми идут те, что требуют внимания
 GET /api/v1/conflicts: Страница списка конфликтов
 GET /api/v1/conflicts/fields: Поля, по которым есть конфликты
 GET /api/v1/conflicts/{id}: Один конфликт

@@ -89,6 +89,7 @@ IN_SETS = frozenset(
         "delivery",
         "alias",
         "books",
+        "clinic_activity",
         "journal_pair",
         "journal_way",
         "known_snils",
@@ -100,6 +101,8 @@ IN_SETS = frozenset(
 """Tables that support bulk inserts. A batch must not contain the same row twice."""
 BATCH_SIZE = 250
 """The number of rows per statement. The server writes one batch while the next is being encoded."""
+_UNBATCHED_INSERT = "INSERT INTO clinic_activity "
+"""These counters may add only one statement to a transaction, and their rows are small."""
 
 
 @lru_cache(64)
@@ -199,7 +202,8 @@ class PostgresqlTransaction:
         self._wrote = True
         bulk_insert = as_bulk_insert(query)
         remaining = iter(rows)
-        while batch := list(islice(remaining, BATCH_SIZE)):
+        batch_size = None if query.startswith(_UNBATCHED_INSERT) else BATCH_SIZE
+        while batch := list(islice(remaining, batch_size)):
             if bulk_insert is None or len(batch) == 1:
                 self._connection.cursor().executemany(to_postgresql(query, self._writing), batch)
             else:

@@ -8,12 +8,14 @@ from zlib import crc32
 from medmost.store.transaction import Transaction
 
 
-def add_counts(tx: Transaction, counts: Iterable[tuple[str, str, str, int]], writer: str = "main") -> None:
-    """Increment the counters by the (system, kind, account, count) tuples in `counts`.
+def shard_of(writer: str) -> int:
+    """Return the key of a writer's own rows, with which concurrent transactions never wait for each other."""
+    return 0 if writer == "main" else crc32(writer.encode()) >> 1
 
-    Each writer has its own rows, so that concurrent transactions do not wait for each other.
-    """
-    shard = 0 if writer == "main" else crc32(writer.encode()) >> 1
+
+def add_counts(tx: Transaction, counts: Iterable[tuple[str, str, str, int]], writer: str = "main") -> None:
+    """Increment the counters by the (system, kind, account, count) tuples in `counts`."""
+    shard = shard_of(writer)
     tx.executemany(
         "INSERT INTO books (system, kind, account, shard, count) VALUES (?,?,?,?,?) "
         "ON CONFLICT (system, kind, account, shard) DO UPDATE SET count = books.count + excluded.count",

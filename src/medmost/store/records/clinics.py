@@ -43,18 +43,16 @@ def organizations(tx: Transaction, limit: int) -> list[str]:
     This is a loose index scan: it jumps from one clinic to the next, so its cost depends only on the number
     of clinics.
     """
-    oids: list[str] = []
-    query = (
-        "SELECT MIN(organization) FROM record_clinic WHERE organization > ? "
-        "UNION SELECT MIN(organization) FROM comparison WHERE organization > ?"
-    )
-    while len(oids) < limit:
-        last = oids[-1] if oids else ""
-        next_oids = [row[0] for row in tx.execute(query, (last, last)) if row[0] is not None]
-        if not next_oids:
-            break
-        oids.append(str(min(next_oids)))
-    return oids
+    oids: set[str] = set()
+    for table in ("record_clinic", "comparison"):
+        following = f"SELECT MIN(organization) FROM {table} WHERE organization >"
+        query = (
+            f"SELECT code FROM (WITH RECURSIVE clinic (code) AS ({following} '' "
+            f"UNION ALL SELECT ({following} clinic.code) FROM clinic WHERE code IS NOT NULL) "
+            "SELECT code FROM clinic WHERE code IS NOT NULL LIMIT ?) AS clinics"
+        )
+        oids.update(oid for (oid,) in tx.execute(query, (limit,)))
+    return sorted(oids)[:limit]
 
 
 def listed_pairs(tx: Transaction, kinds: Sequence[str], states: Sequence[str]) -> list[int]:

@@ -374,6 +374,19 @@ activity = Table(
     PrimaryKeyConstraint("at", "system"),
 )
 
+clinic_activity = Table(
+    "clinic_activity",  # see `store.history.clinic_activity`
+    metadata,
+    Column("organization", String, nullable=False),
+    Column("shard", INT64, nullable=False),
+    Column("weekday", INT64, nullable=False),
+    Column("day", INT64, nullable=False),  # the ordinal of the date in Moscow
+    Column("changes", INT64, nullable=False),
+    Column("last_change_at", Float, nullable=False),
+    Column("last_result_at", Float, nullable=False),  # 0 if there was no result
+    PrimaryKeyConstraint("organization", "shard", "weekday"),
+)
+
 event = Table(
     "event",
     metadata,

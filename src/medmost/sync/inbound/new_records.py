@@ -12,6 +12,7 @@ from medmost.domain.states import Presence
 from medmost.domain.visibility import Consent
 from medmost.sync.double_entry import compare
 from medmost.sync.identity.filing import file_record
+from medmost.sync.inbound.clinic_changes import count_clinic_change
 from medmost.sync.inbound.unstored_versions import update_summary
 from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.context import MappedObservation
@@ -51,6 +52,7 @@ def ingest_new_record(work: UnitOfWork, record: MappedObservation) -> None:
     readable = consent_of(work, record.patient_index, row.pair) is Consent.GIVEN
     file_record(work, row, record, readable=readable)
     update_summary(work, row, record, readable=readable)
+    count_clinic_change(work, row, record)
     apply_version(row.pair, kind, observation, reading if readable else None)
     row.observed_at[observation.side.value] = work.now
     plan_new_pair(work, row, kind, observation.side, readable=readable)

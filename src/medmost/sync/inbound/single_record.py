@@ -22,6 +22,7 @@ from medmost.sync.drift import schema_drift
 from medmost.sync.drift.held_fields import apply_field_holds
 from medmost.sync.identity.filing import file_record
 from medmost.sync.inbound import suspicions
+from medmost.sync.inbound.clinic_changes import count_clinic_change
 from medmost.sync.inbound.references import unverified_pair
 from medmost.sync.inbound.repair import reset_if_content_changed
 from medmost.sync.inbound.revisions import is_renumbered
@@ -150,6 +151,8 @@ def _ingest_current(work: UnitOfWork, row: PairRow, record: MappedObservation, v
         news = news._replace(is_newer=True)
     if observation.side is Side.EMIAS and (news.is_newer or news.is_revised) and row.pair.emias.sent is None:
         row.pair.unread_fields = unread_fields
+        if rewording is _Rewording.NONE:
+            count_clinic_change(work, row, record)
     record.is_on_unknown_card = is_on_unknown_card(work.context, row.pair, record)
     if news.is_revised:  # a version is applied again if its document is missing
         row.pair.side(observation.side).doc = None

@@ -1,0 +1,28 @@
+"""Text that the Clinics page and the command share."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from medmost.features.clinics.schemas import ClinicActivity
+from medmost.i18n.formatting import short_duration
+from medmost.i18n.labels import Label
+from medmost.i18n.names import Lang
+
+_STATE_LABELS: Final = {
+    "sending": Label("sending", context="clinic"),
+    "quiet": Label("quiet for {duration}"),
+    "inactive": Label("no recent changes"),
+}
+
+
+def describe_state(clinic: ClinicActivity, lang: Lang) -> str:
+    seconds = None if clinic.last_change_at is None else time.time() - clinic.last_change_at
+    return _STATE_LABELS[clinic.state].text(lang).format(duration=short_duration(seconds, lang))
+
+
+def describe_last_result(clinic: ClinicActivity, lang: Lang) -> str:
+    if clinic.last_result_at is None:
+        return "–"
+    return f"{short_duration(time.time() - clinic.last_result_at, lang)} {Label('ago').text(lang)}"

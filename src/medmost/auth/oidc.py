@@ -169,13 +169,25 @@ class Provider:
         groups = _claim(profile, role_claim)
         missing_claim = role_claim if groups is None else ""
         groups = [groups] if isinstance(groups, str) else groups if isinstance(groups, list) else []
+        role = next((role for group, role in self._settings.roles.items() if group in groups), None)
+        if role is None:
+            log.warning(
+                "OpenID sign-in rejected, because no group is listed in openid.roles",
+                claim=role_claim,
+                groups=", ".join(map(str, groups)),
+            )
+        elif not profile.get(self._settings.name_claim):
+            log.warning(
+                "OpenID user has no name, so a new account is named after the subject; set openid.name_claim",
+                claim=self._settings.name_claim,
+            )
         auth_time = claims.get("auth_time")
         factors = claims.get("amr")
         factors = [*factors, claims.get("acr")] if isinstance(factors, list) else [factors, claims.get("acr")]
         return ProviderUser(
             subject=f"{self._settings.issuer} {claims['sub']}",
             name=str(profile.get(self._settings.name_claim) or claims["sub"]),
-            role=next((role for group, role in self._settings.roles.items() if group in groups), None),
+            role=role,
             proved_at=float(auth_time) if isinstance(auth_time, int | float) else None,
             has_code=any(factor in self._settings.second_factor for factor in factors),
             missing_claim=missing_claim,

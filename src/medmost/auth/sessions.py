@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import re
 import secrets
-from collections.abc import Awaitable, Callable, Collection, Iterator
+from collections.abc import Awaitable, Callable, Collection
 from typing import Final
 
 import msgspec
 import structlog
 
-from medmost.auth import passwords, second_factor
+from medmost.auth import passwords, provider_accounts, second_factor
 from medmost.auth import store as accounts
 from medmost.auth.oidc import ProviderUser
 from medmost.auth.passkeys import Passkeys
@@ -36,7 +35,6 @@ MAX_SESSION_SECONDS: Final = 10 * 3600.0
 TOUCH_INTERVAL_SECONDS: Final = 60.0  # the time of the last request is updated at most once a minute
 REAUTH_AFTER_SECONDS: Final = 10 * 60.0
 """Seconds after which a sensitive action (bulk changes, users, stages) requires reauthentication."""
-MAX_NAME_SUFFIX: Final = 10_000
 MAX_CONCURRENT_HASHES: Final = 4
 """Maximum number of concurrent password verifications. Each one uses 19 MiB and a CPU core."""
 
@@ -188,6 +186,8 @@ class Auth:
         If the user has no role or the account is disabled, end the account's sessions and return None.
         """
         account = accounts.by_subject(tx, provider_user.subject)
+        if account is None and provider_user.role is not None:
+            account = provider_accounts.claim(tx, provider_user.name, provider_user.subject)
         if provider_user.role is None or (account is not None and account.disabled_at is not None):
             if account is not None:
                 accounts.end_sessions(tx, account.name)
@@ -197,18 +197,14 @@ class Auth:
                 accounts.set_role(tx, account.name, provider_user.role)
                 self._write_journal(tx, "user.role", "openid", user=account.name, role=provider_user.role)
             return account.name
-        candidates = (
-            accounts.UserAccount(
-                name=name,
-                role=provider_user.role,
-                password="",
-                created_at=self._now(),
-                created_by="openid",
-                subject=provider_user.subject,
-            )
-            for name in _candidate_names(provider_user.name)
-        )
-        name = next(candidate.name for candidate in candidates if accounts.add(tx, candidate))
+        name = provider_accounts.create(
+            tx,
+            provider_user.name,
+            provider_user.role,
+            subject=provider_user.subject,
+            by="openid",
+            at=self._now(),
+        ).name
         self._write_journal(tx, "user.add", "openid", user=name, role=provider_user.role)
         return name
 
@@ -417,16 +413,6 @@ class Auth:
 
     def _write_journal(self, tx: Transaction, action: str, name: str, **details: str) -> None:
         journal.append(tx, self._writer, self._now(), {"act": action, "actor": name, **details}, [])
-
-
-def _candidate_names(preferred: str) -> Iterator[str]:
-    """Yield a valid account name derived from `preferred`, then numbered variants to try if it is taken."""
-    base = (
-        re.sub(r"[^a-z0-9._-]+", "-", preferred.lower().partition("@")[0]).strip("-._0123456789")[:24]
-        or "person"
-    )
-    yield base
-    yield from (f"{base}.{number}" for number in range(2, MAX_NAME_SUFFIX))
 
 
 def _digest(token: str) -> bytes:

@@ -83,6 +83,10 @@ def set_organization(tx: Transaction, name: str, organization: str) -> None:
     tx.execute("UPDATE account SET organization = ? WHERE name = ?", (organization, name))
 
 
+def set_subject(tx: Transaction, name: str, subject: str) -> None:
+    tx.execute("UPDATE account SET subject = ? WHERE name = ?", (subject, name))
+
+
 def set_second_factor(tx: Transaction, name: str, factor: bytes | None) -> bool:
     """Store or clear the encrypted second factor. Return False if the account does not exist."""
     return tx.execute("UPDATE account SET second_factor = ? WHERE name = ?", (factor, name)).rowcount == 1

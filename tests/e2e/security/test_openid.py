@@ -8,6 +8,7 @@ from pathlib import Path
 
 import aiohttp
 import pytest
+from structlog.testing import capture_logs
 
 from medmost.domain.errors import Fatal
 from support.config_files import load_with
@@ -98,7 +99,9 @@ async def test_openid_user_password_and_role_cannot_be_set_locally(env: ConsoleE
 
 async def test_user_without_role_is_rejected(env: ConsoleEnv) -> None:
     async with browser(env) as client:
-        assert await openid_sign_in(client, "19") == (403, "/sign-in/openid/return")
+        with capture_logs() as logs:
+            assert await openid_sign_in(client, "19") == (403, "/sign-in/openid/return")
+    assert [entry["groups"] for entry in logs if "openid.roles" in entry["event"]] == ["staff"]
     assert "petrov" not in {user["name"] for user in (await env.operate("user.list"))[1]}
 
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import sys
+from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from medmost.auth.roles import Role
 from medmost.features.users.schemas import (
+    ALL_ORGANIZATIONS,
     Account,
     AddUser,
     DisableUser,
@@ -18,10 +20,11 @@ from medmost.features.users.schemas import (
     SetRole,
 )
 from medmost.i18n.choices import ROLE_LABELS
-from medmost.terminal.execute import run_and_confirm, run_and_print
+from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, table
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import err, lang, localized, out, print_localized
+from medmost.terminal.results import print_confirmation
 from medmost.translation import gettext as _
 
 app = typer.Typer()
@@ -33,7 +36,9 @@ SnilsOption = Annotated[
 ]
 OrganizationOption = Annotated[
     str,
-    typer.Option("--organization", help="OID of the organization whose records the clerk can see, or all"),
+    typer.Option(
+        "--organization", help="OID of the organization whose double entry the user can see, or all"
+    ),
 ]
 RoleOption = Annotated[str | None, typer.Option("--role", help=", ".join(Role))]
 
@@ -54,7 +59,7 @@ def add(
     """
     role = role or _prompt_role(name)
     request = AddUser(name=name, role=role, password=_read_password(), organization=organization, snils=snils)
-    run_and_confirm(config, request, json)
+    _save_user(config, request, json)
 
 
 @app.command("passwd")
@@ -80,7 +85,7 @@ def role_(
     organization: OrganizationOption = "",
 ) -> None:
     """Change a user's role, organization or SNILS, effective from their next request."""
-    run_and_confirm(config, SetRole(name=name, role=role, snils=snils, organization=organization), json)
+    _save_user(config, SetRole(name=name, role=role, snils=snils, organization=organization), json)
 
 
 @app.command("disable")
@@ -98,6 +103,21 @@ def disable(
 def list_(config: Config = None, json: Json = False) -> None:
     """List users and their roles."""
     run_and_print(config, ListUsers(), json, print_users)
+
+
+def _save_user(config: Path | None, request: AddUser | SetRole, json: bool) -> None:
+    """Save an account, and explain on stderr what its clinic limits and from when."""
+    exit_code, result = perform(config, request)
+    if request.organization.strip() not in ("", ALL_ORGANIZATIONS):
+        message = _("The clinic limits only double entry. On other pages, the user sees all clinics.")
+        err.print(localized(message))
+    if login := result.get("expected_login"):
+        message = _(
+            "The clinic will apply when {login} first signs in through OpenID. "
+            "If this user has signed in before, use the name from `medmost user list` instead."
+        )
+        err.print(localized(message.format(login=login)), style="yellow")
+    finish((exit_code, result), json, at_terminal=print_confirmation)
 
 
 def _prompt_role(name: str) -> str:
@@ -134,6 +154,12 @@ def print_users(rows: list[Account]) -> None:
     )
     for user in rows:
         status = localized(_("disabled")) if user.disabled else ""
-        role = f"{ROLE_LABELS[lang()].get(user.role, user.role)} ({user.role}) {user.organization}".strip()
+        if user.expected_login and not user.disabled:
+            status = localized(
+                _("awaits the first OpenID sign-in of {login}").format(login=user.expected_login)
+            )
+        role = f"{ROLE_LABELS[lang()].get(user.role, user.role)} ({user.role})"
+        if user.organization:
+            role += ", " + localized(_("double entry: {oid}").format(oid=user.organization))
         users_table.add_row(user.name, role, at(user.since), user.by, status)
     out.print(users_table)

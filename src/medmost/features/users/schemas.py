@@ -7,6 +7,8 @@ from msgspec import Struct
 from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
+ALL_ORGANIZATIONS = "all"
+
 
 class Account(Struct, kw_only=True):
     name: str
@@ -15,6 +17,7 @@ class Account(Struct, kw_only=True):
     by: str
     disabled: bool
     organization: str
+    expected_login: str = ""  # the OpenID login name whose first sign-in this account awaits
 
 
 @operation("user.list", Right.USERS)

@@ -6,12 +6,13 @@ import re
 from datetime import UTC, datetime
 
 from medmost.app import App
-from medmost.auth import passwords
+from medmost.auth import passwords, provider_accounts
 from medmost.auth import store as accounts
 from medmost.auth.roles import Role
 from medmost.domain.errors import Fatal
 from medmost.domain.values import normalize, parse
 from medmost.features.users.schemas import (
+    ALL_ORGANIZATIONS,
     Account,
     AddUser,
     DisableUser,
@@ -25,7 +26,7 @@ from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
 NAME = re.compile(r"[a-z][a-z0-9._-]{1,31}")
-ALL_ORGANIZATIONS = "all"
+MAX_LOGIN_LENGTH = 256
 
 
 async def add_user(app: App, request: AddUser) -> dict[str, str]:
@@ -93,27 +94,36 @@ async def reset_second_factor(app: App, request: ResetSecondFactor) -> dict[str,
 
 
 async def set_role(app: App, request: SetRole) -> dict[str, str]:
-    """Set a user's role, SNILS and organization. An OpenID user's role must be the current one."""
-    name = request.name
-    role = _parse_role(request.role)
-    snils = _encrypted_snils(app, name, role, request.snils)
-    organization = _parse_organization(request.organization)
+    """Set a user's role, SNILS and organization. An OpenID user's role must be the current one.
 
-    def write(tx: Transaction) -> None:
-        account = accounts.by_name(tx, name)
+    With OpenID, an organization for an unknown user prepares the account for the first sign-in.
+    """
+    role = _parse_role(request.role)
+    snils = _encrypted_snils(app, request.name, role, request.snils)
+    organization = _parse_organization(request.organization)
+    only_restricts = bool(organization) and snils is None  # a SNILS gives access to documents
+    is_login = 0 < len(request.name.strip()) <= MAX_LOGIN_LENGTH and request.name.isprintable()
+
+    def write(tx: Transaction) -> accounts.UserAccount:
+        account = accounts.by_name(tx, request.name)
+        if account is None and only_restricts and is_login and app.config.openid.issuer:
+            now = app.context.clock.now()
+            account = provider_accounts.prepare(tx, request.name, role, by=request.actor, at=now)
         if account is None:
-            raise _unknown_user(name)
+            raise _unknown_user(request.name)
         if account.role != role:
-            _require_local_account(tx, name)
-        accounts.set_role(tx, name, role, snils)
-        details = {"user": name, "role": role.value}
+            _require_local_account(tx, account.name)
+        accounts.set_role(tx, account.name, role, snils)
+        details = {"user": account.name, "role": role.value}
         if organization is not None:
-            accounts.set_organization(tx, name, organization)
+            accounts.set_organization(tx, account.name, organization)
             details["organization"] = organization or ALL_ORGANIZATIONS
         _write_journal_entry(tx, app, "user.role", request.actor, **details)
+        return account
 
-    await app.database.write(write)
-    return {"changed": name, "role": role.value}
+    account = await app.database.write(write)
+    login = provider_accounts.expected_login(account)
+    return {"changed": account.name, "role": role.value} | ({"expected_login": login} if login else {})
 
 
 async def disable_user(app: App, request: DisableUser) -> dict[str, str]:
@@ -142,6 +152,7 @@ async def list_users(app: App, _: ListUsers) -> list[Account]:
             by=account.created_by,
             disabled=account.disabled_at is not None,
             organization=account.organization,
+            expected_login=provider_accounts.expected_login(account),
         )
         for account in await app.database.read(accounts.list_accounts)
     ]

@@ -1,0 +1,100 @@
+"""An administrator can limit an OpenID user to a clinic before the first sign-in."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+import typer
+from msgspec import structs
+
+from medmost.auth.oidc import ProviderUser
+from medmost.config.settings import OpenIdSettings
+from medmost.domain.errors import Fatal, Refused
+from medmost.features.users import cli
+from support.console.server import ConsoleEnv, console_env
+
+CLINIC = "1.2.643.5.1.13.13.12.2.77.1"
+
+
+@pytest.fixture
+async def env(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
+    async with console_env(tmp_path) as server:
+        server.app.config = structs.replace(
+            server.app.config, openid=OpenIdSettings(issuer="https://a.invalid")
+        )
+        yield server
+
+
+async def prepare(env: ConsoleEnv, name: str, **changes: str) -> dict[str, str]:
+    arguments = {"name": name, "role": "clerk", "organization": CLINIC, "actor": "admin"} | changes
+    return (await env.operate("user.role", **arguments))[1]
+
+
+async def sign_in(env: ConsoleEnv, subject: str, login: str) -> tuple[str, str]:
+    auth = env.console.state.auth
+    identity = ProviderUser(subject=subject, name=login, role="clerk", proved_at=None, has_code=False)
+    user = await auth.authenticate(await auth.sign_in_with_provider(identity))
+    return user.role, user.organization
+
+
+async def test_clinic_applies_to_the_named_user_from_the_first_sign_in(env: ConsoleEnv) -> None:
+    for entered, login, other in (
+        ("nina", "Nina@gp1.example", "nina2"),
+        ("desk1", "desk1", "desk"),
+        ("desk@gp1.example", "desk@gp1.example", "desk@gp2.example"),
+        ("Нина", "нина", "Ольга"),
+        ("clerk@gp1.example", "clerk", "clerk7"),  # a local account has this name
+    ):
+        await prepare(env, entered, organization=f"{CLINIC}0")
+        assert (await prepare(env, entered))["expected_login"] == entered.lower()
+        assert await sign_in(env, f"other {login}", other) == ("clerk", "")
+        assert await sign_in(env, login, login) == ("clerk", CLINIC)
+        assert await sign_in(env, login, "renamed") == ("clerk", CLINIC)
+        assert await sign_in(env, f"namesake {login}", login) == ("clerk", "")
+    assert not any(user["expected_login"] for user in (await env.operate("user.list"))[1])
+
+
+async def test_prepared_account_grants_nothing(env: ConsoleEnv) -> None:
+    await prepare(env, "nina", role="senior")
+    with pytest.raises(Fatal, match="MM-USER-OPENID"):
+        await env.operate("user.passwd", name="nina", password="Stand-pult-2", actor="admin")
+    async with env.browser("admin") as client:
+        html = (await client.request("GET", "/users?lang=en"))[1].decode()
+    assert "awaits the first OpenID sign-in of nina" in html
+    assert f"double entry: {CLINIC}" in html
+    assert await sign_in(env, "1", "nina") == ("clerk", CLINIC)
+    await prepare(env, "olga")
+    await env.operate("user.disable", name="olga", actor="admin")
+    with pytest.raises(Refused, match="MM-OPENID-ROLE"):
+        await sign_in(env, "2", "olga")
+
+
+async def test_unknown_user_is_otherwise_an_error(env: ConsoleEnv) -> None:
+    for changes in (
+        {"organization": ""},
+        {"organization": "all"},
+        {"role": "doctor", "snils": "11223344595"},
+    ):
+        with pytest.raises(Fatal, match="MM-USER-NONE"):
+            await prepare(env, "nina", **changes)
+    with pytest.raises(Fatal, match="MM-USER-NONE"):
+        await prepare(env, " ")
+    env.app.config = structs.replace(env.app.config, openid=OpenIdSettings())
+    with pytest.raises(Fatal, match="MM-USER-NONE"):
+        await prepare(env, "nina")
+
+
+def test_command_explains_the_limit_on_stderr(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("MEDMOST_LANG", "en")
+    monkeypatch.setattr(cli, "perform", lambda *_: (0, {"changed": "nina", "expected_login": "nina"}))
+    with pytest.raises(typer.Exit):
+        cli.role_(name="nina", role="operator", organization=CLINIC, json=True)
+    printed = capsys.readouterr()
+    assert json.loads(printed.out)["changed"] == "nina"
+    assert "limits only double entry" in printed.err
+    assert "when nina first signs in" in printed.err

@@ -8,9 +8,12 @@ import ssl
 from contextlib import suppress
 from pathlib import Path
 
+import aiohttp
 import pytest
 from aiohttp import web
-from aiohttp.test_utils import RawTestServer
+from aiohttp.test_utils import RawTestServer, TestServer
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from tools import certificates
 from tools.ports import free_port
 
@@ -21,6 +24,8 @@ from medmost.features.checks.access import check_client_certificates
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias, create_transport
+from medmost.systems.http.aiohttp_transport import connection_options
+from medmost.systems.http.network_errors import diagnose_connection
 from medmost.systems.http.transport import HttpRequest, NoResponse
 from support.config_files import ENVIRON, SYSTEMS, load_with, write_config
 
@@ -46,9 +51,9 @@ def configure(folder: Path, lines: str) -> Config:
         (KEY, "set both"),
         (CERTIFICATE, "set both"),
         (KEY + 'client_certificate = "file:key.pem"', "contains no certificate"),
-        (CERTIFICATE + 'client_key = "file:other/key.pem"', "KEY_VALUES_MISMATCH"),
+        (CERTIFICATE + 'client_key = "file:other/key.pem"', "does not match .*KEY_VALUES_MISMATCH"),
         (CERTIFICATE + 'client_key = "file:medmost.key"', "RSA or ECDSA key"),
-        (CERTIFICATE + 'client_key = "file:client.pfx"', "openssl pkcs12"),
+        (CERTIFICATE + 'client_key = "file:client.pfx"', "openssl pkcs12 .*-legacy"),
         (CERTIFICATE + 'client_key = "inline"', "must not be written"),
         ('gateways = {"https://a.invalid" = "http://b.invalid"}', "must be local"),
         ('gateways = {"a.invalid" = "http://127.0.0.1:1"}', "must be local"),
@@ -67,6 +72,52 @@ def test_chain_may_start_with_the_authority(tmp_path: Path) -> None:
     leaf = (tmp_path / "certificate.pem").read_text()
     (tmp_path / "certificate.pem").write_text(authority + leaf)
     assert load_config(tmp_path, ENVIRON).systems.emias.client_certificate == leaf + authority
+
+
+def test_converted_pfx_may_have_a_name_that_is_not_utf8(tmp_path: Path) -> None:
+    before = configure(tmp_path, FOREIGN).systems.emias
+    file = tmp_path / "other/both.pem"
+    attributes = b"Bag Attributes\n    friendlyName: \xab\x13\x1f\xbb\n-----BEGIN"
+    file.write_bytes(file.read_bytes().replace(b"-----BEGIN", attributes))
+    assert load_config(tmp_path, ENVIRON).systems.emias == before
+
+
+def test_key_with_another_algorithm_does_not_match(tmp_path: Path) -> None:
+    configure(tmp_path, CERTIFICATE + KEY)
+    key = ed25519.Ed25519PrivateKey.generate()
+    (tmp_path / "key.pem").write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
+    with pytest.raises(Fatal, match="does not match"):
+        load_config(tmp_path, ENVIRON)
+
+
+async def test_ca_may_be_the_root_or_the_issuer_but_not_a_sibling(tmp_path: Path) -> None:
+    issuers = {"root": "root", "issuer": "root", "sibling": "root", "server": "issuer"}
+    keys = {name: ec.generate_private_key(ec.SECP256R1()) for name in issuers}
+    for name, issuer in issuers.items():
+        issued = certificates._issue_certificate(
+            name, keys[name], issuer, keys[issuer], authority=name != "server"
+        )
+        (tmp_path / name).write_bytes(issued.public_bytes(Encoding.PEM))
+    key = keys["server"].private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    (tmp_path / "chain").write_bytes(
+        key + (tmp_path / "server").read_bytes() + (tmp_path / "issuer").read_bytes()
+    )
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / "chain")
+    server = TestServer(web.Application())
+    await server.start_server(ssl=context)
+    async with server, aiohttp.ClientSession() as session:
+        url = server.make_url("/")
+
+        async def status(ca: str) -> int:
+            options = connection_options("", "", str(tmp_path / ca))
+            async with session.get(url, ssl=options.tls_for(url)) as response:
+                return response.status
+
+        assert [await status("root"), await status("issuer")] == [404, 404]
+        with pytest.raises(aiohttp.ClientConnectorCertificateError) as caught:
+            await status("sibling")
+    assert "unable to get local issuer certificate" in diagnose_connection(caught.value).en
 
 
 def test_expiry_is_a_warning_and_the_key_is_not_displayed(tmp_path: Path) -> None:

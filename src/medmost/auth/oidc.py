@@ -22,6 +22,7 @@ from joserfc.jwk import KeySet
 
 from medmost.config.settings import OpenIdSettings
 from medmost.crypto.cipher import Cipher
+from medmost.crypto.tls import default_https_context
 from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.systems.http.aiohttp_transport import connection_options
 from medmost.systems.http.network_errors import ConnectionProblem, diagnose_connection
@@ -268,7 +269,7 @@ class Provider:
             async with (
                 aiohttp.ClientSession(
                     timeout=timeout,
-                    connector=aiohttp.TCPConnector(ssl=route.trust or True),
+                    connector=aiohttp.TCPConnector(ssl=route.trust or default_https_context()),
                     proxy=route.proxy,
                 ) as session,
                 session.request(

@@ -51,7 +51,13 @@ _PRIVATE_KEY = re.compile(r'-----BEGIN [A-Z ]*PRIVATE KEY-----|\A\{.*"kty".*\}\Z
 """Matches a key in PEM or JWK format, which the `smart` login takes as `client_secret`."""
 
 
-_BINARY_KEY = _("{path} is not PEM; to convert a PFX file, run: openssl pkcs12 -nodes -in FILE -out NEW")
+_BINARY_KEY = _(
+    "{path} is not PEM; to convert a PFX file, run: openssl pkcs12 -nodes -in FILE -out NEW "
+    "(add -legacy for an older file)"
+)
+
+
+_PEM_BLOCK = re.compile(rb"-----BEGIN [A-Z0-9 ]+-----.*?-----END [A-Z0-9 ]+-----", re.DOTALL)
 
 
 FILES = {"key", "certificate"}
@@ -187,7 +193,7 @@ class ReferenceResolver:
         }
         try:
             process = subprocess.run(shlex.split(command), cwd=self.folder, check=True, **options)
-            return str(process.stdout.decode()).strip()
+            return _without_pem_comments(process.stdout).decode().strip()
         # do not report the output, which may contain the secret
         except subprocess.CalledProcessError as error:
             self.errors.failed_commands += 1
@@ -206,7 +212,7 @@ class ReferenceResolver:
                     _("the file {path} is accessible to all users; run chmod 600 on it").format(path=path),
                 )
                 return None
-            body = path.read_bytes()
+            body = _without_pem_comments(path.read_bytes())
             is_utf16 = body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
             text = body.decode("utf-16" if is_utf16 else "utf-8-sig").strip()
         except UnicodeDecodeError:
@@ -318,6 +324,15 @@ def read_secret(folder: Path, environ: Mapping[str, str], reference: str, key: K
         text = references._clean_secret(text, key)
     errors.raise_if_any()
     return text or ""
+
+
+def _without_pem_comments(body: bytes) -> bytes:
+    """Reduce a file that is not UTF-8 to its PEM blocks. OpenSSL writes a PFX file's names between them."""
+    try:
+        body.decode()
+    except UnicodeDecodeError:
+        return b"\n".join(_PEM_BLOCK.findall(body)) or body
+    return body
 
 
 def _is_mounted_read_only(path: Path) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ssl
 from pathlib import Path
 
+from medmost.crypto.tls import client_context
 from medmost.domain.errors import Fatal
 from medmost.queue.contract import Queue
 from medmost.translation import gettext as _
@@ -34,7 +35,7 @@ def create_queue(url: str, *, prefix: str, ca: str = "", sasl: str = "SCRAM-SHA-
 def _ssl_context(ca: str) -> ssl.SSLContext:
     """Create a TLS context that always verifies certificates, against the file `ca` or the system's CAs."""
     try:
-        return ssl.create_default_context(cafile=ca or None)
+        return client_context(cafile=ca or None)
     except (OSError, ssl.SSLError) as error:
         raise Fatal(
             "MM-QUEUE-CA", _("queue.ca: the file {path} contains no certificates").format(path=Path(ca))

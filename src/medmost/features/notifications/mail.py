@@ -12,6 +12,7 @@ import ssl
 from contextlib import closing, suppress
 from typing import Any
 
+from medmost.crypto.tls import client_context
 from medmost.systems.http.aiohttp_transport import connection_options
 
 AUTHENTICATED = 235
@@ -25,9 +26,9 @@ def send_email(plugin: Any, title: str, body: str, ca: str) -> None:
         OSError: The server is unreachable or untrusted, or it rejected the message or a recipient.
     """
     messages = _compose(plugin, title, body)
-    context = connection_options("", "", ca).trust or ssl.create_default_context()
+    context = connection_options("", "", ca).trust or client_context()
     if not plugin.verify_certificate:  # the URL has `verify=no`
-        context = ssl.create_default_context()
+        context = client_context()
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
     address = (plugin.smtp_host, plugin.port)

@@ -10,6 +10,7 @@ import aiohttp
 import msgspec
 from yarl import URL
 
+from medmost.crypto.tls import client_context, default_https_context
 from medmost.domain.limits import MAX_RESPONSE_BYTES, MAX_SCANNED_BYTES
 from medmost.systems.http.client_certificates import load_client_certificate
 from medmost.systems.http.network_errors import (
@@ -38,6 +39,10 @@ class ConnectionOptions(msgspec.Struct, frozen=True):
     client_certificate: str = ""  # the chain that `trust` presents
     gateways: dict[tuple[str | None, int | None], URL] = {}  # by the host and port of the server
 
+    def tls_for(self, url: URL) -> ssl.SSLContext | bool:
+        """Return aiohttp's `ssl` argument for a request. Plain HTTP does not load the machine's CAs."""
+        return self.trust or (default_https_context() if url.scheme == "https" else True)
+
 
 def connection_options(proxy: str, password: str, ca: str) -> ConnectionOptions:
     """Build the connection options from the settings. Empty strings mean that an option is not set.
@@ -53,7 +58,7 @@ def connection_options(proxy: str, password: str, ca: str) -> ConnectionOptions:
             "Basic " + base64.b64encode(f"{url.user}:{password}".encode()).decode()
         )
     if ca:
-        ssl_context = ssl.create_default_context()
+        ssl_context = client_context()
         ssl_context.load_verify_locations(cadata=read_authorities(ca))
     return ConnectionOptions(str(url.with_user(None)) if proxy else None, headers, ssl_context)
 
@@ -63,7 +68,7 @@ def system_connection_options(tls: TlsSettings, proxy: str = "", password: str =
     options = connection_options(proxy, password, tls.ca)
     ssl_context = options.trust
     if tls.client_certificate:
-        ssl_context = ssl_context or ssl.create_default_context()
+        ssl_context = ssl_context or client_context()
         load_client_certificate(ssl_context, tls.client_certificate, tls.client_key)
     gateways = {(URL(server).host, URL(server).port): URL(local) for server, local in tls.gateways.items()}
     return msgspec.structs.replace(
@@ -109,6 +114,7 @@ class AiohttpTransport:
                 skip_auto_headers=("Content-Type",),  # do not set a content type if there is no body
                 allow_redirects=False,
                 proxy_headers=self._options.headers,
+                ssl=self._options.tls_for(url),
                 timeout=timeout,
             ) as response:
                 self._responding_servers.add(url.raw_authority)

@@ -11,6 +11,9 @@ from medmost.systems.signing.certificates import read_certificate
 from medmost.systems.signing.signer import memory_file
 from medmost.translation import gettext as _
 
+_KEY_MISMATCH = ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED")
+"""OpenSSL's reasons for the key of another certificate. The last two mean that the algorithms differ."""
+
 
 def load_client_certificate(context: ssl.SSLContext, chain: str, key: str) -> None:
     """Make `context` present a certificate. Raise Fatal MM-CFG-SECRET if it cannot be used with the key."""
@@ -23,7 +26,12 @@ def load_client_certificate(context: ssl.SSLContext, chain: str, key: str) -> No
             "expected the RSA or ECDSA key of client_certificate as PEM without a password ({reason}); "
             "a GOST key belongs in a gateway"
         )
-        raise Fatal("MM-CFG-SECRET", message.format(reason=getattr(error, "reason", "") or "PEM")) from None
+        reason = getattr(error, "reason", "") or "PEM"
+        if reason in _KEY_MISMATCH:
+            message = _(
+                "client_key does not match client_certificate ({reason}): use the certificate's own key"
+            )
+        raise Fatal("MM-CFG-SECRET", message.format(reason=reason)) from None
     context.post_handshake_auth = True  # a server may request the certificate only for some paths
 
 

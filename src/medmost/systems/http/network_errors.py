@@ -135,9 +135,9 @@ def _diagnose_certificate(error: Exception, address: str) -> ConnectionProblem:
         )
     else:
         message = _(
-            "this machine does not trust the issuer of the server's certificate: "
+            "this machine does not trust the issuer of the server's certificate ({reason}): "
             "set ca to the issuer's certificate"
-        )
+        ).format(reason=getattr(error, "verify_message", "") or type(error).__name__)
     return ConnectionProblem("MM-SYS-CERTIFICATE", *message)
 
 

@@ -90,9 +90,12 @@ def draft(
 
 
 def _print_draft(result: dict[str, Any]) -> None:
+    from medmost.features.connect.draft.files import missing_list_advice
+
     out.print("\n".join(result["files"]))
     if kinds := ", ".join(result["missing_kinds"]):
         print_localized(_("No list was found for these data types: {kinds}").format(kinds=kinds))
+        print_localized(missing_list_advice(result["missing_kinds"], result["unused_paths"]))
     if count := result["skipped_references"]:
         message = _(
             "External or broken references were not followed: {count}. Bundle the specification into one file"

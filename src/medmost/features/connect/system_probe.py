@@ -226,11 +226,17 @@ class SystemProbe:
     async def _found(self, record: Observation) -> Observation:
         system = self._system
         side = self._system.side
-        await self._attempt(
-            _("a search for an unused origin ID finds nothing"),
-            lambda: system.find(self._kind, origin=f"medmost-never-{self._tag}"),
-            lambda rows: rows == [],
-        )
+        has_origin_search = self._file is None or self._file.find.origin is not None
+        unused_origin = _("a search for an unused origin ID finds nothing")
+        if has_origin_search or (self._file and self._file.python):
+            await self._attempt(
+                unused_origin,
+                lambda: system.find(self._kind, origin=f"medmost-never-{self._tag}"),
+                lambda rows: rows == [],
+            )
+        else:
+            why = _("not tested, because the system file declares no such search")
+            self._note(unused_origin, False, why, promised=False, explained=True)
 
         def is_the_record(rows: Any) -> bool:
             return isinstance(rows, list) and [row.ref for row in rows] == [record.ref]
@@ -240,7 +246,7 @@ class SystemProbe:
                 _("the record can be found by its origin ID"),
                 lambda: system.find(self._kind, origin=record.origin),
                 is_the_record,
-                promised=self._file is None or self._file.find.origin is not None,
+                promised=has_origin_search,
             )
         key = {name: self._fields.get(name) for name in self._mapping.kind.key}
         natural = self._mapping.write(side, key, None)

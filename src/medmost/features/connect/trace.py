@@ -89,7 +89,7 @@ class Tracer:
             request=self.without_secrets(f"{call.method} {_address(call, definition, values=values)}"),
             key=self._key(kind, key),
             sent=self._body(call.body or b"", call.content_type, values=values),
-            expected={"status": "/".join(map(str, call.ok)), **expected},
+            expected={"status": "/".join(map(str, dict.fromkeys(call.ok))), **expected},
             status=response.status if response else None,
             received=self._body(response.body, response.headers.get("Content-Type", ""), values=values)
             if response

@@ -16,8 +16,8 @@ from medmost.mapping.formats import LENSES
 from medmost.mapping.language import DataClass, FieldRule, Place, RowField
 from medmost.mapping.overlay import LayeredSource
 from medmost.mapping.restrictions import can_withhold
+from medmost.translation import Message, join, pgettext, verbatim
 from medmost.translation import gettext as _
-from medmost.translation import join, pgettext, verbatim
 
 HISTORY_ROW = ("id", "origin", "status_id", "at", "title", "comment", "sender", "final")
 """The fields of a history row, which domain.history compares."""
@@ -63,13 +63,7 @@ def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fa
         return
     canons = {lens.canon for side in sides if (lens := lens_of(field, side)) is not None}
     if len(canons) > 1:
-        yield errors.error(
-            where,
-            field.name,
-            _("the systems' formats have different value types: {types}").format(
-                types=join(_(" and "), map(verbatim, sorted(canons)))
-            ),
-        )
+        yield errors.error(where, field.name, _describe_mismatch(canons))
     if field.words and not canons <= _NUMBERS:
         yield errors.error(f"{where}.words", field.name, _("`words` requires a numeric format"))
     if field.empty is not None and field.codes:
@@ -124,6 +118,22 @@ def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterato
         )
     if field.nsi is not None and normalize.oid(field.nsi) != field.nsi:
         yield errors.error(f"{where}.nsi", field.name, _('"{nsi}" is not a valid OID').format(nsi=field.nsi))
+
+
+def _describe_mismatch(canons: set[str]) -> Message:
+    """Name the value types of a field's formats, and list the formats of each type."""
+    names = {
+        canon: [f"`{name}`" for name, lens in LENSES.items() if lens.canon == canon]
+        for canon in sorted(canons)
+    }
+    problem = _("the systems' formats have different value types: {types}")
+    advice = _(
+        "Choose both from one list, or omit `as` in an overlay to keep the built-in format, "
+        "which may already read the value: {formats}"
+    )
+    formats = "; ".join(f"{canon} ({', '.join(forms)})" for canon, forms in names.items())
+    types = join(_(" and "), map(verbatim, names))
+    return join(verbatim(". "), [problem.format(types=types), advice.format(formats=formats)])
 
 
 def _check_formats(errors: RuleErrors, field: RowField, side: Side, where: str) -> Iterator[Fatal]:

@@ -13,6 +13,7 @@ from medmost.config.system_files import kind_folders, systems_in, validate_defin
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Observation, Side
 from medmost.features.connect.draft.files import Draft, write_draft
+from medmost.features.connect.draft.vocabulary import SAVED_LISTS, kind_named
 from medmost.features.mappings.coverage import SAMPLE_SIZE, Sample, coverage_of
 from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping
@@ -149,3 +150,23 @@ def test_sample_includes_a_late_record_with_a_rare_field() -> None:
 def test_label_that_no_record_has_is_reported_except_for_visits(kind, is_reported):
     coverage = coverage_of(load_mappings()[kind], Side.EMIAS, [{"id": "1"}])
     assert [field.absent for field in coverage.fields if field.field == "access_label"] == [is_reported]
+
+
+def test_unrecognized_lists_are_named_with_a_remedy(tmp_path: Path) -> None:
+    with pytest.raises(Fatal) as caught:
+        draft(tmp_path, "api.json", swagger({}, "/pacient", "/pacient/{id}", "/pacient/{id}/analiz"))
+    assert "no data type: /v1/pacient, /v1/pacient/{id}/analiz\n" in caught.value.en
+    assert "patients.json" in caught.value.en
+    assert draft(tmp_path, "api.json", swagger({}, "/patients", "/priem")).unused_paths == ["/v1/priem"]
+    assert [kind_named(Path(name).stem) for name in SAVED_LISTS.values()] == list(SAVED_LISTS)
+
+
+def test_format_of_another_type_is_rejected_with_the_formats_that_fit(tmp_path: Path) -> None:
+    field = {"name": "taken_at", "emias": {"at": "taken", "as": "time YYYY-MM-DD HH:MM:SS"}}
+    (tmp_path / "result.yaml").write_text(json.dumps({"extends": "result", "fields": [field]}))
+    with pytest.raises(Fatal, match=r"moment \([^)]*`time or date ISO`"):
+        load_mappings(tmp_path)
+    del field["emias"]["as"]
+    (tmp_path / "result.yaml").write_text(json.dumps({"extends": "result", "fields": [field]}))
+    reading = load_mappings(tmp_path)["result"].read(Side.EMIAS, {"taken": "2026-03-02 08:10:00"})
+    assert reading.fields["taken_at"] == "2026-03-02T08:10:00+03:00"

@@ -15,6 +15,7 @@ from medmost.features.connect import service
 from medmost.features.connect.schemas import TrySystem
 from medmost.features.connect.system_probe import PAGE_SIZE, SystemProbe
 from medmost.mapping import load_mappings
+from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.contract import Cursor, Page, Write
 from support.console.server import app_of
 from support.memory.app import memory_env
@@ -175,3 +176,14 @@ async def test_a_type_that_is_not_synchronized_fails_only_on_request(
         result = await service.try_system(app_of(env, tmp_path), request)
     assert request.exit_code(result) == code
     assert any("MM-SYS-PAGE" in step.why for step in result.steps if step.kind == "result")
+
+
+@pytest.mark.parametrize("python", ["", "clinic:connect"])
+async def test_undeclared_search_is_not_reported_as_passed(python: str) -> None:
+    replace = msgspec.structs.replace
+    file = shipped("emias")
+    file = replace(file, find=replace(file.find, origin=None), python=python, kinds={})
+    trial = SystemProbe(MemorySystem(Side.EMIAS, now, PAGE_SIZE), MAPPINGS["policy"], file=file)
+    await trial.check_writes()
+    (step,) = (step for step in trial.steps if "unused origin ID" in step.en)
+    assert (step.kept, step.why.startswith("not tested"), step.broken) == (bool(python), not python, False)

@@ -52,6 +52,7 @@ class Endpoint(NamedTuple):
 class Api:
     endpoints: list[Endpoint] = field(default_factory=list)
     other_lists: list[Endpoint] = field(default_factory=list)  # of collections that are not kinds
+    unused_paths: list[str] = field(default_factory=list)  # possible lists whose names match no kind
     logins: list[Endpoint] = field(default_factory=list)
     security: list[dict[str, Any]] = field(default_factory=list)
     skipped_references: set[str] = field(default_factory=set)
@@ -139,6 +140,11 @@ class _Specification:
                 is_login = named(LOGIN, path.rstrip("/").split("/")[-1:])
                 method, found = ("post", self._api.logins) if is_login else ("get", self._api.other_lists)
                 found += self._endpoints(base + path, {method: self._resolved(item).get(method)})
+        logins = {endpoint.path for endpoint in self._api.logins}
+        for path in document.get("paths") or {}:
+            is_single_record = path.rstrip("/)").endswith("}")
+            if collection_of(path) is None and not is_single_record and base + path not in logins:
+                self._api.unused_paths.append(base + path)
 
     def _endpoints(self, path: str, item: dict[str, Any]) -> Iterator[Endpoint]:
         for method in ("get", "post", "put", "patch", "delete"):

@@ -27,18 +27,21 @@ from medmost.files.access import make_directory, write_new
 from medmost.mapping import load_mappings
 from medmost.mapping.language import KindRule
 from medmost.systems.adapter.definition.load import shipped_names
+from medmost.translation import Message, join, verbatim
 from medmost.translation import gettext as _
 
 HEADER = _(
     "A draft by `medmost system draft`. Replace each TODO, and test it with `medmost system try emias`.\n"
     "Verify each line that has a GUESS comment, then delete the comment. Until then, medmost writes nothing."
 )
+MAX_LISTED_PATHS = 30
 
 
 class Draft(NamedTuple):
     files: list[Path]
     missing_kinds: list[str]
     skipped_references: int
+    unused_paths: list[str]
 
 
 def write_draft(inputs: Sequence[Path], folder: Path, name: str, lang: str) -> Draft:
@@ -52,9 +55,9 @@ def write_draft(inputs: Sequence[Path], folder: Path, name: str, lang: str) -> D
     drafted, kinds, overlays = _draft_kinds(api)
     collections = {kind: resource.name for kind, (resource, __) in drafted.items()}
     if not kinds:
-        raise draft_error(
-            inputs[0], _("no list of a known data type was found, such as /patients or /appointments")
-        )
+        reason = _("no list of a known data type was found, such as /patients or /appointments")
+        advice = missing_list_advice(list(vocabulary.KINDS), api.unused_paths)
+        raise draft_error(inputs[0], join(verbatim("\n"), [reason, advice]))
     system = {
         "system": name,
         "title": _("EMIAS").as_dict() if name == "emias" else {"ru": name, "en": name},
@@ -71,8 +74,21 @@ def write_draft(inputs: Sequence[Path], folder: Path, name: str, lang: str) -> D
         make_directory(path.parent)
         write_new(path, marked_yaml(HEADER, keys, lang).encode(), 0o644)
     return Draft(
-        list(files), [kind for kind in vocabulary.KINDS if kind not in kinds], len(api.skipped_references)
+        list(files),
+        [kind for kind in vocabulary.KINDS if kind not in kinds],
+        len(api.skipped_references),
+        api.unused_paths,
     )
+
+
+def missing_list_advice(kinds: Sequence[str], unused_paths: Sequence[str]) -> Message:
+    """Explain how to draft the data types whose lists have names that are not recognized."""
+    advice = _("To select a list's data type, pass its saved response under one of these names: {files}")
+    lines = [advice.format(files=", ".join(vocabulary.SAVED_LISTS[kind] for kind in kinds))]
+    if unused_paths:
+        paths = ", ".join(unused_paths[:MAX_LISTED_PATHS]) + ("…" if unused_paths[MAX_LISTED_PATHS:] else "")
+        lines.insert(0, _("These paths match no data type: {paths}").format(paths=paths))
+    return join(verbatim("\n"), lines)
 
 
 def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str, Any]]:

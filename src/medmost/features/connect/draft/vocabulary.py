@@ -20,6 +20,8 @@ KINDS: Final = {
     "vaccination": "vaccinations? immuni[sz]ations? patientvaccine(s|records) shots",
     "request": "requests? applications?",
 }
+SAVED_LISTS: Final = {kind: f"{'patient' if kind == 'policy' else kind}s.json" for kind in KINDS}
+"""A file name that selects each kind."""
 _KEY: Final = re.compile(r"\([^/]*\)")
 """An ID that follows the name of its collection, as in `Patients({ID})`."""
 LIST_VERBS: Final = "changes changed list search query find"

@@ -326,16 +326,20 @@ async def save_screenshot(page: Page, name: str) -> None:
         await page.screenshot(path=Path(directory) / f"{name}.png")
 
 
-async def save_translated_screenshots(page: Page, name: str, *, scroll_to: str | None = None) -> None:
+async def save_translated_screenshots(
+    page: Page, name: str, *, scroll_to: str | None = None, height: int = 0
+) -> None:
     """Save a screenshot in each language, using a second tab so that the test's page retains its state."""
     if not os.environ.get("MEDMOST_PICTURES"):
         return
     async with await page.context.new_page() as tab:
-        if page.viewport_size:
-            await tab.set_viewport_size(page.viewport_size)
+        if size := page.viewport_size:
+            await tab.set_viewport_size({"width": size["width"], "height": height or size["height"]})
         for lang in ("en", "ru"):  # the session retains the last language, and the tests expect Russian
             await tab.goto(str(URL(page.url).update_query(lang=lang)), timeout=TIMEOUT_MS)
             assert await tab.locator("html").get_attribute("lang") == lang
+            for chart in await tab.locator("[data-chart]").all():
+                await chart.locator("canvas").wait_for()
             if scroll_to:
                 await tab.locator(scroll_to).evaluate("element => element.scrollIntoView({block: 'end'})")
             await save_screenshot(tab, f"{name}.{lang}")

@@ -252,7 +252,7 @@ async def picture_console(page: Page, systems: Systems) -> None:
     await page.goto(f"{console}/patients/{records[0]['pair']}")
     await save_translated_screenshots(page, "console-patient")
     await page.goto(console)
-    await save_translated_screenshots(page, "console")
+    await save_translated_screenshots(page, "console", height=1180)
     await page.goto(f"{console}/tasks")
 
 

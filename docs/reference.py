@@ -40,7 +40,14 @@ from medmost.web.ports import ConsolePorts
 
 CATALOGS = Path("src/medmost/i18n/reference")
 ROOT = Path(__file__).parent.parent
-DERIVED_SETTINGS = {"folder", "references", "state.path", "deliver.batched_in_flight"}
+DERIVED_SETTINGS = {
+    "folder",
+    "references",
+    "file_digests",
+    "legal.in_person_services_set",
+    "state.path",
+    "deliver.batched_in_flight",
+}
 """Fields that the loader computes. Users cannot set them."""
 COMMON_OPTIONS = ("--config", "--json")
 """Options that almost all commands have. The page names the commands that do not."""

@@ -38,7 +38,7 @@ from medmost.features.status.cli import (
 )
 from medmost.features.status.schemas import ShowShift, ShowStatus, SyncNow
 from medmost.features.tasks.cli import tasks
-from medmost.terminal.config import load_command_config
+from medmost.terminal.config import config_folder, load_command_config, print_restart_warning
 from medmost.terminal.execute import finish, run_and_confirm, run_and_print
 from medmost.terminal.options import AlwaysJson, Config, Json, Kind
 from medmost.terminal.output import as_json, out, print_error, print_localized
@@ -222,12 +222,16 @@ def _serve(folder: Path | None, serve: Callable[[settings.Config], Awaitable[Non
     """Run a service. An invalid system file gives exit code 2, so that systemd does not restart it."""
     import asyncio
 
+    from medmost.config.file_changes import load_with_digests
     from medmost.logging import configure
     from medmost.server.recovering import run_supervised
 
+    def load() -> settings.Config:
+        return load_with_digests(config_folder(folder), lambda: load_command_config(folder))
+
     configure(json=not sys.stderr.isatty())
     try:
-        asyncio.run(run_supervised(lambda: load_command_config(folder), serve))
+        asyncio.run(run_supervised(load, serve))
     except MedmostError as error:
         if error.code not in ("MM-SYSTEM-SYNTAX", "MM-SYSTEM-WORD", "MM-SYSTEM-RULE"):
             raise
@@ -324,10 +328,12 @@ def config_show(config: Config = None, _json: AlwaysJson = False) -> None:
     Exit with 2 if medmost cannot start with them. The database is not opened.
     """
     from medmost.config import describe
+    from medmost.terminal.control_client import query_changed_files
 
     try:
         settings = load_command_config(config)
         as_json(describe(settings))
+        print_restart_warning(query_changed_files(settings.folder))
         _check_can_start(settings)
     except MedmostError as error:
         print_error(error)

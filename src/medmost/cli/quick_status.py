@@ -12,7 +12,7 @@ import orjson
 
 from medmost.domain.errors import MedmostError
 from medmost.operations.progress import no_progress
-from medmost.terminal.config import load, print_config_warnings
+from medmost.terminal.config import load, print_config_warnings, print_restart_warning
 from medmost.terminal.control_client import send_to_server
 
 
@@ -30,9 +30,10 @@ def quick_status(args: Sequence[str]) -> int | None:
     options = _parse_options(args)
     if options is None:
         return None
+    changed: list[str] = []
     try:
         config = load(options.config)
-        outcome = send_to_server(config.folder, "status", {}, no_progress)
+        outcome = send_to_server(config.folder, "status", {}, no_progress, on_changed_files=changed.extend)
     except MedmostError:
         return None
     if outcome is None:
@@ -49,6 +50,7 @@ def quick_status(args: Sequence[str]) -> int | None:
 
         use_configured_titles(config)
         typed(Status, print_status)(status)
+    print_restart_warning(changed)
     return code
 
 

@@ -137,6 +137,8 @@ class _RawConfig:
             table["base_url"] = table["base_url"].rstrip("/")
         if "in_flight" in (deliver := self.values.get("deliver", {})):
             deliver["batched_in_flight"] = deliver["in_flight"]
+        if "in_person_services" in (legal := self.values.get("legal", {})):
+            legal["in_person_services_set"] = True
         config = msgspec.convert(self.values, Config, dec_hook=path_hook, builtin_types=(bytes,))
         config = msgspec.structs.replace(config, systems=self._with_default_overlap(config))
         name = config.state.url.removeprefix("sqlite:///")

@@ -251,10 +251,16 @@ class LegalSettings(_Section, frozen=True, kw_only=True):
     paper_recipients: tuple[Literal["remd", "fer", "smev3", "ferzl"], ...] = ()
     # The codes of the services and tests whose results only a doctor may communicate.
     in_person_services: tuple[Annotated[str, msgspec.Meta(pattern=r"^[\w-]+(\.[\w-]+)*$")], ...] = ()
+    in_person_services_set: bool = False  # derived: the setting is present, even if it is empty
     # A younger patient needs a representative.
     own_consent_age: Annotated[int, msgspec.Meta(ge=0, le=25)] = 15
     representation_end_age: Annotated[int, msgspec.Meta(ge=1, le=25)] = 18  # a representative's consent ends
     representative_access: bool = False  # a representative retains access after the minor's own consent
+
+    @property
+    def has_in_person_decision(self) -> bool:
+        """Whether an administrator has decided which results to withhold. The answer may be none."""
+        return self.in_person_services_set or bool(self.in_person_services)
 
 
 class NotificationSettings(_Section, frozen=True, kw_only=True):
@@ -453,6 +459,7 @@ class Config(_Section, frozen=True, kw_only=True):
     gate: GateSettings = GateSettings()
     folder: Path = Path()
     references: dict[str, str] = {}  # dotted key -> the reference from which its value was read
+    file_digests: dict[str, str] | None = None  # only in a service; see `config.file_changes`
 
     def stage(self, kind: str) -> str:
         """Return a kind's configured stage. The default, `observe`, writes nothing until a user allows it."""

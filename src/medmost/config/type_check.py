@@ -26,7 +26,8 @@ _TYPE_NAMES: dict[Any, Message] = {
     dict: _("a table"),
 }
 _DERIVED_FIELDS: dict[Key, set[str]] = {
-    (): {"folder", "references"},
+    (): {"folder", "references", "file_digests"},
+    ("legal",): {"in_person_services_set"},
     ("state",): {"path"},
     ("deliver",): {"batched_in_flight"},
 }

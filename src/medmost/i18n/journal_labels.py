@@ -48,6 +48,7 @@ ACTION_LABELS: Final = Choices(
         "document_stopped": Label("REMD is not accepting an organization's documents"),
         "double_entry": Label("Double entry compared"),
         "double_entry_judge": Label("Mismatch reviewed"),
+        "double_entry_view": Label("Double entry records viewed"),
         "drift_believed": Label("Field confirmed as cleared in the system"),
         "drift_end": Label("Field released"),
         "drift_start": Label("Record formats checked at startup"),

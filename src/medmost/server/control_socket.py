@@ -2,7 +2,8 @@
 
 It is a Unix socket with mode 0600 in the configuration directory. A request is one JSON line, ``{"do": name,
 "with": {...}}``. The response is any number of ``{"progress": …}`` lines followed by one ``{"exit": n,
-"result": …}`` or ``{"error": …}`` line.
+"result": …}`` or ``{"error": …}`` line. That line also has ``"changed_files"`` if the service must be
+restarted to load them.
 
 If the request has ``"output": field``, that argument is the path of a file that the client writes. Its
 content precedes the last line, as ``{"file": size}`` and that many bytes.
@@ -15,7 +16,7 @@ import contextlib
 import os
 import socket
 import struct
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import Any
 
@@ -27,14 +28,23 @@ from medmost.files.access import to_file_error
 from medmost.files.tempdir import PrivateDirectory
 from medmost.operations.progress import Operate
 from medmost.store.history.journal import CLI_UID
-from medmost.terminal.control_client import CHUNK_BYTES, LINE_LIMIT, SOCKET, message_line, short_socket_path
+from medmost.terminal.control_client import (
+    CHUNK_BYTES,
+    LINE_LIMIT,
+    PING,
+    SOCKET,
+    message_line,
+    short_socket_path,
+)
 
 GRACE_SECONDS = 2.0
 """The grace period for commands at shutdown. A command that takes longer is canceled and must be rerun."""
 
 
 @contextlib.asynccontextmanager
-async def serve_control(folder: Path, operate: Operate) -> AsyncIterator[None]:
+async def serve_control(
+    folder: Path, operate: Operate, changed_files: Callable[[], list[str]] = list
+) -> AsyncIterator[None]:
     """Serve the control socket for the duration of the block. No command is running after it exits."""
     path = folder / SOCKET
     path.unlink(missing_ok=True)
@@ -49,7 +59,7 @@ async def serve_control(folder: Path, operate: Operate) -> AsyncIterator[None]:
             line = await reader.readline()
             if line:
                 CLI_UID.set(_peer_uid(writer))
-                await _respond(orjson.loads(line), writer, operate)
+                await _respond(orjson.loads(line), writer, operate, await asyncio.to_thread(changed_files))
         except (ConnectionError, orjson.JSONDecodeError) as error:
             import structlog  # imported lazily because clients do not need it
 
@@ -91,7 +101,11 @@ async def _end(tasks: set[asyncio.Task[Any]]) -> None:
         await asyncio.wait(tasks)
 
 
-async def _respond(request: dict[str, Any], writer: asyncio.StreamWriter, operate: Operate) -> None:
+async def _respond(
+    request: dict[str, Any], writer: asyncio.StreamWriter, operate: Operate, changed: list[str]
+) -> None:
+    notes = {"changed_files": changed} if changed else {}
+
     def send(line: dict[str, Any]) -> None:
         writer.write(message_line(line))
 
@@ -100,17 +114,18 @@ async def _respond(request: dict[str, Any], writer: asyncio.StreamWriter, operat
 
     try:
         async with _redirect_output(dict(request.get("with", {})), request.get("output"), writer) as args:
-            code, result = await operate(str(request["do"]), args, progress)
+            name = str(request["do"])
+            code, result = (0, {}) if name == PING else await operate(name, args, progress)
         if field := request.get("output"):  # the result must name the client's file
             result = {
                 name: request["with"][field] if value == args[field] else value
                 for name, value in result.items()
             }
-        send({"exit": code, "result": result})
+        send({"exit": code, "result": result, **notes})
     except Exception as error:
         file_error = to_file_error(error) if isinstance(error, OSError) else None
         failure = file_error or failures.contained(error, "a command failed", operation=request.get("do"))
-        send({"error": [failure.code, failure.ru, failure.en]})
+        send({"error": [failure.code, failure.ru, failure.en], **notes})
     await writer.drain()
 
 

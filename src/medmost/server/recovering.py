@@ -20,6 +20,7 @@ import structlog
 from medmost.app import App
 from medmost.config import Config, load_config
 from medmost.config.errors import SecretUnavailable
+from medmost.config.file_changes import load_with_digests
 from medmost.domain.errors import Fatal, MedmostError, Unusable
 from medmost.server import supervisor
 from medmost.server.http import serve
@@ -133,7 +134,8 @@ async def serve_through_outages(
                 incident.failed(error)
             await sleep_unless_stopped(terminated, RETRY_SECONDS)
             with contextlib.suppress(MedmostError):  # the password or the key may have been rotated
-                config = await asyncio.to_thread(load_config, config.folder, os.environ)
+                load = partial(load_config, config.folder, os.environ)
+                config = await asyncio.to_thread(load_with_digests, config.folder, load)
 
 
 async def _unless(terminated: asyncio.Event, opening: Awaitable[App]) -> App | None:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from functools import partial
 
 import structlog
 
 from medmost.app import App
 from medmost.config import Config
+from medmost.config.file_changes import changed_files
 from medmost.console.app import make_console
 from medmost.domain.errors import Fatal
 from medmost.features.booking.runner import BookingRunner
@@ -58,7 +60,9 @@ async def _perform(app: App, stop: asyncio.Event, roles: frozenset[str]) -> None
     control = operation_runner(app)
     async with contextlib.AsyncExitStack() as stack:
         if roles & COMMANDS:
-            await stack.enter_async_context(serve_control(app.config.folder, control))
+            await stack.enter_async_context(
+                serve_control(app.config.folder, control, partial(changed_files, app.config))
+            )
         booking = BookingRunner(app) if roles & SERVES and app.context.booking_enabled else None
         works = jobs(app, control, stop, roles, booking)
         if roles & SERVES:

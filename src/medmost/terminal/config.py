@@ -40,13 +40,13 @@ def print_config_warnings(config: Config) -> None:
     from medmost.config.validation import unusual_webhook_secrets
 
     for variable, suggestion in misspelled_variables(config, os.environ).items():
-        _warn(
+        warn(
             _("The variable {variable} has no effect: the setting is called {suggestion}").format(
                 variable=variable, suggestion=suggestion
             )
         )
     for name in unusual_webhook_secrets(config):
-        _warn(
+        warn(
             _(
                 "{name}: the secret is not in the format whsec_ followed by base64; "
                 "if the system rejects it, no webhooks will be sent"
@@ -54,7 +54,16 @@ def print_config_warnings(config: Config) -> None:
         )
 
 
-def _warn(message: Message) -> None:
+def print_restart_warning(files: list[str]) -> None:
+    """Name the files, if any, that have changed since the running service loaded them."""
+    if len(files) == 1:
+        warn(_("{file} has changed. Restart medmost to apply it.").format(file=files[0]))
+    elif files:
+        warn(_("{files} have changed. Restart medmost to apply them.").format(files=", ".join(files)))
+
+
+def warn(message: Message) -> None:
+    """Print a warning to stderr."""
     from medmost.terminal.output import err, localized  # slow to import and rarely needed
 
     err.print(localized(message), markup=False)

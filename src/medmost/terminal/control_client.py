@@ -16,7 +16,7 @@ import orjson
 
 from medmost.domain.errors import Fatal
 from medmost.files.access import reason
-from medmost.operations.progress import Progress
+from medmost.operations.progress import Progress, no_progress
 from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
@@ -27,6 +27,9 @@ MAX_SOCKET_PATH_BYTES = 107
 """Maximum length of a Unix socket path on Linux, in bytes."""
 LINE_LIMIT = 64 * 1024 * 1024
 CHUNK_BYTES = 1024 * 1024
+PING = "ping"
+"""A request that runs no operation."""
+PING_SECONDS = 3.0
 
 
 @contextlib.contextmanager
@@ -74,17 +77,21 @@ def send_to_server(
     output: OutputFile | None = None,
     *,
     on_connect: Callable[[], None] | None = None,
+    on_changed_files: Callable[[list[str]], None] | None = None,
+    timeout: float | None = None,
 ) -> tuple[int, Any] | None:
     """Execute an operation in the running process and return its exit code and result.
 
     Return None if no process is listening on the socket. If `output` is set, this process receives and writes
     that file, because a sandboxed service sees another file system and has other permissions.
+    `on_changed_files` receives the configuration files that have changed since the service loaded them.
 
     Raises:
         Fatal: The socket is not accessible, or the process returned an error or exited before responding.
     """
     request = message_line({"do": operation, "with": args, "output": output.field if output else None})
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
+        connection.settimeout(timeout)
         try:
             with short_socket_path(folder) as socket_path:
                 connection.connect(str(socket_path))
@@ -98,6 +105,8 @@ def send_to_server(
             connection.sendall(request)
             for line in lines:
                 message = orjson.loads(line)
+                if on_changed_files is not None and "changed_files" in message:
+                    on_changed_files(message["changed_files"])
                 if "progress" in message:
                     progress(*message["progress"])
                 elif "file" in message and output is not None:
@@ -107,6 +116,14 @@ def send_to_server(
                 else:
                     return int(message["exit"]), message["result"]
     raise _server_gone()
+
+
+def query_changed_files(folder: Path) -> list[str]:
+    """Return the files that have changed since the service loaded them, or none if it does not respond."""
+    changed: list[str] = []
+    with contextlib.suppress(Fatal, OSError):
+        send_to_server(folder, PING, {}, no_progress, on_changed_files=changed.extend, timeout=PING_SECONDS)
+    return changed
 
 
 def _chunks(stream: BinaryIO, size: int) -> Iterator[bytes]:

@@ -17,7 +17,7 @@ import typer
 
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.operations.progress import Progress
-from medmost.terminal.config import load_command_config
+from medmost.terminal.config import load_command_config, print_restart_warning
 from medmost.terminal.output import as_json, err, localized, print_error
 from medmost.terminal.progress import STEP_TITLES, show_progress
 from medmost.terminal.responses import T, typed
@@ -47,6 +47,7 @@ def perform(
     if isinstance(request, WriteOperation):
         request.actor = actor()
     args = msgspec.to_builtins(request)
+    changed: list[str] = []
     try:
         config = load_command_config(folder)
         output = request.output_file if request.output_file and args[request.output_file.field] else None
@@ -54,7 +55,13 @@ def perform(
             output.check(Path(args[output.field]))
         with show_progress(request.operation if request.operation in STEP_TITLES else None) as progress:
             outcome = send_to_server(
-                config.folder, request.operation, args, progress, output, on_connect=on_connect
+                config.folder,
+                request.operation,
+                args,
+                progress,
+                output,
+                on_connect=on_connect,
+                on_changed_files=changed.extend,
             )
             if outcome is not None:
                 return outcome
@@ -63,6 +70,9 @@ def perform(
             return asyncio.run(_perform_locally(config, request.operation, args, progress))
     except MedmostError as error:
         raise exit_for_error(error) from error
+    finally:
+        if request.operation != "check":  # it reports them as a finding
+            print_restart_warning(changed)
 
 
 def fetch(folder: Path | None, request: Request[T]) -> T:

@@ -14,9 +14,10 @@ from contract.system_harness import SystemHarness, running
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
 from medmost.features.checks import connectivity
+from medmost.features.checks.cli import print_findings
 from medmost.features.checks.connectivity import ERROR_FINDINGS, check
 from medmost.features.checks.findings import ADVICE, CheckReport
-from medmost.features.checks.schemas import CheckFinding
+from medmost.features.checks.schemas import CheckedSystems, CheckFinding
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Health
 from medmost.systems.error_mapping import rate_limit_error
@@ -71,6 +72,22 @@ async def test_field_that_no_record_has_is_reported(systems: dict[Side, MemorySy
     finding = get_finding(await run_check(systems), "COVERAGE")
     assert finding.severity == "warning"
     assert "patronymic (secondName; did you mean middleName?)" in finding.en
+    assert not finding.minor
+
+
+async def test_unused_fields_are_printed_on_request_except_the_label(systems, capsys):
+    sample = MAPPINGS["result"].rule.sample
+    assert sample is not None
+    unused = ("confidentialityCode", "conclusion")
+    systems[Side.EMIAS].put(
+        "result", {key: value for key, value in sample.emias.items() if key not in unused}
+    )
+    report = await run_check(systems)
+    for show_all in (False, True):
+        print_findings(CheckedSystems(report.healthy, report.findings), show_all=show_all)
+        printed = capsys.readouterr().out
+        assert "MM-CHECK-LABELS" in printed
+        assert ("MM-CHECK-COVERAGE" in printed) is show_all
 
 
 async def test_every_problem_includes_advice(systems: dict[Side, MemorySystem]):

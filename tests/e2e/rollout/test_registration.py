@@ -134,10 +134,11 @@ async def test_registration_is_resumable_and_idempotent(registration: Registrati
     severities = {
         finding["code"]: finding["severity"]
         for finding in findings
-        if finding["code"] not in ("MM-CHECK-SAMPLE", "MM-CHECK-COVERAGE")
+        if finding["code"] not in ("MM-CHECK-SAMPLE", "MM-CHECK-COVERAGE", "MM-CHECK-LABELS")
     }
     assert severities.pop("MM-CHECK-SIGNER") == "warning"  # the signature is accepted, but is not GOST
     assert severities.pop("MM-LINK-BASIS") == "warning"  # the legal basis is not part of the registration
+    assert severities.pop("MM-CHECK-WITHHOLD") == "warning"  # nor are the results to withhold
     assert set(severities.values()) == {"ok"}, findings
 
 

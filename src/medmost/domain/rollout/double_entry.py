@@ -11,6 +11,8 @@ from typing import Any
 from medmost.domain import history
 from medmost.domain.kinds import Kind, Owner, Style
 from medmost.domain.record import Fields
+from medmost.translation import Message, verbatim
+from medmost.translation import gettext as _
 
 RECORD = "*"
 """Pseudo field name, which means that the entire record is missing or should have been deleted."""
@@ -22,6 +24,19 @@ MIN_SIMILARITY = 0.6
 
 MAX_TYPO_DISTANCE = 2
 """Maximum number of differing characters in a typo: one wrong digit or two transposed digits."""
+_DIRECTION_LABELS = {
+    "create g->e": _("created at Gosuslugi"),
+    "create e->g": _("created in EMIAS"),
+    "update g->e": _("changed at Gosuslugi"),
+    "update e->g": _("changed in EMIAS"),
+    "delete g->e": _("deleted at Gosuslugi"),
+    "delete e->g": _("deleted in EMIAS"),
+}
+
+
+def direction_label(direction: str) -> Message:
+    """Describe the stored operation and direction of a comparison in words."""
+    return _DIRECTION_LABELS.get(direction) or verbatim(direction)
 
 
 def shared_fields(kind: Kind) -> list[str]:

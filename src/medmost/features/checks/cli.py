@@ -29,7 +29,9 @@ def check(
     ] = None,
     json: Json = False,
     *,
-    show_all: Annotated[bool, typer.Option("--all", help="also print the checks that passed")] = False,
+    show_all: Annotated[
+        bool, typer.Option("--all", help="also print the checks that passed and the unused fields")
+    ] = False,
 ) -> None:
     """Check the connection to both systems and suggest fixes.
 
@@ -70,7 +72,8 @@ def print_findings(result: CheckedSystems, report: Path | None = None, *, show_a
     """Print the problems and warnings, each recommended action once, and a summary line."""
     marks = {"ok": ("✓", "green"), "warning": ("!", "yellow"), "problem": ("✗", "red")}
     by_action: dict[str, list[CheckFinding]] = {}
-    for finding in result.findings:
+    findings = [finding for finding in result.findings if show_all or not finding.minor]
+    for finding in findings:
         if show_all or finding.red or finding.severity != "ok":
             action = localized(Message(finding.todo_ru, finding.todo_en)) if finding.todo_ru else ""
             by_action.setdefault(action, []).append(finding)
@@ -81,7 +84,7 @@ def print_findings(result: CheckedSystems, report: Path | None = None, *, show_a
             print_wrapped(f"{mark} ", message, prefix_style=color, style="bold red" if finding.red else "")
         if action:
             print_wrapped("    ", action)
-    counts = Counter(finding.severity for finding in result.findings)
+    counts = Counter(finding.severity for finding in findings)
     summary = _("Checks passed: {passed}, warnings: {warnings}, problems: {problems}")
     print_wrapped(
         "",
@@ -89,5 +92,7 @@ def print_findings(result: CheckedSystems, report: Path | None = None, *, show_a
             summary.format(passed=counts["ok"], warnings=counts["warning"], problems=counts["problem"])
         ),
     )
+    if hidden := len(result.findings) - len(findings):
+        print_localized(_("Notes about unused fields: {count} (medmost check --all)").format(count=hidden))
     if report:
         print_localized(_("Report: {report}").format(report=report))

@@ -18,7 +18,7 @@ import msgspec
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.kinds import Kind
-from medmost.domain.record import BOTH, Side
+from medmost.domain.record import BOTH, Doc, Side
 from medmost.features.checks.findings import CheckReport, FindingsBuilder
 from medmost.features.checks.schemas import Severity
 from medmost.features.checks.time_zones import check_time_zones
@@ -248,12 +248,29 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
         )
     by_name = {f"{field}: {reason}": count for (field, reason), count in errors.items()}
     findings.add("SAMPLE", severity, message, kind=kind.name, fields=by_name)
-    coverage = coverage_of(mapping, system.side, records if kind.is_remote(system.side) else [])
-    if warning := absence_warning(Message(kind.title_ru, kind.name), coverage):
-        absent = {field.field: 0 for field in coverage.fields if field.absent}
-        findings.add("COVERAGE", "warning", warning, kind=kind.name, fields=absent)
+    _check_coverage(findings, mapping, records if kind.is_remote(system.side) else [])
     check_time_zones(findings, mapping, records)
     return len(records)
+
+
+def _check_coverage(findings: FindingsBuilder, mapping: KindMapping, records: list[Doc]) -> None:
+    """Report the mapped fields that no record has. This is minor unless a path seems to be wrong."""
+    kind = mapping.kind
+    title = Message(kind.title_ru, kind.name)
+    coverage = coverage_of(mapping, findings.side, records)
+    absent = {field.field: field for field in coverage.fields if field.absent}
+    if warning := absence_warning(title, coverage):
+        is_minor = not any(field.suggestion for field in absent.values())
+        counts = dict.fromkeys(absent, 0)
+        findings.add("COVERAGE", "warning", warning, kind=kind.name, fields=counts, minor=is_minor)
+    if findings.side is Side.EMIAS and (label := absent.get("access_label")):
+        message = _(
+            "{kind}: no record in a sample of {count} has access_label ({path}), "
+            "so nothing is withheld by label"
+        )
+        findings.add(
+            "LABELS", "warning", message.format(kind=title, count=len(records), path=label.at), kind=kind.name
+        )
 
 
 def _format_errors(kind: Kind, error_counts: Counter[tuple[str, str]], lang: str) -> str:

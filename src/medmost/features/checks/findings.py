@@ -63,6 +63,7 @@ ADVICE: Final[dict[str, Message]] = {
         "a rare field may simply be unused; otherwise correct its path in the mapping, or set it to null if "
         "the system has no such field (medmost system try)"
     ),
+    "LABELS": _("if the clinic sets confidentiality labels, correct the field's path in the mapping"),
     "CYCLE": _(
         "records will be late: ask the system's operator for a higher rate limit or a list of changes"
     ),
@@ -112,6 +113,7 @@ class FindingsBuilder:
         kind: str | None = None,
         fields: dict[str, int] | None = None,
         red: bool = False,
+        minor: bool = False,
     ) -> None:
         """Add a finding. `code` is prefixed with `MM-CHECK-`, and the messages with the system's name."""
         todo = EMPTY if severity == "ok" else ADVICE.get(code, EMPTY)
@@ -124,6 +126,7 @@ class FindingsBuilder:
                 kind=kind,
                 fields=fields or {},
                 red=red or severity == "problem",
+                minor=minor,
                 todo=todo,
             )
         )

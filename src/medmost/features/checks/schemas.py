@@ -19,6 +19,7 @@ class CheckFinding(Struct, frozen=True, kw_only=True):
     Attributes:
         fields: The number of invalid sample records for each field and reason.
         red: Whether to display the finding in red regardless of its severity.
+        minor: Whether the warning is usually harmless, so that only `check --all` prints it.
         todo_ru: The recommended action in Russian. It is empty if the check passed.
         todo_en: The recommended action in English.
     """
@@ -31,6 +32,7 @@ class CheckFinding(Struct, frozen=True, kw_only=True):
     kind: str | None = None
     fields: dict[str, int] = {}
     red: bool = False
+    minor: bool = False
     todo_ru: str = ""
     todo_en: str = ""
 

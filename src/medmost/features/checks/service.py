@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator
 from functools import partial
 
 from medmost.app import App
 from medmost.config import Config
+from medmost.config.file_changes import changed_files
 from medmost.config.system_files import systems_of
 from medmost.features.checks.access import check_broker, check_client_certificates, check_sign_in
 from medmost.features.checks.clinic_api import check_clinic_api
 from medmost.features.checks.connectivity import check
 from medmost.features.checks.consents import check_consents, check_recreated_links
 from medmost.features.checks.federal_services import check_services
+from medmost.features.checks.findings import general_finding
 from medmost.features.checks.schemas import CheckedSystems, CheckFinding, CheckSystems
 from medmost.features.checks.standbys import check_standbys
 from medmost.features.documents.dictionaries import store as dictionaries
@@ -79,6 +82,12 @@ async def check_systems(app: App, _request: CheckSystems, progress: Progress) ->
                 todo=_("set the data controller's name and address in legal.operator"),
             )
         )
+    if changed := await asyncio.to_thread(changed_files, app.config):
+        message = _("these files have changed since medmost started, and were not checked: {files}")
+        todo = _("restart medmost to apply the changes, and run the check again")
+        report.findings.append(
+            general_finding("MM-CHECK-RESTART", message.format(files=", ".join(changed)), "warning", todo)
+        )
     return CheckedSystems(report.healthy, report.findings)
 
 
@@ -110,7 +119,14 @@ def unsupported_guarantees(config: Config) -> list[CheckFinding]:
 
 
 def _in_person_findings(tx: Transaction, app: App) -> list[CheckFinding]:
-    """Return a warning if the tests of the services in `legal.in_person_services` cannot be identified."""
+    """Return a warning if `legal.in_person_services` is unset, or if its tests cannot be identified."""
+    if "result" in app.context.mappings and not app.config.legal.has_in_person_decision:
+        unset = _(
+            "legal.in_person_services is not set, so results such as HIV tests are published unless the "
+            "clinic has labeled them"
+        )
+        todo = _("list the tests that a doctor must communicate in person (see Going live), or set it to []")
+        return [general_finding("MM-CHECK-WITHHOLD", unset, "warning", todo)]
     missing = [oid for oid in ASSIGNING_DICTIONARIES if oid not in dictionaries.loaded(tx)]
     if not (app.config.legal.in_person_services and missing):
         return []

@@ -8,6 +8,7 @@ from typing import Annotated, Final
 import typer
 from msgspec import UNSET
 
+from medmost.domain.rollout.double_entry import direction_label
 from medmost.features.double_entry.schemas import (
     Corrections,
     CountEntries,
@@ -156,17 +157,13 @@ def _print_summary(row: EntryLine) -> None:
 
 def _print_entry(entry: Entry) -> None:
     """Print a comparison, with the differing values if they were requested, and the possible verdicts."""
-    from medmost.i18n.formatting import format_value
-
     _print_summary(entry)
     if entry.entered is not UNSET:
+        from medmost.features.double_entry.value_rows import value_rows
+
         rows = table(translate("Field"), "medmost", localized(_("staff")))
-        for name in entry.fields:
-            values = (
-                format_value((source or {}).get(name), entry.codes.get(name, {}), lang()) or "–"
-                for source in (entry.would_write, entry.entered)
-            )
-            rows.add_row(entry.titles.get(name, {}).get(lang(), name), *values)
+        for title, planned, entered in value_rows(entry, lang()):
+            rows.add_row(title, planned or "–", entered or "–")
         out.print(rows)
     for verdict, label in entry.answers.items():
         out.print(f"{label[lang()]}: medmost entries judge {verdict} {entry.id}")
@@ -200,6 +197,10 @@ def _print_corrections(corrections: Corrections) -> None:
     print_localized(_("To correct: {count}").format(count=len(corrections.rows)))
 
 
+def _group_name(column: str, value: str) -> str:
+    return localized(direction_label(value)) if column == "operation" else display_name(value)
+
+
 def _print_statistics(rows: list[EntryCounts]) -> None:
     """Print the error rates of medmost and of users. Undecided comparisons count as medmost errors."""
     if not rows:
@@ -220,6 +221,8 @@ def _print_statistics(rows: list[EntryCounts]) -> None:
             f"{user_errors} ({row.people_rate:.2%})",
         )
         statistics.add_row(
-            *(display_name(getattr(row, name)) for name in group_columns), str(row.compared), *error_cells
+            *(_group_name(name, getattr(row, name)) for name in group_columns),
+            str(row.compared),
+            *error_cells,
         )
     out.print(statistics)

@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 from msgspec import UNSET, Meta, Struct, UnsetType
 
 from medmost.domain.record import Fields
+from medmost.features.pairs.schemas import RecordName
 from medmost.files.output import OutputFile
 from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
@@ -139,6 +140,57 @@ class ListCorrections(Request[Corrections]):
 
     def exit_code(self, response: Corrections) -> int:
         return 1 if response.rows else 0
+
+
+@operation("entries.name", Right.JUDGE)
+class NameEntries(WriteOperation[list[RecordName]]):
+    """Get the patient name and a summary for the policies, visits and requests that have a difference."""
+
+    pairs: Annotated[list[Annotated[int, Meta(ge=0, le=2**53)]], Meta(max_length=50)]
+    organization: str | None = None
+
+
+PendingAction = Literal["book", "move", "cancel"]
+
+
+class PortalValue(Struct):
+    """A value exactly as Gosuslugi returned it."""
+
+    title: LocalizedText
+    value: str
+
+
+class PendingEntry(Struct, kw_only=True):
+    """A citizen's request that awaits an entry in EMIAS.
+
+    `about` describes the appointment to book or cancel, and `moved_from` the one that a move replaces.
+    """
+
+    pair: int
+    action: PendingAction
+    person: str
+    about: list[str]
+    clinic: str
+    moved_from: list[str]
+    values: list[PortalValue]
+
+
+class PendingPage(Struct):
+    """A page of requests, soonest appointment first. Pass `more` as `after` to fetch the next page."""
+
+    rows: list[PendingEntry]
+    total: int
+    more: int | None
+
+
+@operation("entries.pending", Right.JUDGE)
+class ListPending(WriteOperation[PendingPage]):
+    """List the citizens' bookings, moves and cancellations that await an entry in EMIAS."""
+
+    kind: str | None = None
+    organization: str | None = None
+    after: int | None = None
+    limit: int = 20
 
 
 @operation("entries.needed", Right.RECORDS)

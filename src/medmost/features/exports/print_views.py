@@ -16,6 +16,7 @@ from medmost.features.common.views import record_names
 from medmost.features.conflicts.schemas import ConflictLine, ListConflictPage
 from medmost.features.conflicts.views import STATES
 from medmost.features.double_entry.schemas import ListCorrections
+from medmost.features.double_entry.views import entry_names
 from medmost.features.exports.schemas import NotePrint
 from medmost.features.failed_deliveries.schemas import ListFailedDeliveries
 from medmost.features.pairs.schemas import ListClinics, ListPairs, PairSummary
@@ -175,9 +176,10 @@ async def print_sheet(request: WebRequest, ports: Ports, sheet: FromPath[str]) -
     )
     rows = matches[:MAX_ROWS]
     names = dict[int, str]()
+    read_names = entry_names if sheet == "corrections" else record_names
     for start in range(0, len(rows), NAME_BATCH_SIZE):
         batch = rows[start : start + NAME_BATCH_SIZE]
-        names |= await record_names(request, ports, [row.pair for row in batch])
+        names |= await read_names(request, ports, [row.pair for row in batch])
     await ports.run(NotePrint(what=sheet, count=len(rows)))
     kinds = {row.kind: kind_name(row.kind, lang, ports.titles) for row in rows}
     lines = [

@@ -32,7 +32,7 @@ class Export(Request[ExportResult]):
 
     The filters are the same as for the list. `by` is the user who requests the export. `actor` limits the
     journal to the actions of one user. In the review list, `lang` is the language of the reasons, and
-    `labels` replaces column names and codes with labels.
+    `labels` replaces column names and codes with labels. `names` adds the patients to the corrections.
     """
 
     what: str
@@ -54,3 +54,4 @@ class Export(Request[ExportResult]):
     by: str = "operator"
     lang: Literal["ru", "en"] = "ru"
     labels: bool = False
+    names: bool = False

@@ -1,6 +1,6 @@
 """Export complete lists with masked keys and without record values.
 
-Every export is recorded in the journal.
+Only the corrections can name their patients. Every export is recorded in the journal.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from medmost.domain.errors import Fatal
 from medmost.features.common.service import append_journal_entry
 from medmost.features.conflicts.schemas import ListConflictPage
 from medmost.features.conflicts.service import list_conflict_page
-from medmost.features.double_entry.schemas import ListCorrections
+from medmost.features.double_entry.clerk_service import name_entries
+from medmost.features.double_entry.schemas import ListCorrections, NameEntries
 from medmost.features.double_entry.service import list_corrections
 from medmost.features.exports.review_columns import REVIEW_COLUMNS, add_review_columns
 from medmost.features.exports.schemas import Export, ExportResult, NotePrint
@@ -34,6 +35,7 @@ from medmost.features.tasks.schemas import ShowTask
 from medmost.features.tasks.service import show_task
 from medmost.features.users.schemas import ListUsers
 from medmost.features.users.service import list_users
+from medmost.i18n.formatting import record_label
 from medmost.operations.base import Request
 from medmost.translation import gettext as _
 
@@ -107,12 +109,26 @@ async def export(app: App, request: Export) -> ExportResult:
     if what == "waiting":
         await add_review_columns(app, rows, request.lang, labels=request.labels)
         headers = tuple(REVIEW_COLUMNS[request.lang].values()) if request.labels else columns
+    if what == "corrections" and request.names:
+        await _add_names(app, rows, request)
+        columns = (*columns, "record")
+        headers = columns
     entry = {"act": "export", "what": what, "count": len(rows), "actor": request.by} | _journal_filters(
         filters
     )
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     cells = await asyncio.to_thread(lambda: [[_cell(row, name, columns) for name in columns] for row in rows])
     return ExportResult(headers, cells, len(all_rows) > MAX_ROWS)
+
+
+async def _add_names(app: App, rows: list[dict[str, Any]], request: Export) -> None:
+    for start in range(0, len(rows), BATCH_SIZE):
+        batch = rows[start : start + BATCH_SIZE]
+        query = NameEntries([row["pair"] for row in batch], request.organization, actor=request.by)
+        names = {name.pair: name for name in await name_entries(app, query)}
+        for row in batch:
+            if name := names.get(row["pair"]):
+                row["record"] = record_label(name.person, name.about, request.lang)
 
 
 async def note_print(app: App, request: NotePrint) -> None:

@@ -60,7 +60,7 @@ def failed_list(
 
 @failed_deliveries_app.command("retry")
 def failed_retry(
-    ids: Annotated[list[str], typer.Argument(help="IDs from dead list")],
+    ids: Annotated[list[str], typer.Argument(help="IDs from failed-deliveries list")],
     config: Config = None,
     json: Json = False,
 ) -> None:
@@ -70,7 +70,7 @@ def failed_retry(
 
 @failed_deliveries_app.command("drop")
 def failed_drop(
-    ids: Annotated[list[str], typer.Argument(help="IDs from dead list")],
+    ids: Annotated[list[str], typer.Argument(help="IDs from failed-deliveries list")],
     config: Config = None,
     json: Json = False,
 ) -> None:

@@ -221,9 +221,22 @@ def print_audit(result: AuditResult) -> None:
     if released := result.repaired and result.repaired.released:
         print_localized(_("Released from quarantine: {released}").format(released=released))
     print_coverage(result)
+    _print_repaired(result)
     print_repair_advice(result)
     if result.healthy:
         print_localized(_("No new differences"))
+
+
+def _print_repaired(result: AuditResult) -> None:
+    """Print how many findings a repair has fixed. One that now awaits an operator is not among them."""
+    summary = result.repaired
+    if not (summary and result.findings):
+        return
+    total = len(result.findings)
+    repaired = max(total - len(summary.left) - len(summary.pending) - summary.listed, 0)
+    print_localized(_("Repaired: {repaired} of {total}").format(repaired=repaired, total=total))
+    if summary.listed:
+        print_localized(_("Awaiting an operator: {count}, see medmost tasks").format(count=summary.listed))
 
 
 def print_coverage(result: AuditResult) -> None:

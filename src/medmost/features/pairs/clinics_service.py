@@ -15,14 +15,14 @@ KIND: Final = "organization"
 MAX_CLINICS: Final = 2000
 
 
-async def list_clinics(app: App, _: ListClinics) -> list[Clinic]:
+async def list_clinics(app: App, request: ListClinics) -> list[Clinic]:
     """Return the clinics that lists can be filtered by, sorted by name.
 
     If the name of a clinic is unknown, its OID is used instead.
     """
 
     def read(tx: Transaction) -> list[Clinic]:
-        oids = clinics.organizations(tx, MAX_CLINICS)
+        oids = [request.oid] if request.oid else clinics.organizations(tx, MAX_CLINICS)
         names = clinic_names(tx, app, oids)
         return sorted((Clinic(oid, names.get(oid, oid)) for oid in oids), key=lambda clinic: clinic.name)
 

@@ -152,6 +152,8 @@ class Clinic(Struct):
 class ListClinics(Request[list[Clinic]]):
     """List the clinics with records that need review"""
 
+    oid: str = ""  # return only this clinic, even if it has no such records
+
 
 @operation("pairs.find", Right.RECORDS)
 class FindPairs(Request[list[PairSummary]]):

@@ -43,7 +43,7 @@ def list_(config: Config = None, json: Json = False) -> None:
 
 @app.command("show")
 def show_held(
-    id_: Annotated[int, typer.Argument(metavar="ID", help="ID from brakes list")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID from safety-stops list")],
     after: Annotated[int | None, typer.Option(help="start after this record")] = None,
     config: Config = None,
     json: Json = False,
@@ -56,10 +56,12 @@ def show_held(
 
 @app.command("release")
 def release(
-    ids: Annotated[list[int], typer.Argument(metavar="ID…", help="ID from brakes list")],
+    ids: Annotated[list[int], typer.Argument(metavar="ID…", help="ID from safety-stops list")],
     *,
     reason: Annotated[str | None, typer.Option(help="justification for the audit log")] = None,
-    only: Annotated[list[str] | None, typer.Option(help="only this change (an ID from brakes show)")] = None,
+    only: Annotated[
+        list[str] | None, typer.Option(help="only this change (an ID from safety-stops show)")
+    ] = None,
     kind: Annotated[str | None, typer.Option(help="only this data type, if all are stopped")] = None,
     config: Config = None,
     json: Json = False,

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import math
-from typing import Annotated
+from pathlib import Path
+from typing import Annotated, Final
 
 import typer
 from rich.text import Text
@@ -13,20 +14,29 @@ from medmost.features.stages.schemas import (
     ApproveStage,
     CancelTrial,
     Gate,
+    GateCondition,
     KindState,
     PlannedCounts,
     SetStage,
     ShowGates,
     ShowStages,
 )
-from medmost.terminal.execute import run_and_print
+from medmost.features.stages.warnings import KINDS_WITH_WARNINGS, stage_warnings
+from medmost.terminal.config import load, warn
+from medmost.terminal.execute import finish, perform, run_and_print
 from medmost.terminal.formatting import at, display_name, stage, table, translate
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, out, print_localized
-from medmost.translation import Message
+from medmost.translation import Message, join
 from medmost.translation import gettext as _
 
 KindsArgument = Annotated[str, typer.Argument(help="data type, comma-separated list, or all")]
+
+REMAINING_WORK: Final = {
+    "outages": _("a recovery from an outage"),
+    "freshness": _("faster polling"),
+    "conflicts": _("a review of conflicts"),
+}
 
 app = typer.Typer()
 
@@ -48,19 +58,19 @@ def stage_set(
     json: Json = False,
 ) -> None:
     """Change the stage. A change that allows more writes needs another user's approval."""
-    run_and_print(config, SetStage(kind=kind, stage=stage), json, at_terminal=print_stage_change)
+    _change_stage(config, SetStage(kind=kind, stage=stage), json)
 
 
 @app.command("approve")
 def stage_approve(kind: KindsArgument, config: Config = None, json: Json = False) -> None:
     """Approve a stage change that another user proposed."""
-    run_and_print(config, ApproveStage(kind=kind), json, at_terminal=print_stage_change)
+    _change_stage(config, ApproveStage(kind=kind), json)
 
 
 @app.command("cancel")
 def stage_cancel(kind: KindsArgument, config: Config = None, json: Json = False) -> None:
     """Cancel a trial and return to the previous stage. This needs another user's approval."""
-    run_and_print(config, CancelTrial(kind=kind), json, at_terminal=print_stage_change)
+    _change_stage(config, CancelTrial(kind=kind), json)
 
 
 @gate_app.command("show")
@@ -68,12 +78,25 @@ def gate_show(
     kind: Annotated[str | None, typer.Argument(help="data type (default: all)")] = None,
     config: Config = None,
     json: Json = False,
+    show_all: Annotated[bool, typer.Option("--all", help="print every criterion")] = False,
 ) -> None:
-    """Show each criterion with its threshold and current value.
+    """Show what a trial still needs, with the threshold and current value of each criterion.
 
     Exit with 1 if any is not met.
     """
-    run_and_print(config, ShowGates(kind=kind), json, print_gates)
+    run_and_print(config, ShowGates(kind=kind), json, lambda gates: print_gates(gates, show_all=show_all))
+
+
+def _change_stage(folder: Path | None, request: SetStage | ApproveStage | CancelTrial, json: bool) -> None:
+    """Run a stage change. Its warnings go to stderr, so that the JSON result has no new keys."""
+    code, result = perform(folder, request)
+    proposed = result["proposed"].split(",") if "proposed" in result else []
+    if kinds := [kind for kind in KINDS_WITH_WARNINGS if kind in result]:
+        config = load(folder)
+        for kind in kinds:
+            for warning in stage_warnings(config, kind, result[kind], proposed):
+                warn(warning)
+    finish((code, result), json, at_terminal=print_stage_change)
 
 
 def print_stage_change(result: dict[str, str]) -> None:
@@ -93,33 +116,66 @@ def print_stage_change(result: dict[str, str]) -> None:
         )
 
 
-def print_gates(gates: list[Gate]) -> None:
+def print_gates(gates: list[Gate], *, show_all: bool = False) -> None:
     """Print the promotion criteria of each kind that is on trial."""
     on_trial = [(gate, gate.trial) for gate in gates if gate.trial]
     if not on_trial:
         print_localized(_("No data type is on trial: medmost stage set TYPE double-entry (or shadow)"))
     for gate, trial in on_trial:
-        verdict = localized(_("criteria met")) if gate.open else localized(_("criteria not met"))
+        verdict = localized(_("Ready: all criteria are met") if gate.open else _remaining_work(gate))
         since = at(trial.since)
         color = "green" if gate.open else "red"
         out.print(
-            Text.assemble((display_name(gate.kind), "bold"), f" {stage(gate.stage)}: ", (verdict, color)),
+            Text.assemble((display_name(gate.kind), "bold"), f", {stage(gate.stage)}. ", (verdict, color)),
             end=" ",
         )
         print_localized(
             _("({compared} comparisons since {since})").format(compared=trial.compared, since=since)
         )
-        for condition in gate.conditions:
+        for condition in gate.conditions if show_all else _main_obstacles(gate):
             if not condition.is_required:
                 continue
             symbol = ("✓", "green") if condition.holds else ("✗", "red")
-            remaining = f" (+{condition.lacking})" if condition.lacking and not condition.holds else ""
-            out.print(Text.assemble("  ", symbol, f" {localized(Message.of(condition))}{remaining}"))
+            out.print(Text.assemble("  ", symbol, f" {localized(Message.of(condition))}"))
         if gate.documents:
             _print_documents(gate.documents)
         for warning in gate.warnings:
             out.print(f"  ! {warning[lang()]}", style="yellow")
         _print_forecast(gate)
+
+
+def _main_obstacles(gate: Gate) -> list[GateCondition]:
+    """Return the unmet criteria. Each field has one, so only the field that needs most is included."""
+    unmet = [condition for condition in gate.conditions if not condition.holds]
+    fields = [condition for condition in unmet if condition.name == "fields"]
+    worst = max(fields, key=lambda condition: condition.lacking or math.inf, default=None)
+    return [condition for condition in unmet if condition.name != "fields" or condition is worst]
+
+
+def _remaining_work(gate: Gate) -> Message:
+    """Summarize the unmet criteria, such as "Not ready: 49 more comparisons and an audit"."""
+    unmet = [condition for condition in gate.conditions if not condition.holds]
+    # A comparison counts toward every criterion, but covers only one operation.
+    to_cover = sum(condition.lacking or 0 for condition in unmet if condition.name == "cover")
+    comparisons = max([to_cover, *(condition.lacking or 0 for condition in unmet)])
+    days = 0
+    others = []
+    for condition in unmet:
+        if condition.name in ("duration", "step"):
+            days = max(days, math.ceil(condition.threshold - (condition.present or 0)))
+        elif condition.name == "audit":
+            others.append(_("an audit") if condition.present is None else _("an audit without differences"))
+        elif not condition.lacking and (condition.present is not None or not comparisons):
+            others.append(REMAINING_WORK.get(condition.name, _("better comparison results")))
+    needs = []
+    if comparisons:
+        many = _("{count} more comparisons").format(count=comparisons)
+        needs.append(_("1 more comparison") if comparisons == 1 else many)
+    if days:
+        needs.append(_("1 more day") if days == 1 else _("{count} more days").format(count=days))
+    *first, last = [*needs, *dict.fromkeys(others)]
+    listed = _("{first} and {last}").format(first=join(", ", first), last=last) if first else last
+    return _("Not ready: {needs}").format(needs=listed)
 
 
 def _print_documents(planned: PlannedCounts) -> None:

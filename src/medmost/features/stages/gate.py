@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from medmost.config.settings import GateSettings
 from medmost.domain.kinds import Kind
-from medmost.domain.record import BOTH, Side
+from medmost.domain.record import BOTH, SYSTEM_NAMES, Side
 from medmost.domain.rollout import criteria
 from medmost.domain.rollout.criteria import (
     PROFILES,
@@ -28,6 +28,7 @@ from medmost.domain.rollout.criteria import (
     Profile,
     TrialStatistics,
 )
+from medmost.domain.rollout.double_entry import direction_label
 from medmost.domain.rollout.stages import Stage, trial_of
 from medmost.features.documents.dry_run import planned_documents
 from medmost.features.stages import schemas as stages
@@ -218,7 +219,7 @@ def _count_unexplained(tx: Transaction, trial: Trial) -> int | None:
 # ---------------------------------------------------------------- formatting
 _CRITERION_LABELS: Final[dict[CriterionName, Message]] = {
     "never": _("comparisons without a critical error (wrong patient, duplicate or lost record)"),
-    "fidelity": _("evidence (e-value) that medmost's error rate is negligible"),
+    "fidelity": _("evidence that medmost's error rate is negligible"),
     "fields": _("upper bound of the field's error rate"),
     "people": _("probability that medmost makes errors at least as often as manual entry"),
     "cover": _("comparisons of this operation"),
@@ -247,11 +248,17 @@ def format_condition(condition: Condition) -> Message:
     else:
         template = _("{prefix}{label}: {value} (at most {threshold})")
     return template.format(
-        prefix=f"{condition.subject}: " if condition.subject else "",
+        prefix=verbatim("{subject}: ").format(subject=_subject(condition)) if condition.subject else "",
         label=label,
         value=verbatim(number(present)) if math.isfinite(present) else _("not measured"),
         threshold=number(condition.threshold),
     )
+
+
+def _subject(condition: Condition) -> Message | str:
+    if condition.name == "cover":
+        return direction_label(condition.subject)
+    return SYSTEM_NAMES[condition.subject] if condition.name == "outages" else condition.subject
 
 
 def number(value: float) -> str:

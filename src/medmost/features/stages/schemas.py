@@ -28,6 +28,7 @@ class KindState(Struct, kw_only=True):
     proposal_cancels_trial: bool = False
     can_cancel_trial: bool = False
     possible: list[str] | UnsetType = UNSET
+    warnings: list[LocalizedText] | UnsetType = UNSET  # about the current or the proposed stage
 
 
 @operation("stage.show", Right.STATE)

@@ -26,6 +26,8 @@ from medmost.features.stages.schemas import (
     ShowGates,
     ShowStages,
 )
+from medmost.features.stages.warnings import stage_warnings
+from medmost.i18n.system_titles import apply_system_titles
 from medmost.store.controls import stages, trials
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
@@ -54,7 +56,12 @@ async def show_stages(app: App, request: ShowStages) -> dict[str, KindState]:
             for kind, (stage, safety_stop, paused) in stages.stages(tx).items()
         }
 
-    return await app.database.read(query)
+    states = await app.database.read(query)
+    for kind, state in states.items():
+        proposed = [state.proposal.stage] if state.proposal else []
+        if warnings := stage_warnings(app.config, kind, state.stage, proposed):
+            state.warnings = [warning.map(apply_system_titles).as_dict() for warning in warnings]
+    return states
 
 
 async def set_stage(app: App, request: SetStage) -> dict[str, str]:

@@ -2396,6 +2396,27 @@ check:
       ru:
         - Загружены ли справочники, которые относят тесты и исследования к услугам из `legal.in_person_services`.
         - Загрузите 11.1080 и 11.1471 командой `medmost dictionaries load`.
+    MM-CHECK-WITHHOLD:
+      en:
+        - Whether you have decided which results a doctor must communicate in person.
+        - List their codes in `legal.in_person_services`, or set it to `[]`.
+      ru:
+        - Решено ли, какие результаты врач сообщает лично.
+        - Перечислите их коды в `legal.in_person_services` или укажите `[]`.
+    MM-CHECK-LABELS:
+      en:
+        - No sampled record has a confidentiality label, so nothing is withheld by label.
+        - If the clinic sets labels, correct the field's path in the mapping.
+      ru:
+        - В выборке нет записей с меткой конфиденциальности, поэтому по метке ничего не скрывается.
+        - Если клиника ставит метки, исправьте путь поля в сопоставлении.
+    MM-CHECK-RESTART:
+      en:
+        - Configuration files have changed since the service started.
+        - Restart medmost, and run the check again.
+      ru:
+        - Файлы конфигурации изменились после запуска службы.
+        - Перезапустите medmost и повторите проверку.
     MM-CHECK-MAPPING:
       en:
         - Whether a changed mapping is awaiting approval.

@@ -60,6 +60,7 @@ async def test_repair_fails_if_it_is_not_delivered(
         code, result, text = await audit(env, tmp_path, repair=True)
         assert (code, len(result.repaired.pending)) == (remaining, remaining)
         assert (result.repaired.queued, result.repaired.left) == (1, [])
+        assert f"Repaired: {1 - remaining} of 1" in text
         assert ("not repaired: 1" in text) == bool(remaining)
         assert (await audit(env, tmp_path, repair=False))[0] == remaining
 

@@ -1,0 +1,82 @@
+"""The operations that name patients to a clerk. Each disclosure is recorded in the journal."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.app import App
+from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
+from medmost.domain.record import Fields
+from medmost.domain.rollout.double_entry import organization
+from medmost.features.common.service import append_journal_entry, resolve_kinds
+from medmost.features.double_entry import store
+from medmost.features.double_entry.pending import pending_requests, portal_values
+from medmost.features.double_entry.schemas import ListPending, NameEntries, PendingEntry, PendingPage
+from medmost.features.pairs.clinics_service import clinic_names
+from medmost.features.pairs.labels_service import name_rows
+from medmost.features.pairs.schemas import RecordName
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.working_set import WorkingSet
+
+SLOT_SUMMARY: Final = ("speciality_name", "doctor_name", "starts_at")
+
+
+async def list_pending(app: App, request: ListPending) -> PendingPage:
+    """Return a page of the citizens' requests that await an entry in EMIAS."""
+    kinds = resolve_kinds(app, request.kind or None)
+    start = request.after or 0
+    end = start + request.limit
+
+    def read(tx: Transaction) -> PendingPage:
+        requests = pending_requests(WorkingSet(tx, app.context), kinds, request.organization or "")
+        shown = requests[start:end]
+        people = {name.pair: name.person for name in name_rows(tx, app, [item.row for item in shown])}
+        clinics = clinic_names(tx, app, {organization(item.slot) for item in shown})
+        rows = [
+            PendingEntry(
+                pair=row.pair.id,
+                action=action,
+                person=people.get(row.pair.id, ""),
+                about=_summary(slot),
+                clinic=clinics.get(organization(slot), ""),
+                moved_from=_summary(row.pair.emias.current or {}) if action == "move" else [],
+                values=portal_values(app.context.mappings[row.pair.kind], row.pair),
+            )
+            for row, action, slot, __ in shown
+        ]
+        return PendingPage(rows, len(requests), end if end < len(requests) else None)
+
+    page = await app.database.read(read)
+    await _journal_view(app, request.actor, [row.pair for row in page.rows])
+    return page
+
+
+def _summary(slot: Fields) -> list[str]:
+    return [str(slot[name]) for name in SLOT_SUMMARY if slot.get(name)]
+
+
+async def name_entries(app: App, request: NameEntries) -> list[RecordName]:
+    """Return the labels of the records that staff enter twice, except those that must not be disclosed."""
+
+    def read(tx: Transaction) -> list[RecordName]:
+        work = WorkingSet(tx, app.context)
+        ids = store.pairs_with_differences(tx, request.pairs, request.organization or "")
+        rows = [
+            row
+            for row in app.context.load_pairs(tx, ids).values()
+            if row.pair.kind in DOUBLE_ENTRY_KINDS
+            if authorize(work, row.patient_index, row.pair) is Access.ALLOWED
+        ]
+        return name_rows(tx, app, rows)
+
+    names = await app.database.read(read)
+    await _journal_view(app, request.actor, [name.pair for name in names])
+    return names
+
+
+async def _journal_view(app: App, actor: str, pairs: list[int]) -> None:
+    """Record a view. It is not indexed by pair, because each reload would extend the records' histories."""
+    if pairs:
+        entry = {"act": "double-entry.view", "actor": actor, "count": len(pairs), "viewed": sorted(pairs)}
+        await app.database.write(lambda tx: append_journal_entry(tx, app, entry))

@@ -75,19 +75,20 @@ async def test_field_that_no_record_has_is_reported(systems: dict[Side, MemorySy
     assert not finding.minor
 
 
-async def test_unused_fields_are_printed_on_request_except_the_label(systems, capsys):
-    sample = MAPPINGS["result"].rule.sample
+@pytest.mark.parametrize(("member", "is_normal"), [("reaction", True), ("series", False)])
+async def test_normally_empty_fields_are_printed_on_request(systems, capsys, member: str, is_normal: bool):
+    sample = MAPPINGS["vaccination"].rule.sample
     assert sample is not None
-    unused = ("confidentialityCode", "conclusion")
+    unused = ("confidentialityCode", member)
     systems[Side.EMIAS].put(
-        "result", {key: value for key, value in sample.emias.items() if key not in unused}
+        "vaccination", {key: value for key, value in sample.emias.items() if key not in unused}
     )
     report = await run_check(systems)
     for show_all in (False, True):
         print_findings(CheckedSystems(report.healthy, report.findings), show_all=show_all)
         printed = capsys.readouterr().out
         assert "MM-CHECK-LABELS" in printed
-        assert ("MM-CHECK-COVERAGE" in printed) is show_all
+        assert ("MM-CHECK-COVERAGE" in printed) is (show_all or not is_normal)
 
 
 async def test_every_problem_includes_advice(systems: dict[Side, MemorySystem]):

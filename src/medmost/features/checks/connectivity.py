@@ -37,6 +37,15 @@ CERTIFICATE_WARNING_DAYS = 30
 
 An accredited certificate authority needs up to two weeks to issue a new one. The rest is for paperwork.
 """
+NORMALLY_EMPTY = (
+    "access_label",
+    "cancel_reason",
+    "comment",
+    "reaction",
+    "history[].final",
+    "history[].origin",
+)
+"""The fields that a sample often lacks although their paths are correct."""
 MAX_INVALID_FRACTION = 0.5
 """If more than this fraction of a sample is invalid, the mapping is assumed to be wrong, not the records."""
 ERROR_FINDINGS = {
@@ -254,13 +263,13 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
 
 
 def _check_coverage(findings: FindingsBuilder, mapping: KindMapping, records: list[Doc]) -> None:
-    """Report the mapped fields that no record has. This is minor unless a path seems to be wrong."""
+    """Report the mapped fields that no record has. A wrong path looks the same as an unused field."""
     kind = mapping.kind
     title = Message(kind.title_ru, kind.name)
     coverage = coverage_of(mapping, findings.side, records)
     absent = {field.field: field for field in coverage.fields if field.absent}
     if warning := absence_warning(title, coverage):
-        is_minor = not any(field.suggestion for field in absent.values())
+        is_minor = all(name in NORMALLY_EMPTY and not field.suggestion for name, field in absent.items())
         counts = dict.fromkeys(absent, 0)
         findings.add("COVERAGE", "warning", warning, kind=kind.name, fields=counts, minor=is_minor)
     if findings.side is Side.EMIAS and (label := absent.get("access_label")):

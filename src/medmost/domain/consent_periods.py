@@ -46,7 +46,7 @@ _AGE_GROUP: Final = re.compile(
 _SAME_CLAUSE: Final = (
     r"(?:(?!действ(?!ующ)|\bгодно|соглас\w+ (?:на|дано)|согласие до|срок(?:ом|:| до| соглас)|(?<!в )срок \d"
     rf"|\bно |ребенка до |\((?:до {_DAY}|не более|максимум)|\b(?:или|либо) (?:на |до |в |{DURATION}))"
-    r"(?:[^,;.)\ue000-\uefff]|(?<=мед)\.|\([\w ]*\))){0,150}?"
+    r"(?:[^,;.)\ue000-\uefff]|(?<=мед|амб)\.|\([\w ]*\))){0,150}?"
 )
 """Text that does not return to the consent's own term."""
 _PLACE: Final = r"(?:в|для) (?!течени|соглас)"
@@ -78,6 +78,39 @@ _STORAGE: Final = re.compile(
     # Further periods each name their place: «25 лет в стационаре, 5 лет в поликлинике».
     rf"(?:{_SAME_CLAUSE}(?:,| и) (?:{DURATION}(?=[-–— ]+{_PLACE})|{_PLACE}{_SAME_CLAUSE}{DURATION}))*"
 )
+_FOR_STORAGE_PERIOD: Final = re.compile(
+    r"(?:\b(?:в течени[еи]|на(?: протяжении)?|в пределах|до (?:момента )?(?:истечения|окончания|конца)"
+    r"|не (?:более|дольше)|(?:или|либо) истечения|на (?:срок|период|время) \w+ и|весь|все|по|действует"
+    r"|рав(?:ен|н\w+)|соответству\w+|совпада\w+ со?|определяется|ограничен\w*) "
+    r"(?:всего |\w+(?:нн|ем)(?:ого|ый|ых|ому|ым) (?:(?!срок)[а-я]+ ){0,3}?|\w+(?:ого|ый) |срока действия \w+ и ){0,3}"
+    r"|(?:действия|срок|срок\w* (?:\w+ ){0,2}согласия) ?[-–—:=] ?)"
+    r"(?:срок|период|врем)\w* (?:(?!срок)[а-я]+ ){0,2}хранения"
+    r"|\bпока (?:[а-я]+ ){0,3}хран[ия]тся"
+    rf"|\b(?:в течени[еи]|до окончания|до конца) (?:{DURATION} )?хранения"
+)
+"""A statement that something lasts as long as the storage. `_SUBJECT` decides whether that is the consent."""
+_SUBJECT: Final = re.compile(
+    r"\b(?:действ(?:ует|ител|и[ея])|согласие|дано|дается|(?P<other>(?:со)?хран|уничтож|удал|архив|оста[ею]тся"
+    r"|обрабатыва[ею]тся|обработка|доступн|(?:после|при|случае) (?:\w+ )?отзыв))"
+)
+_SHARED_PERIOD: Final = re.compile(
+    r"\b(?:действия|срок согласия|действует)(?: (?:\w+ )?согласия)?(?: на [\w ]{1,40}?)?(?: и | ?/ ?)"
+    r"(?:(?:срок|период)\w* )?хран"
+)
+_STORAGE_AS_TERM: Final = re.compile(
+    rf"^(?=(?:срок|период) хранения[^,;(]*(?:\({DURATION}\)\W*$|\(?{DURATION}\)? (?:или|либо) до ))"
+)
+"""A cell of a term column that names the storage period as the term."""
+_EXPLAINING_COMMA: Final = re.compile(
+    rf",(?: т\. ?е\.|(?= (?:[-–—]|котор|что |составля|равн|установл|предусм|определ|то есть|а именно|{DURATION})))"
+)
+_SENTENCE_END: Final = re.compile(r";|(?<!\b(?:мед|амб))(?<!\b[те])\.")
+_DISPOSAL: Final = re.compile(r"\b(?:уничтож|удал|(?:после|при|случае) (?:\w+ )?отзыв)")
+_STORAGE_LENGTH: Final = re.compile(
+    rf"(?P<minimum>(?:не менее|минимум) )?(?P<length>{DURATION})|\b(?:до|по) (?:{_DAY}|(?:конца )?20\d\d)"
+)
+_STORED_THING: Final = re.compile(r"\b(?:карт|документ|данн|истори|дел|сведени|информаци)")
+_BARE_STORAGE: Final = re.compile(rf"(?:срок|период) хранения(?: составляет)?\W+{DURATION}")
 _NAME: Final = r"(?!Соглас|Да\b|Есть|Бланк|Подпис|Срок|На\b|До\b|Действ|Бума[гж]|Получ)[А-ЯЁ][а-яё]+"
 _NAME_WITH_AGE: Final = re.compile(
     rf"(?:^(?=\w+ [А-ЯЁ])|\b[Зз]а ){_NAME}(?: {_NAME}){{0,2}}(?: [А-ЯЁ]\.(?: ?[А-ЯЁ]\.)?)?"
@@ -108,16 +141,21 @@ _SIGNING_DAY: Final = re.compile(
 )
 _LEADING_DAY: Final = re.compile(rf"^[^\w\ue000-\uefff]*({_DAY})")
 _END_OF_YEAR: Final = re.compile(
-    r"\b(?:до конца|по|на(?: 20\d\d ?[-–—])?|в течение|до(?= \d{4} ?[года.]* включительно)) ?(20\d\d)"
-    r"(?: ?(?:года?|годы|гг?)\b|(?= *(?:$|[,;)]|включ)))"
+    r"\b(?:до конца|по|на(?: 20\d\d ?[-–—]|(?: текущий| календарный)+)?"
+    r"|в течение|до(?= \d{4} ?[года.]* включительно)) ?(20\d\d)"
+    r"(?: ?(?:(?:календарный )?года?|годы|гг?)\b|(?= *(?:$|[,;)]|включ)))"
 )
 _END_OF_MONTH: Final = re.compile(r"\b(?:до конца|по) ([а-я]{3,8} 20\d\d)(?: ?(?:года?|г)\b)?")
-_END_OF_SIGNING_YEAR: Final = re.compile(r"\b(?:до конца (?:текущего |календарного )?года|на текущий год)\b")
+_END_OF_SIGNING_YEAR: Final = re.compile(
+    r"\b(?:до конца (?:текущего )?(?:календарного )?года|на (?:весь )?(?:текущий|этот) (?:календарный )?год)\b"
+)
 _MAJORITY: Final = re.compile(r"\bдо (?:[^\W\d]+ ){0,3}совершеннолети\w+|until (?:the age of )?majority")
-_AGE_LIMIT: Final = re.compile(
+_POSSIBLE_AGE_LIMIT: Final = re.compile(
     rf"(?<!сроком )(?<!на срок )\bдо (?P<reaching>(?:достижения|исполнения|наступления|возраста) "
     rf"(?:[^\W\d]+ ){{0,3}}?)?(?P<age>{DURATION})"
 )
+_AGE_LIMIT: Final = re.compile(rf"(?!до (?!{DURATION})\w+ (?:(?!{DURATION})\w+ ){{0,2}}(?:или|либо|цели|целей) ){_POSSIBLE_AGE_LIMIT.pattern}")
+"""In «до достижения целей либо 5 лет», the years are a second limit and not an age."""
 _TERM_WORD: Final = (
     r"(?:\b(?:на|в течени[еи]|срок\w*|действ\w+|период\w*|не более|до истечения|for|valid|term)"
     r"(?: согласия)?(?: (?:до|в|составляет))?[-–—:=. ]*)"
@@ -127,7 +165,7 @@ _BARE_DURATION: Final = re.compile(rf"(?P<length>{DURATION})")
 _COLUMN_DURATION: Final = re.compile(rf"(?<!до )(?P<length>{DURATION}|^{UNIT_ALONE})")
 _BEFORE_BARE_TERM: Final = re.compile(
     r"(?:^|[|\d]|\b(?:да|есть|имеется|дано|соглас\w+|подписано|оформлено|получено|бума[гж]\w+|письменн\w+"
-    r"|оригинал|заявление|бланк|идс|лично|пациентом|yes))[^\w|]*$"
+    r"|оригинал|заявление|бланк|идс|лично|пациентом|или|либо|yes))[^\w|]*$"
 )
 _AFTER_BARE_TERM: Final = re.compile(r"\W*(?:или |либо |срок|соглас|со? (?:даты|дня|момента|\|))")
 _OTHER_START: Final = re.compile(
@@ -146,6 +184,8 @@ _UNREAD_TERM: Final = re.compile(
     r"|\bдо (?:\d\d? )?(?:янв|фев|марта|апр|мая|ию[нл]я|авг|сент|окт|нояб|дек)"
     r"|\bпо \d\d?[./]\d\d[./]\d|\b(?:на \d\d?|до \d\d(?:-ти)?)$|\bдо \d\d ?\d\d ?\d{4}|\bна (?:квартал|сутки)"
     r"|\b(?:на|в течени[еи]) (?:[^\s|_]+(?<!\d{4})(?<!,) ){1,3}(?:лет|года|месяц\w*|дней|недел\w+)\b"
+    r"|\bна (?:\d[-–—/\d ]+)?(?:\w+(?:ый|ий) |этот |весь |уч\. ?){1,3}(?:\d[-–—/\d ]+)?"
+    r"(?:год|месяц|квартал|семестр)\b(?! рожд)|\bна 20\d\d[-–—/]\d+ ?(?:год|гг?\b)"
 )
 _EXTENSION: Final = re.compile(r"\b(?:продлен[оа]?|пролонгирован[оа]?)\b")
 
@@ -196,9 +236,49 @@ def read_period(text: str, *, is_term: bool = False) -> Period:
 
 @lru_cache(1024)
 def misread_period(text: str, *, is_term: bool = False) -> Period:
-    """Return the period that release 0.6.0 may have stored, because it took a storage period for a term."""
+    """Return the period that an earlier release may have stored: a storage period, or a term as an age."""
     period = _Reader(text, is_term=is_term).read(with_unrelated=True)
     return period if is_term or "сроком" in text.casefold() else period._replace(durations=())
+
+
+def _without_storage(text: str) -> str:
+    """Remove the storage periods. If the consent lasts for one of them, leave its length as a term."""
+    ties = (match for match in _FOR_STORAGE_PERIOD.finditer(text) if _is_about_consent(match))
+    tie = next(ties, None) or _SHARED_PERIOD.search(text)
+    if tie is None:
+        return _STORAGE.sub("хранения _", text)
+    tail = _SENTENCE_END.split(text[tie.end() :])[0]
+    explained = _EXPLAINING_COMMA.sub("", tail)
+    if _STORAGE.match(f"хранения{explained}"):
+        text = text[: tie.end()] + explained + text[tie.end() + len(tail) :]
+    periods = [period for period in _STORAGE.finditer(text) if not _DISPOSAL.search(_clause_of(period))]
+    terms = [period.span() for period in periods if period.start() < tie.end() <= period.end()]
+    if not terms and tie.re is _FOR_STORAGE_PERIOD:
+        things = set(_STORED_THING.findall(tie[0] + tail.partition(",")[0]))
+        terms = [period.span() for period in periods if _is_storage_of(period, things)]
+    return _STORAGE.sub(lambda period: "хранения _" + (_as_terms(period[0]) if period.span() in terms else ""), text)
+
+
+def _is_about_consent(tie: re.Match[str]) -> bool:
+    """Return whether the last subject before a phrase is the consent, which is also the implied subject."""
+    subjects = list(_SUBJECT.finditer(tie.string[: tie.start()] + tie[0].split()[0]))
+    return not subjects or subjects[-1]["other"] is None
+
+
+def _clause_of(period: re.Match[str]) -> str:
+    return re.split(r"[,;.(]|действует", period.string[: period.start()])[-1] + period[0]
+
+
+def _is_storage_of(period: re.Match[str], things: set[str]) -> bool:
+    """Return whether a separately stated storage period applies to one of these things."""
+    named = set(_STORED_THING.findall(_clause_of(period)))
+    return bool(_BARE_STORAGE.match(period[0]) or (named & things if things else named))
+
+
+def _as_terms(storage: str) -> str:
+    """Return the lengths of a storage period, worded as terms. A minimum is not a length."""
+    lengths = (match for match in _STORAGE_LENGTH.finditer(storage) if not match["minimum"])
+    return "".join(f", на {match[0]}" if match["length"] else f", {match[0]}" for match in lengths)
 
 
 class _Reader:
@@ -224,8 +304,9 @@ class _Reader:
         self._rest = _LAW_NUMBER.sub("|", _UNRELATED_DATE.sub("|", self._rest))
         self._rest = _AGE_GROUP.sub("_", self._rest)
         if not with_unrelated:
-            self._rest = _STORAGE.sub("хранения _", _PERMITTED_STORAGE.sub("обработки", self._rest))
-        until_age = self._take_age_limit()
+            rest = _STORAGE_AS_TERM.sub("на ", self._rest) if self._is_term else self._rest
+            self._rest = _without_storage(_PERMITTED_STORAGE.sub("обработки", rest))
+        until_age = self._take_age_limit(_POSSIBLE_AGE_LIMIT if with_unrelated else _AGE_LIMIT)
         extended = self._take_days(_EXTENDED)
         renews_itself = bool(self._take(_RENEWS_ITSELF))
         ranges = self._take(_RANGE)
@@ -282,9 +363,9 @@ class _Reader:
         months = (parse.full_date(f"1 {match[1]}") for match in _END_OF_MONTH.finditer(self._rest))
         return days + [day.replace(day=calendar.monthrange(day.year, day.month)[1]) for day in months if day]
 
-    def _take_age_limit(self) -> int | None:
+    def _take_age_limit(self, pattern: re.Pattern[str]) -> int | None:
         ages = [AGE_OF_MAJORITY for __ in self._take(_MAJORITY)]
-        for match in self._take(_AGE_LIMIT):
+        for match in self._take(pattern):
             years = read_duration(match["age"]).months // 12
             self._is_unreadable |= years < (1 if match["reaching"] else _MIN_AGE_LIMIT)
             ages.append(years)

@@ -58,7 +58,7 @@ async def run_import(clinic: Clinic, file: Path, headers: str, *lines: str) -> L
     return result
 
 
-async def link_without_checks(clinic: Clinic, number: str, text: str, **dates: str) -> None:
+async def link_without_checks(clinic: Clinic, number: str, text: str, **dates: str | int) -> None:
     """Store a link as release 0.5.0 did, which ignored the term and took the age at the import."""
     request = listed_request({"oid": "1", "policy_number": number, "consent": {"text": text}})
     cipher = clinic.env.context.cipher
@@ -336,3 +336,28 @@ async def test_paper_of_another_policy_holder_renews_nothing(clinic: Clinic, fil
     await clinic.edit(next(iter(clinic.cards)), **ZOYA)
     assert (await run_import(clinic, file, f"{DATED};Дата рождения", f"{SECOND};01.01.1944")).refused
     assert (await clinic.stored()).consent["text"] == "№ 17"
+
+
+@pytest.mark.parametrize(("years", "last_day"), [(5, "2025-11-01"), (25, "2045-11-01")])
+async def test_repeated_import_ends_a_link_with_its_storage_period(
+    clinic: Clinic, file: Path, years: int, last_day: str
+) -> None:
+    await link_without_checks(clinic, MOTHER, "да", signing_day="2020-11-01")
+    for _ in range(2):
+        await run_import(clinic, file, DATED, f"{MOTHER};да;01.11.2020;на срок хранения карты ({years} лет)")
+        assert (await clinic.stored()).consent["last_day"] == last_day
+    assert await clinic.sends(MOTHER, "result") == (years == 25)
+
+
+async def test_endless_link_is_named_if_its_term_has_no_start(clinic: Clinic, file: Path) -> None:
+    await link_without_checks(clinic, MOTHER, "да")
+    (rejected,) = (await run_import(clinic, file, DATED, f"{MOTHER};да;;на срок хранения (5 лет)")).refused
+    assert "Link 1 of this account is still active" in rejected.en
+
+
+async def test_repeated_import_corrects_a_term_that_was_read_as_an_age(clinic: Clinic, file: Path) -> None:
+    await link_without_checks(clinic, MOTHER, "да", signing_day="2026-11-01", until_age=5)
+    await clinic.env.database.write(lambda tx: review_links(tx, clinic.env.context, [1]))
+    await run_import(clinic, file, DATED, f"{MOTHER};да;01.11.2026;до достижения целей либо 5 лет")
+    assert (await clinic.stored()).consent["last_day"] == "2031-11-01"
+    assert await clinic.sends(MOTHER, "result")

@@ -31,12 +31,14 @@ def wording(consent: dict[str, Any]) -> str:
     return " ".join(" ".join(str(consent.get(key) or "") for key in TEXT_KEYS).split())
 
 
+def stated_signing_day(consent: dict[str, Any]) -> date | None:
+    """Return the day on which a paper was signed, if its column or its text states it."""
+    return parse.full_date(str(consent.get(SIGNING_DAY, ""))) or read_period(wording(consent)).signed
+
+
 def signing_day(consent: dict[str, Any]) -> date | None:
     """Return the day on which a paper was signed or, failing that, took effect. Return None if unknown."""
-    if day := parse.full_date(str(consent.get(SIGNING_DAY, ""))):
-        return day
-    stated = read_period(wording(consent))
-    return stated.signed or stated.first_day
+    return stated_signing_day(consent) or read_period(wording(consent)).first_day
 
 
 def paper_day(consent: dict[str, Any]) -> date | None:
@@ -47,6 +49,19 @@ def paper_day(consent: dict[str, Any]) -> date | None:
 def without_added_keys(consent: dict[str, Any]) -> dict[str, Any]:
     """Return a consent as its row states it, without the date columns."""
     return {key: value for key, value in consent.items() if key not in _ADDED_KEYS}
+
+
+def same_paper(first: dict[str, Any], second: dict[str, Any]) -> bool:
+    """Return whether two consents have the same text and date of signing."""
+    return without_added_keys(first) == without_added_keys(second) and paper_day(first) == paper_day(second)
+
+
+def papers_of(consent: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return a consent, followed by the consents that it has renewed."""
+    papers = [consent]
+    while isinstance(previous := papers[-1].get(PREVIOUS), dict):
+        papers.append(previous)
+    return papers
 
 
 def paper_consented_at(consent: dict[str, Any], birth_date: str | None, entered_at: float) -> float:

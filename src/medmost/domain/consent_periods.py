@@ -82,7 +82,8 @@ _FOR_STORAGE_PERIOD: Final = re.compile(
     r"(?:\b(?:в течени[еи]|на(?: протяжении)?|в пределах|до (?:момента )?(?:истечения|окончания|конца)"
     r"|не (?:более|дольше)|(?:или|либо) истечения|на (?:срок|период|время) \w+ и|весь|все|по|действует"
     r"|рав(?:ен|н\w+)|соответству\w+|совпада\w+ со?|определяется|ограничен\w*) "
-    r"(?:всего |\w+(?:нн|ем)(?:ого|ый|ых|ому|ым) (?:(?!срок)[а-я]+ ){0,3}?|\w+(?:ого|ый) |срока действия \w+ и ){0,3}"
+    r"(?:всего |\w+(?:нн|ем)(?:ого|ый|ых|ому|ым) (?:(?!срок)[а-я]+ ){0,3}?"
+    r"|\w+(?:ого|ый) |срока действия \w+ и ){0,3}"
     r"|(?:действия|срок|срок\w* (?:\w+ ){0,2}согласия) ?[-–—:=] ?)"
     r"(?:срок|период|врем)\w* (?:(?!срок)[а-я]+ ){0,2}хранения"
     r"|\bпока (?:[а-я]+ ){0,3}хран[ия]тся"
@@ -102,7 +103,8 @@ _STORAGE_AS_TERM: Final = re.compile(
 )
 """A cell of a term column that names the storage period as the term."""
 _EXPLAINING_COMMA: Final = re.compile(
-    rf",(?: т\. ?е\.|(?= (?:[-–—]|котор|что |составля|равн|установл|предусм|определ|то есть|а именно|{DURATION})))"
+    r",(?: т\. ?е\.|(?= (?:[-–—]|котор|что |составля|равн|установл|предусм|определ"
+    rf"|то есть|а именно|{DURATION})))"
 )
 _SENTENCE_END: Final = re.compile(r";|(?<!\b(?:мед|амб))(?<!\b[те])\.")
 _DISPOSAL: Final = re.compile(r"\b(?:уничтож|удал|(?:после|при|случае) (?:\w+ )?отзыв)")
@@ -147,14 +149,18 @@ _END_OF_YEAR: Final = re.compile(
 )
 _END_OF_MONTH: Final = re.compile(r"\b(?:до конца|по) ([а-я]{3,8} 20\d\d)(?: ?(?:года?|г)\b)?")
 _END_OF_SIGNING_YEAR: Final = re.compile(
-    r"\b(?:до конца (?:текущего )?(?:календарного )?года|на (?:весь )?(?:текущий|этот) (?:календарный )?год)\b"
+    r"\b(?:до конца (?:текущего )?(?:календарного )?года"
+    r"|на (?:весь )?(?:текущий|этот) (?:календарный )?год)\b"
 )
 _MAJORITY: Final = re.compile(r"\bдо (?:[^\W\d]+ ){0,3}совершеннолети\w+|until (?:the age of )?majority")
 _POSSIBLE_AGE_LIMIT: Final = re.compile(
     rf"(?<!сроком )(?<!на срок )\bдо (?P<reaching>(?:достижения|исполнения|наступления|возраста) "
     rf"(?:[^\W\d]+ ){{0,3}}?)?(?P<age>{DURATION})"
 )
-_AGE_LIMIT: Final = re.compile(rf"(?!до (?!{DURATION})\w+ (?:(?!{DURATION})\w+ ){{0,2}}(?:или|либо|цели|целей) ){_POSSIBLE_AGE_LIMIT.pattern}")
+_AGE_LIMIT: Final = re.compile(
+    rf"(?!до (?!{DURATION})\w+ (?:(?!{DURATION})\w+ ){{0,2}}(?:или|либо|цели|целей) )"
+    rf"{_POSSIBLE_AGE_LIMIT.pattern}"
+)
 """In «до достижения целей либо 5 лет», the years are a second limit and not an age."""
 _TERM_WORD: Final = (
     r"(?:\b(?:на|в течени[еи]|срок\w*|действ\w+|период\w*|не более|до истечения|for|valid|term)"
@@ -249,14 +255,16 @@ def _without_storage(text: str) -> str:
         return _STORAGE.sub("хранения _", text)
     tail = _SENTENCE_END.split(text[tie.end() :])[0]
     explained = _EXPLAINING_COMMA.sub("", tail)
-    if _STORAGE.match(f"хранения{explained}"):
+    if _STORAGE.match(f"хранения{explained}") and not _STORAGE.match(f"хранения{tail}"):
         text = text[: tie.end()] + explained + text[tie.end() + len(tail) :]
     periods = [period for period in _STORAGE.finditer(text) if not _DISPOSAL.search(_clause_of(period))]
     terms = [period.span() for period in periods if period.start() < tie.end() <= period.end()]
     if not terms and tie.re is _FOR_STORAGE_PERIOD:
         things = set(_STORED_THING.findall(tie[0] + tail.partition(",")[0]))
         terms = [period.span() for period in periods if _is_storage_of(period, things)]
-    return _STORAGE.sub(lambda period: "хранения _" + (_as_terms(period[0]) if period.span() in terms else ""), text)
+    return _STORAGE.sub(
+        lambda period: "хранения _" + (_as_terms(period[0]) if period.span() in terms else ""), text
+    )
 
 
 def _is_about_consent(tie: re.Match[str]) -> bool:

@@ -28,7 +28,10 @@ _WEEKS: Final = r"недел[ьяию]|нед|weeks?"
 _DAYS: Final = r"день|дня|дней|дн|суток|сутки|days?"
 _UNIT: Final = rf"(?:{_YEARS}|{_MONTHS}|{_WEEKS}|{_DAYS})\b"
 _PART: Final = re.compile(rf"({_COUNT})?({_UNIT})")
-DURATION: Final = rf"(?<!\w)(?<!\d[.,-])(?!(?<=20\d\d/)\d\d ?г){_COUNT}{_UNIT}(?:\.? (?:и )?{_COUNT}(?:{_MONTHS}|{_DAYS})\b)*"
+DURATION: Final = (
+    r"(?<!\w)(?<!\d[.,-])(?!(?<=20\d\d/)\d\d ?г)"  # «2025/26 год» is not 26 years
+    rf"{_COUNT}{_UNIT}(?:\.? (?:и )?{_COUNT}(?:{_MONTHS}|{_DAYS})\b)*"
+)
 """The pattern of a duration in lowercase text without «ё»."""
 UNIT_ALONE: Final = r"\b(?:года?|месяца?|неделю|a year|a month)\b"
 """The pattern of a duration without a number, as in «на год»."""

@@ -17,6 +17,7 @@ from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.record import BOTH, Side
 from medmost.domain.values import parse
 from medmost.features.common.service import append_journal_entry
+from medmost.features.links.advance_renewals import advance_error, has_renewed
 from medmost.features.links.create import (
     TAKEN,
     LinkRequest,
@@ -30,6 +31,7 @@ from medmost.features.links.earlier_consents import existing_links, screen, with
 from medmost.features.links.ended_papers import end_links
 from medmost.features.links.families import is_childs_paper, is_minor
 from medmost.features.links.first_links import open_first_links
+from medmost.features.links.import_outcomes import ImportResult, links_of_rows, replaced_rows, suspended_rows
 from medmost.features.links.matching import policy_at
 from medmost.features.links.renewals import is_later, link_to_renew, renewed
 from medmost.features.links.row_dates import (
@@ -56,28 +58,13 @@ from medmost.store.records import ended_consents, links, patients
 from medmost.store.records.ended_consents import ConsentHistory
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import review_links
+from medmost.sync.pairs.authorization import expiry_of
 from medmost.sync.rereads.patient_links import is_one_patient, read_backlog
 from medmost.systems.adapter.paced_reads import PacedReads
 from medmost.translation import gettext as _
 
 LINK_BATCH = 200
 MAX_CONCURRENT_CHECKS = 8
-
-
-class ImportResult(msgspec.Struct):
-    """The accumulated result of an import."""
-
-    linked: list[int] = []
-    patients: list[bytes] = []
-    present: int = 0
-    rejected: dict[int, Refused] = {}
-    """Row number -> the reason why the row was rejected."""
-    foreseen: dict[str, LinkRequest] = {}
-    """In a dry run, the link request that would be applied for each adult's account and child's policy."""
-    renewals: dict[str, LinkRequest] = {}
-    """In a dry run, the latest paper that would renew a link, with the same keys."""
-    policies: set[bytes] = set()
-    """In a dry run, the patients who would be linked."""
 
 
 async def import_links(app: App, request: ImportLinks, progress: Progress) -> Linked:
@@ -90,6 +77,7 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
     total = ImportResult()
     later = None
     unchecked: dict[int, Refused] = {}
+    early: list[ConsentRow] = []
     progress("links", 0, len(rows))
     for start in range(0, len(rows), LINK_BATCH):
         part = rows[start : start + LINK_BATCH]
@@ -98,12 +86,17 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
         valid = [row for row in valid if row.row_number not in rejected]
         valid, errors = await _verify(app, valid, again=request.again)
         rejected |= errors
-        rejected |= await _report_existing_links(app, request, valid, rejected)
+        not_started = {row.row_number for row in valid if row.starts_on}
+        early += [row for row in valid if row.starts_on and row.row_number not in rejected]
+        valid = [row for row in valid if not row.starts_on]
+        ended = _ended_rows(rows, valid, rejected)
+        total.ended += ended
+        rejected |= await _report_existing_links(app, request, valid, ended, rejected)
         if request.wait:
             unchecked |= {
                 row_number: rejected.pop(row_number)
                 for row_number in sorted(rejected)
-                if rejected[row_number].means == "wait"
+                if rejected[row_number].means == "wait" and row_number not in not_started
             }
             waiting = [row for row in valid if row.row_number in unchecked]
             if waiting:
@@ -119,15 +112,20 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
             )
         else:
             outcome = await app.database.write(partial(add_links, app=app, rows=valid, request=request))
-        total.linked += outcome.linked
-        total.present += outcome.present
-        total.rejected |= dict(sorted((rejected | outcome.rejected).items()))
+        total.rejected |= rejected
+        _accumulate(app, request, total, valid, outcome)
         later = await _read_backlog(app, outcome.patients) or later
         progress("links", min(start + LINK_BATCH, len(rows)), len(rows))
+    for batch in _batches(early):  # any other row may provide the link that they renew
+        run = app.database.read if request.dry_run else app.database.write
+        outcome = await run(partial(_renew_in_advance, app=app, rows=batch, total=total, request=request))
+        _accumulate(app, request, total, batch, outcome)
     if total.linked and not app.engine.running and request.deliver:
         await app.engine.run_until_idle()
+    await _compare_with_links(app, request, total)
     rejected_rows = [
-        _rejected_row(row_number, rows[row_number - 1], error) for row_number, error in total.rejected.items()
+        _rejected_row(row_number, rows[row_number - 1], error)
+        for row_number, error in sorted(total.rejected.items())
     ]
     rounded = (
         len(rows) > 1
@@ -151,16 +149,96 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
     )
 
 
-async def _report_existing_links(
-    app: App, request: ImportLinks, valid: list[ConsentRow], rejected: dict[int, Refused]
-) -> dict[int, Refused]:
-    """Suspend the links whose rows have ended, and return errors that name them or a still active link."""
-    rows = request.rows
+def _batches(rows: Sequence[ConsentRow]) -> list[Sequence[ConsentRow]]:
+    return [rows[start : start + LINK_BATCH] for start in range(0, len(rows), LINK_BATCH)]
+
+
+def _accumulate(
+    app: App, request: ImportLinks, total: ImportResult, rows: Sequence[ConsentRow], outcome: ImportResult
+) -> None:
+    accepted = [row for row in rows if row.row_number not in outcome.rejected]
+    total.linked += outcome.linked
+    total.present += outcome.present
+    total.rejected |= outcome.rejected
+    total.accepted += accepted
+    for row in accepted if request.dry_run else ():
+        paper = row.link_request
+        before = total.latest.setdefault(paper.policy_number, paper)
+        if is_later(paper.consent, before.consent, app.context.clock.now()):
+            total.latest[paper.policy_number] = paper
+
+
+async def _compare_with_links(app: App, request: ImportLinks, total: ImportResult) -> None:
+    """Count a replaced paper as already linked, and reject the rows whose links are suspended."""
+    context = app.context
+    for batch in _batches(total.ended if request.again else ()):
+        for row in await app.database.read(partial(replaced_rows, context=context, rows=batch, total=total)):
+            del total.rejected[row.row_number]
+            total.present += 1
+            total.accepted.append(row)
+    for batch in _batches(total.accepted):
+        suspended = await app.database.read(partial(suspended_rows, context=context, rows=batch, total=total))
+        for row_number, (link_id, error) in suspended.items():
+            total.rejected[row_number] = error
+            if link_id in total.linked:
+                total.linked.remove(link_id)
+            elif request.again:
+                total.present -= 1
+
+
+def _renew_in_advance(
+    tx: Transaction, app: App, rows: Sequence[ConsentRow], total: ImportResult, request: ImportLinks
+) -> ImportResult:
+    """Apply the papers that have not started yet, except in a dry run."""
+    context = app.context
+    outcome = ImportResult()
+    if not request.dry_run:
+        lock_exclusive(tx)
+    for row in rows:
+        link = links_of_rows(tx, context, [row]).get(row.row_number)
+        if has_renewed(link, row):
+            if request.again:
+                outcome.present += 1
+            else:
+                outcome.rejected[row.row_number] = rejection(*TAKEN)
+            continue
+        foreseen = total.latest.get(row.link_request.policy_number)
+        if error := advance_error(tx, context, row, row.starts_on or today(app), foreseen):
+            outcome.rejected[row.row_number] = error
+            if link and error.code == NOT_IN_EFFECT and not request.dry_run:
+                # If the link is withdrawn before the paper's first day, the paper must not count as new.
+                marks = ended_consents.paper_marks(context.cipher, row.paper)
+                ended_consents.add(tx, marks, context.clock.now())
+            continue
+        link_id = None if request.dry_run else _renew(tx, app, row, request.actor)
+        if link_id and not request.again:
+            outcome.linked.append(link_id)
+        else:
+            outcome.present += 1
+    return outcome
+
+
+def _ended_rows(
+    rows: Sequence[dict[str, Any]], valid: list[ConsentRow], rejected: dict[int, Refused]
+) -> list[ConsentRow]:
+    """Return the rows of a batch whose term has ended, or that the patient has outgrown."""
     ended = [row for row in valid if row.has_ended]
     for number, error in rejected.items():
         if isinstance(error, ExpiredConsent):
             listed = msgspec.structs.replace(listed_request(rows[number - 1]), consent=error.consent)
             ended.append(ConsentRow(row_number=number, link_request=listed, birth_date=None))
+    return ended
+
+
+async def _report_existing_links(
+    app: App,
+    request: ImportLinks,
+    valid: list[ConsentRow],
+    ended: list[ConsentRow],
+    rejected: dict[int, Refused],
+) -> dict[int, Refused]:
+    """Suspend the links whose rows have ended, and return errors that name them or a still active link."""
+    rows = request.rows
     papers = {row.row_number: row.link_request.consent for row in ended}
     accepted = {_identity(row.link_request) for row in valid if row.row_number not in rejected}
     ended = [row for row in ended if _identity(row.link_request) not in accepted]
@@ -222,7 +300,7 @@ def _store_waiting(
     tx: Transaction, app: App, rows: list[ConsentRow], request: ImportLinks
 ) -> dict[int, Refused]:
     """Store rows until EMIAS can verify them, except in a dry run. Return the errors of outdated rows."""
-    screened = screen(tx, app.context.cipher, rows, again=False)
+    screened = screen(tx, app.context, rows, again=False)
     if request.dry_run or not screened.new:
         return screened.rejected
     now = app.context.clock.now()
@@ -287,7 +365,7 @@ def _open_waiting(
     if _renew(tx, app, row, "link.waits"):
         return None
     error = _open(tx, app, row, outcome)
-    return None if error is None or existing_links(tx, app.context.cipher, [row]) else error
+    return None if error is None or existing_links(tx, app.context, [row]) else error
 
 
 def _renew(tx: Transaction, app: App, row: ConsentRow, actor: str) -> int | None:
@@ -449,7 +527,7 @@ async def _verify(
     new = rows
     existing: dict[int, links.StoredLink] = {}
     if again:
-        existing = await app.database.read(lambda tx: existing_links(tx, app.context.cipher, rows))
+        existing = await app.database.read(lambda tx: existing_links(tx, app.context, rows))
         new = [row for row in rows if row.row_number not in existing]
     undated = [row.link_request.policy_number for row in new if row.birth_date is None]
     known = await app.database.read(lambda tx: known_policies(tx, app, undated))
@@ -495,7 +573,7 @@ def add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: Import
     """Link a batch of verified rows, except those whose consent has ended."""
     lock_exclusive(tx)  # a withdrawal must not commit between the screening and the new links
     cipher = app.context.cipher
-    screened = screen(tx, cipher, rows, again=request.again)
+    screened = screen(tx, app.context, rows, again=request.again)
     outcome = ImportResult(
         patients=[links.patient_index(cipher, row.link_request.policy_number) for row in screened.present],
         present=len(screened.present),
@@ -511,7 +589,7 @@ def add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: Import
             outcome.patients.append(links.patient_index(cipher, row.link_request.policy_number))
         elif link_id := _renew(tx, app, row, request.actor):
             renewed_ids.append(link_id)
-        elif request.again and existing_links(tx, cipher, [row]):  # the batch contains the row twice
+        elif request.again and existing_links(tx, app.context, [row]):  # the batch contains the row twice
             outcome.present += 1
         elif error := _open(tx, app, row, outcome):
             outcome.rejected[row.row_number] = error
@@ -537,8 +615,10 @@ def _simulate(
     tx: Transaction, app: App, rows: list[ConsentRow], total: ImportResult, request: ImportLinks
 ) -> ImportResult:
     """Simulate `add_links`. The result is recorded in `total.foreseen` because it affects later rows."""
-    screened = screen(tx, app.context.cipher, rows, again=request.again)
+    screened = screen(tx, app.context, rows, again=request.again)
     outcome = ImportResult(present=len(screened.present), rejected=screened.rejected)
+    for link in screened.redated.values():
+        total.expiries[link.id] = expiry_of(link, app.context.ages, app.context.clock.now())
     for row in screened.new:
         link_request = row.link_request
         cipher = app.context.cipher
@@ -565,4 +645,5 @@ def _simulate(
         else:
             total.foreseen[key] = link_request
             total.policies |= group
+            total.expiries |= dict.fromkeys(link.id for link in current)
     return outcome

@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 
 from medmost.domain.consent import AGE_SUSPENSIONS, Suspension
-from medmost.domain.consent_papers import PREVIOUS, signing_day, without_added_keys
+from medmost.domain.consent_papers import papers_of, signing_day, without_added_keys
 from medmost.domain.errors import Refused
 from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.record import POLICY
@@ -80,6 +80,12 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
         reject_override(tx, context, link_request)
     relatives, current = existing_for(tx, context, link_request, holder, is_child=is_child)
     ended = [link.id for link in current if is_superseded(tx, context, link, link_request)]
+    if ended and any(
+        families.is_for_other_person(tx, context, link, link_request.policy_number, holder)
+        for link in current
+        if link.id not in ended and not link_request.proven
+    ):
+        raise rejection(*TAKEN)  # ending a link first would make the corrected row look outdated
     for link_id in ended:
         close_link(tx, context, link_id, "link.add")
     account = link_request.account
@@ -225,14 +231,15 @@ def is_superseded(
         return False
     group = patients.group(tx, links.patient_index(context.cipher, link.policy_number))
     same_policy = links.patient_index(context.cipher, link_request.policy_number) in group
-    return suspension in AGE_SUSPENSIONS and same_policy and not has_paper(link, link_request)
+    return suspension in AGE_SUSPENSIONS and same_policy and not has_paper(context, link, link_request)
 
 
-def has_paper(link: links.StoredLink, request: LinkRequest) -> bool:
-    """Return whether a link was created or renewed with the text of this request."""
-    consent = link.consent
-    while isinstance(consent.get(PREVIOUS), dict):
-        if without_added_keys(consent) == without_added_keys(request.consent):
-            return True
-        consent = consent[PREVIOUS]
-    return link.consent_hash == request.consent_hash
+def has_paper(context: Context, link: links.StoredLink, request: LinkRequest) -> bool:
+    """Return whether a link was created or renewed with the text of this request.
+
+    An adult's own paper is never the representative's, even if it has the same text.
+    """
+    if families.is_adults_own(link, request.consent, context.clock.now(), context.ages):
+        return False
+    renewals = map(without_added_keys, papers_of(link.consent)[:-1])
+    return link.consent_hash == request.consent_hash or without_added_keys(request.consent) in renewals

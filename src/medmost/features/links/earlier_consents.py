@@ -20,6 +20,7 @@ from medmost.store.records import link_queries, links, patients
 from medmost.store.records.ended_consents import ConsentHistory, Paper
 from medmost.store.records.links import StoredLink
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
 from medmost.translation import gettext as _
 
 _NO_LAST_DAY: Final = "9999-12-31"
@@ -46,8 +47,9 @@ def withdrawn_error() -> Refused:
     )
 
 
-def existing_links(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow]) -> dict[int, StoredLink]:
+def existing_links(tx: Transaction, context: Context, rows: Sequence[ConsentRow]) -> dict[int, StoredLink]:
     """Return the active link with the same account, policy and consent as each row, by row number."""
+    cipher = context.cipher
     active = links.of_accounts(tx, cipher, [row.link_request.account for row in rows])
     indexes = [links.patient_index(cipher, row.link_request.policy_number) for row in rows]
     matched = {link.policy_number for link in active}
@@ -66,7 +68,7 @@ def existing_links(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow]) 
     for row in rows:
         request = row.link_request
         for link in by_account.get(request.account, ()):
-            if not has_paper(link, request):
+            if not has_paper(context, link, request):
                 continue
             linked, listed = (links.patient_index(cipher, item.policy_number) for item in (link, request))
             if linked == listed or linked in patients.group(tx, listed):
@@ -74,11 +76,13 @@ def existing_links(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow]) 
     return found
 
 
-def screen(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow], *, again: bool) -> Screened:
+def screen(tx: Transaction, context: Context, rows: Sequence[ConsentRow], *, again: bool) -> Screened:
     """Decide which rows may create a link, without changing anything. See `ImportLinks` for `again`."""
     result = Screened()
-    existing = existing_links(tx, cipher, rows) if again else {}
-    history = ConsentHistory(tx, cipher, [row.paper for row in rows if row.row_number not in existing])
+    existing = existing_links(tx, context, rows) if again else {}
+    history = ConsentHistory(
+        tx, context.cipher, [row.paper for row in rows if row.row_number not in existing]
+    )
     for row in rows:
         request = row.link_request
         if link := existing.get(row.row_number):

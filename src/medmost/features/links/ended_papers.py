@@ -30,7 +30,7 @@ def end_links(
     context = app.context
     if not request.dry_run:
         lock_exclusive(tx)
-    existing = existing_links(tx, context.cipher, rows)
+    existing = existing_links(tx, context, rows)
     ended: dict[int, StoredLink] = {}
     extended = {}
     message = _("{error}. Link {id} was created from this row, so the import suspends it")

@@ -8,9 +8,12 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Iterable
+from typing import Any
 
-from medmost.domain.consent import AgeLimits, age
+from medmost.domain.consent import SIGNING_DAY, AgeLimits, age
+from medmost.domain.consent_papers import paper_consented_at
 from medmost.domain.identity import Person, compare_with_consenter
+from medmost.domain.values import parse
 from medmost.features.links.matching import person_of_holder
 from medmost.store.history import journal
 from medmost.store.records import links, patients
@@ -27,6 +30,15 @@ def is_minor(birth_date: str | None, at: float, limits: AgeLimits) -> bool:
 def is_childs_paper(link: StoredLink, limits: AgeLimits) -> bool:
     born = link.holder.birth_date if link.holder else None
     return link.consent.get("by") != "esia" and is_minor(born, link.consented_at, limits)
+
+
+def is_adults_own(link: StoredLink, paper: dict[str, Any], now: float, limits: AgeLimits) -> bool:
+    """Return whether a paper states that it was signed after the representation of this link ended."""
+    born = link.holder.birth_date if link.holder else None
+    signed = parse.full_date(str(paper.get(SIGNING_DAY, "")))
+    if born is None or signed is None or signed.isoformat() <= born or not is_childs_paper(link, limits):
+        return False
+    return not is_minor(born, paper_consented_at(paper, born, now), limits)
 
 
 def is_for_other_person(

@@ -35,6 +35,14 @@ class ExpiredConsent(Refused):
     consent: dict[str, Any]
 
 
+class ListedConsent(NamedTuple):
+    """A row's consent with its dates. If it has not started yet, `start_field` states its first day."""
+
+    consent: dict[str, Any]
+    starts_on: date | None
+    start_field: str | None
+
+
 def cell(row: Row, name: str) -> str:
     value = row.get(name)
     return "" if value is None else unicodedata.normalize("NFC", str(value)).strip()
@@ -44,8 +52,8 @@ def account_of(row: Row) -> str:
     return "".join(parse.plain_number(cell(row, "oid")).split())
 
 
-def consent_in_effect(row: Row, today: date) -> dict[str, Any]:
-    """Return the row's consent with its dates. Raises Refused if it is not in effect or a date is invalid."""
+def listed_consent(row: Row, today: date) -> ListedConsent:
+    """Return the row's consent. Raises Refused if it has ended or a date is invalid."""
     if not states_no_date(cell(row, "withdrawn_on")):
         raise Refused(NOT_IN_EFFECT, _("the list shows this consent as withdrawn"), field="withdrawn_on")
     if (status := cell(row, "status")) and (is_denial(status) or not is_current(status, today)):
@@ -64,19 +72,23 @@ def consent_in_effect(row: Row, today: date) -> dict[str, Any]:
     periods += [("expires_on", period) for period in _other_terms(row, start, today)]
     periods.append(("status", read_period(status)))
     for field, period in periods:
-        if error := _term_error(period, start, today, field):
+        if error := _term_error(period, start, field):
             raise error
+    starts = [(day, field) for field, period in periods if (day := period.first_day) and day > today]
+    starts_on, start_field = max(starts) if starts else (None, None)
     ends = [(day, field) for field, period in periods if (day := period.end(start))]
     if ages := [period.until_age for __, period in periods if period.until_age]:
         consent[UNTIL_AGE] = min(ages)
     if ends:
         last_day, field = min(ends)
         consent[LAST_DAY] = last_day.isoformat()
+        if starts_on and last_day < starts_on:
+            raise Refused(NOT_IN_EFFECT, OUTSIDE_PERIOD, field=start_field)
         if last_day < today:
             expired = ExpiredConsent(NOT_IN_EFFECT, OUTSIDE_PERIOD, field=field)
             expired.consent = consent
             raise expired
-    return consent
+    return ListedConsent(consent, starts_on, start_field)
 
 
 def misread_terms(row: Row, consent: dict[str, Any]) -> dict[str, Any]:
@@ -107,13 +119,11 @@ def _signing_date(row: Row, today: date) -> date | None:
     return day
 
 
-def _term_error(period: Period, start: date | None, today: date, field: str) -> Refused | None:
+def _term_error(period: Period, start: date | None, field: str) -> Refused | None:
     if period.is_unreadable:
         return Refused(NOT_IN_EFFECT, _UNREADABLE_TERM, field=field)
     if period.needs_start and period.end(start) is None:
         return Refused(NOT_IN_EFFECT, _("a term needs the date of signing"), field="signed_on")
-    if (period.first_day or today) > today:
-        return Refused(NOT_IN_EFFECT, OUTSIDE_PERIOD, field=field)
     return None
 
 

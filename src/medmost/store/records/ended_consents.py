@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.consent import AgeLimits, age, moscow_date
-from medmost.domain.consent_papers import paper_key, signing_day
+from medmost.domain.consent_papers import paper_key, signing_day, stated_signing_day
 from medmost.store.records import links
 from medmost.store.records.links import StoredLink
 from medmost.store.transaction import Transaction, query_in
@@ -120,7 +120,8 @@ class ConsentHistory:
         """Return whether a consent of the patient has ended, and nothing shows that this paper is newer.
 
         The date of signing decides. If it is unknown or is the day on which the consent ended, the paper must
-        name a document that has not been presented before.
+        name a document that has not been presented before. A later first day proves nothing either, because
+        a paper can be signed in advance.
         """
         ended_at = self.ended_at(paper)
         if ended_at is None:
@@ -131,9 +132,12 @@ class ConsentHistory:
             return True  # the earlier documents are unknown
         # The clinic's software may date a paper by Moscow time or by UTC.
         last_days = (datetime.fromtimestamp(ended_at, UTC).date(), moscow_date(ended_at))
-        if signed is not None and signed not in last_days:
-            return signed < last_days[0]
-        return not key or any(mark in self._times for mark in _marks(self._cipher, paper, key))
+        if signed is not None and signed < last_days[0]:
+            return True
+        if signed not in last_days and stated_signing_day(paper.consent):
+            return False
+        marks = _marks(self._cipher, paper, key)
+        return not key or any(self._times.get(mark, inf) <= ended_at for mark in marks)
 
     def _patient_marks(self, paper: Paper) -> list[str]:
         patient = links.patient_index(self._cipher, paper.policy_number)

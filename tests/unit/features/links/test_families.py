@@ -14,7 +14,7 @@ from medmost.domain.errors import Refused
 from medmost.features.links.bulk_import_service import import_links
 from medmost.features.links.consent_file import read_consents
 from medmost.features.links.consent_wording import count_statuses
-from medmost.features.links.row_dates import consent_in_effect
+from medmost.features.links.row_dates import listed_consent
 from medmost.features.links.schemas import ImportLinks, Linked
 from medmost.sync.engine.recovery import withdraw_durably
 from support.memory.app import ManualClock, memory_env
@@ -139,7 +139,7 @@ def test_only_known_affirmative_statuses_are_accepted(statuses: str, is_accepted
     for status in statuses.split("|"):
         assert count_statuses([status], TODAY) == [{"text": status, "count": 1, "accepted": is_accepted}]
         try:
-            consent_in_effect(row(MOTHER) | {"status": status}, TODAY)
+            listed_consent(row(MOTHER) | {"status": status}, TODAY)
         except Refused as error:
             assert (error.field, is_accepted) == ("status", False)  # noqa: PT017  # both outcomes are checked
         else:
@@ -157,7 +157,7 @@ def test_only_known_affirmative_statuses_are_accepted(statuses: str, is_accepted
 )
 def test_empty_dates_and_terms_are_read(empty: str, term: str, last_day: str) -> None:
     cells = row(MOTHER) | {"withdrawn_on": empty, "expires_on": term}
-    assert consent_in_effect(cells | {"signed_on": "29.02.2024"}, TODAY)["last_day"] == last_day
+    assert listed_consent(cells | {"signed_on": "29.02.2024"}, TODAY).consent["last_day"] == last_day
     for signed_on in ("29.02.2020", empty):
         with pytest.raises(Refused):
-            consent_in_effect(cells | {"signed_on": signed_on}, TODAY)
+            listed_consent(cells | {"signed_on": signed_on}, TODAY)

@@ -55,6 +55,7 @@ async def run_import(clinic: Clinic, file: Path, headers: str, *lines: str) -> L
         for dry_run in (True, False)
     ]
     assert (forecast.would_link, forecast.refused) == (len(result.linked), result.refused)
+    assert forecast.present == result.present == len(lines) - len(result.linked) - len(result.refused)
     return result
 
 
@@ -171,8 +172,7 @@ async def test_grown_childs_row_does_not_name_the_parents_link(clinic: Clinic, f
 async def test_renewal_in_the_same_list_prevents_a_suspension(clinic: Clinic, file: Path) -> None:
     await link_without_checks(clinic, MOTHER, "да", signing_day="2020-11-01")
     lines = (f"{MOTHER};да;01.11.2020;5 лет", f"{MOTHER};да;01.11.2026;5 лет")
-    (rejected,) = (await run_import(clinic, file, "Дата подписания;Срок", *lines)).refused
-    assert "suspends" not in rejected.en
+    assert not (await run_import(clinic, file, "Дата подписания;Срок", *lines)).refused
     assert (await clinic.stored()).consent["last_day"] == "2031-11-01"
 
 
@@ -361,3 +361,128 @@ async def test_repeated_import_corrects_a_term_that_was_read_as_an_age(clinic: C
     await run_import(clinic, file, DATED, f"{MOTHER};да;01.11.2026;до достижения целей либо 5 лет")
     assert (await clinic.stored()).consent["last_day"] == "2031-11-01"
     assert await clinic.sends(MOTHER, "result")
+
+
+THIS_YEAR = "да;25.12.2025;по 31.12.2026"
+NEXT_YEAR = "15.11.2026;с 01.01.2027 по 31.12.2027"
+
+
+@pytest.mark.parametrize("text", ["да", "№ 2"])
+@pytest.mark.parametrize("is_linked", [False, True])
+async def test_renewal_is_entered_in_advance(clinic: Clinic, file: Path, text: str, is_linked: bool) -> None:
+    lines = (f"{MOTHER};{text};{NEXT_YEAR}", f"{MOTHER};{THIS_YEAR}")
+    if is_linked:
+        await run_import(clinic, file, DATED, lines[1])
+    for days in (1, 50, 1):
+        assert not (await run_import(clinic, file, DATED, *lines)).refused
+        clinic.clock.at += days * DAY
+        assert await clinic.sends(MOTHER, str(clinic.clock.at))
+    clinic.clock.at += 365 * DAY
+    assert len((await run_import(clinic, file, DATED, *lines)).refused) == 2
+    assert not await clinic.sends(MOTHER, "after both terms")
+
+
+@pytest.mark.parametrize(
+    ("current", "cells"),
+    [
+        (f"{OLD};нет;;", f"да;{NEXT_YEAR}"),
+        (f"{MOTHER};да;25.12.2025;по 30.12.2026", f"№ 2;{NEXT_YEAR}"),
+        (f"{MOTHER};да;25.12.2025;по 30.12.2026", f"да;{NEXT_YEAR}"),
+        (f"{MOTHER};{THIS_YEAR}", "№ 2, с 01.01.2027;;"),
+    ],
+)
+async def test_other_early_paper_names_its_day(clinic: Clinic, file: Path, current: str, cells: str) -> None:
+    rejected = (await run_import(clinic, file, DATED, current, f"{MOTHER};{cells}")).refused[-1]
+    assert "import it on 01.01.2027" in rejected.en
+    assert "revoke" not in rejected.en
+    clinic.clock.at += 44 * DAY
+    assert not await clinic.sends(MOTHER, "before the import")
+    for _ in range(2):
+        assert not (await run_import(clinic, file, DATED, f"{MOTHER};{cells}")).refused
+    assert await clinic.sends(MOTHER, "after the import")
+
+
+@pytest.mark.parametrize("cells", [f"да;{NEXT_YEAR}", "№ 2, с 01.01.2027;;", "№ 2;;с 01.01.2027"])
+async def test_early_paper_does_not_undo_a_withdrawal(clinic: Clinic, file: Path, cells: str) -> None:
+    await run_import(clinic, file, DATED, f"{MOTHER};{THIS_YEAR}", f"{MOTHER};{cells}")
+    await withdraw_durably(clinic.env.context, clinic.env.database, 1, "officer")
+    for days in (1, 50):
+        clinic.clock.at += days * DAY
+        (rejected,) = (await run_import(clinic, file, DATED, f"{MOTHER};{cells}")).refused
+        assert rejected.code == "MM-LINK-WITHDRAWN"
+
+
+async def test_earlier_withdrawal_does_not_outdate_an_early_paper(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, DATED, FIRST)
+    await withdraw_durably(clinic.env.context, clinic.env.database, 1, "officer")
+    early = f"{MOTHER};№ 3, с 01.01.2027;;"
+    await run_import(clinic, file, DATED, f"{MOTHER};№ 2;;по 31.12.2026", early)
+    clinic.clock.at += 50 * DAY
+    assert (await run_import(clinic, file, DATED, early)).linked
+
+
+async def test_paper_that_a_new_link_replaced_is_not_an_error(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, DATED, FIRST)
+    clinic.clock.at += 30 * DAY
+    assert not (await run_import(clinic, file, DATED, FIRST, SECOND)).refused
+    assert not (await run_import(clinic, file, DATED, FIRST)).refused
+    assert (await run_import(clinic, file, DATED, f"{MOTHER};№ 941;16.11.2026;1 день")).refused
+
+
+PARENTS = f"{CHILD};да;01.11.2026;"
+ADULTS = f"{CHILD};да;01.12.2030;"
+UNTIL_ADULT = 1480 * DAY
+
+
+async def test_parents_early_renewal_ends_with_the_representation(clinic: Clinic, file: Path) -> None:
+    lines = (f"{CHILD};{THIS_YEAR}", f"{CHILD};да;15.11.2026;10 лет с 01.01.2027")
+    assert not (await run_import(clinic, file, DATED, *lines)).refused
+    clinic.clock.at += UNTIL_ADULT
+    assert not await clinic.sends(CHILD, "at eighteen")
+
+
+@pytest.mark.parametrize("stored_day", ["2026-11-01", "2030-12-01"])
+async def test_adults_own_paper_may_have_the_parents_text(
+    clinic: Clinic, file: Path, stored_day: str
+) -> None:
+    await link_without_checks(clinic, CHILD, "да", signing_day=stored_day)
+    clinic.clock.at += UNTIL_ADULT
+    for linked in ([2], []):
+        result = await run_import(clinic, file, DATED, PARENTS, ADULTS)
+        assert (result.linked, result.refused) == (linked, [])
+    assert await clinic.sends(CHILD, "own consent")
+
+
+@pytest.mark.parametrize("cells", ["01.11.2026;", "30.11.2030;", ";", ";с 02.12.2030"])
+async def test_parents_paper_is_reported_as_suspended(clinic: Clinic, file: Path, cells: str) -> None:
+    await run_import(clinic, file, DATED, PARENTS)
+    clinic.clock.at += UNTIL_ADULT
+    (rejected,) = (await run_import(clinic, file, DATED, f"{CHILD};да;{cells}")).refused
+    assert rejected.code == "MM-LINK-SUSPENDED"
+    assert "own consent is required" in rejected.en
+    assert not await clinic.sends(CHILD, "at eighteen")
+
+
+async def test_adults_paper_does_not_undo_a_withdrawal(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, DATED, PARENTS)
+    clinic.clock.at += UNTIL_ADULT
+    await withdraw_durably(clinic.env.context, clinic.env.database, 1, "officer")
+    assert [row.code for row in (await run_import(clinic, file, DATED, ADULTS)).refused] == [
+        "MM-LINK-WITHDRAWN"
+    ]
+
+
+async def test_adults_paper_with_the_mothers_account_changes_nothing(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, DATED, f"{MOTHER};да;;", PARENTS)
+    clinic.clock.at += UNTIL_ADULT
+    assert [row.code for row in (await run_import(clinic, file, DATED, ADULTS)).refused] == ["MM-LINK-TAKEN"]
+    assert (await clinic.stored(2)).state == "active"
+
+
+async def test_suspended_link_is_never_a_success(clinic: Clinic, file: Path) -> None:
+    await run_import(clinic, file, DATED, FIRST)
+    await clinic.delete(next(iter(clinic.cards)))
+    await clinic.wait_minutes(10)
+    assert [row.code for row in (await run_import(clinic, file, DATED, FIRST)).refused] == [
+        "MM-LINK-SUSPENDED"
+    ]

@@ -44,7 +44,7 @@ RUSSIAN_DATA = {
         features/documents/dictionaries/model features/documents/edition_choice features/links/consent_file
         features/links/consent_wording features/schedule/views files/spreadsheets logging
         domain/consent_dates domain/consent_periods domain/durations features/links/term_columns
-        features/booking/posts
+        features/booking/places features/booking/posts
         mapping/crosswalk mapping/formats sync/pairs/policy_identity systems/fhir/contacts
     """,
     "values that are exchanged with the systems": """

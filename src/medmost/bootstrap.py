@@ -37,6 +37,7 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.features.booking.channel import FerChannel, Hub
 from medmost.features.booking.codes import load_codes
 from medmost.features.booking.local_visits import LocalRecords
+from medmost.features.booking.places import Places
 from medmost.features.documents.cda.editions import load_editions
 from medmost.features.documents.channel import RemdChannel
 from medmost.features.documents.dictionaries.fhir_state import FhirState
@@ -383,7 +384,7 @@ async def _connect(
     factories: dict[str, Callable[[], KindChannel]] = {
         "none": NoChannel,
         "remd": documents,
-        "fer": lambda: fer_channel(config, context, database),
+        "fer": lambda: fer_channel(config, context, database, systems[Side.EMIAS]),
     }
     if channels := _dedicated_channels(config):
         instances = {channel: factories[channel]() for channel in sorted(set(channels.values()))}
@@ -401,7 +402,7 @@ def _dedicated_channels(config: Config) -> dict[str, str]:
     }
 
 
-def fer_channel(config: Config, context: Context, database: Database) -> FerChannel:
+def fer_channel(config: Config, context: Context, database: Database, emias: System) -> FerChannel:
     """Return the КУ ФЭР channel.
 
     The hub is notified of changes to visits only if its URL is configured.
@@ -414,7 +415,8 @@ def fer_channel(config: Config, context: Context, database: Database) -> FerChan
     def fields_of(kind: str, doc: Doc) -> Fields:
         return context.mappings[kind].read(Side.GOSUSLUGI, doc).fields
 
-    return FerChannel(LocalRecords(database, context.cipher), hub, fields_of, context.clock.now)
+    places = Places(context, database, emias)
+    return FerChannel(LocalRecords(database, context.cipher), hub, fields_of, context.clock.now, places)
 
 
 def _subscriber(config: Config, context: Context, secrets: dict[Side, str]) -> Subscribe:

@@ -29,6 +29,7 @@ from medmost.features.booking.codes import load_codes
 from medmost.features.booking.directory import Directory
 from medmost.features.booking.endpoint import FerEndpoint
 from medmost.features.booking.local_visits import LocalRecords
+from medmost.features.booking.places import Places
 from medmost.features.booking.posts import load_posts
 from medmost.features.booking.protocol import ResponseRenderer
 from medmost.systems.channels import ChannelRouter
@@ -219,7 +220,8 @@ async def booking_env(
         folder, systems=routed_systems, channels=CHANNELS, booking_enabled=True, **env_options
     ) as env:
         local_records = LocalRecords(env.database, env.context.cipher)
-        channel = FerChannel(local_records, line, _read_fields, env.context.clock.now)  # type: ignore[arg-type]  # tests are untyped
+        places = Places(env.context, env.database, memory[Side.EMIAS])
+        channel = FerChannel(local_records, line, _read_fields, env.context.clock.now, places)  # type: ignore[arg-type]  # tests are untyped
         channels.update(dict.fromkeys(CHANNELS, channel))
         if systems is None:
             open_clinic(env, clock, hours)

@@ -10,6 +10,7 @@ from typing import Final, Protocol
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Fields, Observation, Side
 from medmost.features.booking.codes import Codes
+from medmost.features.booking.places import Places
 from medmost.systems.contract import Accepted, Cursor, Page, Write
 from medmost.systems.error_mapping import stale_error
 from medmost.systems.soap.client import SoapClient
@@ -80,7 +81,9 @@ class FerChannel:
         hub: Hub,
         fields_of: Callable[[str, Doc], Fields],
         now: Callable[[], float],
+        places: Places,
     ) -> None:
+        self._places = places
         self._local = held
         self._hub = hub
         self._fields_of = fields_of
@@ -97,7 +100,7 @@ class FerChannel:
         return await self._local.read(kind, ref)
 
     async def write(self, write: Write) -> Observation | Accepted:
-        """Report a status change to the hub.
+        """Report a status change to the hub. A new time or address is reported as a cancellation.
 
         The hub has no operation for other fields, so changes to them count as delivered.
         """
@@ -107,16 +110,27 @@ class FerChannel:
         await self._check_version(write.kind, write.ref, write.expected)
         before = self._fields_of(write.kind, write.base or {})
         after = self._fields_of(write.kind, write.doc)
-        if after.get("starts_at") != before.get("starts_at"):
-            starts = datetime.fromisoformat(str(after["starts_at"]))
-            await self._hub.report_status(
-                write.ref, "cancelled", f"Приём перенесён на {starts:%d.%m.%Y %H:%M}"
-            )
+        if move := await self._describe_move(before, after):
+            await self._hub.report_status(write.ref, "cancelled", move)
         elif after.get("status") != before.get("status"):
             await self._hub.report_status(
                 write.ref, str(after["status"]), str(after.get("cancel_reason") or "")
             )
         return self._next_observation(write.kind, write.ref, write.expected, write.doc)
+
+    async def _describe_move(self, before: Fields, after: Fields) -> str | None:
+        """Return the comment for a visit that has a new time, or is upcoming and has a new address."""
+        if not after.get("starts_at"):
+            return None
+        starts = datetime.fromisoformat(str(after["starts_at"]))
+        changes = f" на {starts:%d.%m.%Y %H:%M}" if after["starts_at"] != before.get("starts_at") else ""
+        previous_oid = before.get("organization_oid")
+        oid = after.get("organization_oid")
+        is_upcoming = after.get("status") == "booked" and starts.timestamp() > self._now()
+        is_transferred = is_upcoming and previous_oid and oid and oid != previous_oid
+        if is_transferred and (place := await self._places.new_place(str(previous_oid), str(oid))):
+            changes += f". Новое место: {place}"
+        return f"Приём перенесён{changes}" if changes else None
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
         """Report a visit as canceled because its record was deleted in EMIAS."""

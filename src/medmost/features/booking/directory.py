@@ -21,6 +21,7 @@ from medmost.domain.states import PairState, Presence
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.booking.periods import QueryPeriod
+from medmost.features.booking.places import stored_organizations
 from medmost.features.booking.posts import DISTRICT_POSTS, Post, is_general_polyclinic
 from medmost.store.channels import availability
 from medmost.store.channels.availability import Offer
@@ -130,22 +131,31 @@ class Directory:
         person = person_of(policy)
         years = age(person.birth_date, self._context.clock.now()) if person.birth_date else None
         attached = policy.get("clinic_oid") if self._attached_only else None
+        suitable = frozenset(code for code, post in self._posts.items() if post.serves(years, person.sex))
         return Eligibility(
-            frozenset(code for code, post in self._posts.items() if post.serves(years, person.sex)),
-            self._other_district_clinics(tx, str(attached)) if attached else frozenset(),
+            suitable,
+            self._other_district_clinics(tx, str(attached), suitable) if attached else frozenset(),
         )
 
-    def _other_district_clinics(self, tx: Transaction, attached: str) -> frozenset[str]:
+    def _other_district_clinics(
+        self, tx: Transaction, attached: str, suitable: frozenset[str]
+    ) -> frozenset[str]:
         """Return the other clinics that have district doctors or are general polyclinics, with branches.
 
-        A patient whose own clinic has no open schedule here is treated as unattached.
+        A patient is treated as unattached if their clinic is closed or has no open schedule with a `suitable`
+        specialty. If the clinic has district doctors, only their schedules count.
         """
         schedules = availability.schedules(tx, self._context.clock.now())
         posts = {(oid, self._posts[code].id) for oid, code in schedules if code in self._posts}
         clinics = {oid for oid, _ in posts}
         chains = self._parent_chains(tx, clinics | {attached})
         others = {oid for oid in clinics if chains[oid][-1] != chains[attached][-1]}
-        if others == clinics:
+        units = stored_organizations(tx, self._context, (clinics - others) | {attached})
+        closed = {oid for oid, fields in units.items() if fields.get("active") is False}
+        own_clinics = clinics - others - closed
+        own = {code for oid, code in schedules if oid in own_clinics and code in self._posts}
+        own_district = {code for code in own if self._posts[code].id in DISTRICT_POSTS}
+        if attached in closed or suitable.isdisjoint(own_district or own):
             return frozenset()
         district = {oid for oid, post in posts if post in DISTRICT_POSTS}
         offices = availability.by_names(tx, "organization", (unit for oid in others for unit in chains[oid]))

@@ -9,16 +9,24 @@ from typing import Final
 
 import msgspec
 
+from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.domain.values.parse import plain_number
 from medmost.files.spreadsheets import SheetRow, Table, plain_name
 from medmost.mapping.crosswalk import load_crosswalks, parse_crosswalk, read_rows, table_error
 from medmost.systems.soap.envelope import BUILTIN_TEMPLATES_DIR
+from medmost.translation import Message
 from medmost.translation import gettext as _
 
 DISTRICT_POSTS: Final = frozenset({"49", "59", "110"})
 """The general practitioner, district pediatrician and district internist, who serve attached patients."""
 _COLUMNS: Final = {"minage": "min_age", "maxage": "max_age", "sex": "sex"}
+_OTHER_HEADERS: Final = {
+    **dict.fromkeys(("возрастот", "минимальныйвозраст", "минвозраст", "agemin"), "min_age"),
+    **dict.fromkeys(("возрастдо", "максимальныйвозраст", "максвозраст", "agemax"), "max_age"),
+    **dict.fromkeys(("пол", "gender"), "sex"),
+}
+"""Headers that an installation may also use for its own notes, so an invalid value is not an error."""
 _SEXES: Final = {
     **dict.fromkeys(("male", "m", "мужской", "муж", "м"), "male"),
     **dict.fromkeys(("female", "f", "женский", "жен", "ж"), "female"),
@@ -56,9 +64,29 @@ def load_posts(kinds: Path | None = None) -> dict[str, Post]:
     Raises:
         Fatal MM-MAP-CROSSWALK: The table is invalid.
     """
+    return read_posts(kinds)[0]
+
+
+def read_posts(kinds: Path | None) -> tuple[dict[str, Post], list[Message]]:
+    """Return the same as `load_posts`, and warnings about the ignored columns."""
     custom = load_crosswalks(kinds) if kinds is not None and kinds.is_dir() else {}
     path = custom["post"].file if "post" in custom else BUILTIN_TEMPLATES_DIR / "post.csv"
-    table = read_rows(path, _COLUMNS)
+    warnings = []
+    try:
+        table = read_rows(path, _COLUMNS | _OTHER_HEADERS)
+        posts = _parse_posts(path, table)
+    except Fatal as error:
+        table = read_rows(path, _COLUMNS)
+        posts = _parse_posts(path, table)
+        warnings.append(Message.of(error))
+    if table.unknown:
+        columns = ", ".join(f"«{header}»" for header in table.unknown)
+        message = _("Warning: {file}: these columns are ignored and limit nothing: {columns}")
+        warnings.insert(0, message.format(file=path, columns=columns))
+    return posts, warnings
+
+
+def _parse_posts(path: Path, table: Table) -> dict[str, Post]:
     for header in table.unknown:
         if close := get_close_matches(plain_name(header), _COLUMNS, 1, 0.8):
             message = _('the column "{header}" looks like {name}: rename it to {name} or remove it')

@@ -70,7 +70,7 @@ def check(config: Config = None, json: Json = False) -> None:
     All errors are listed. Exit with 2 if there are any.
     """
     from medmost.config.system_files import kind_folders, systems_in, use_titles, validate_definitions
-    from medmost.features.booking.posts import load_posts
+    from medmost.features.booking.posts import read_posts
     from medmost.mapping import mapping_hash
     from medmost.mapping.crosswalk import load_crosswalks
     from medmost.mapping.load import try_mappings
@@ -82,7 +82,7 @@ def check(config: Config = None, json: Json = False) -> None:
         mappings, errors = try_mappings(kind_folders(folder, systems))
         if not errors:
             validate_definitions(systems, mappings)
-            load_posts(folder / "kinds")
+            post_warnings = read_posts(folder / "kinds")[1]
     except MedmostError as rejection:
         print_error(rejection)
         raise typer.Exit(2) from rejection
@@ -105,6 +105,7 @@ def check(config: Config = None, json: Json = False) -> None:
         for table in load_crosswalks(kind_folders(folder, systems).own).values()
         if (sheets := ", ".join(table.skipped_sheets))
     ]
+    warnings += map(localized, post_warnings)
     version = mapping_hash(mappings)[:12]
     if json:
         finish((0, {"kinds": list(mappings), "version": version, "warnings": warnings}), json)

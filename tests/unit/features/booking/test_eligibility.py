@@ -6,7 +6,7 @@ import pytest
 
 from medmost.domain.consent import age
 from medmost.domain.errors import Fatal
-from medmost.features.booking.posts import load_posts
+from medmost.features.booking.posts import load_posts, read_posts
 from medmost.store.channels import bookings
 from medmost.systems.settings import FerSettings
 from support.fakes.fer_hub import ANNA, CLINIC, V1, FakeHubClient, booking_env, connect_hub, record, visits
@@ -139,6 +139,49 @@ async def test_attachment_excludes_only_other_district_clinics(tmp_path, attache
 def test_columns_with_an_installations_own_notes_limit_nothing(tmp_path):
     post = load_posts(write_posts(tmp_path, "любой,1 год,17", "Пол,Возраст от,Возраст до"))["602"]
     assert post.serves(40, "male")
+    ignored, reason = read_posts(tmp_path)[1]
+    assert "«Пол», «Возраст от», «Возраст до»" in ignored.en
+    assert "1 год" in reason.en
+
+
+@pytest.mark.parametrize("columns", ["Возраст от,Возраст до (лет),Пол", "age_min,age_max,gender"])
+def test_limits_can_have_other_headers(tmp_path, columns):
+    posts, warnings = read_posts(write_posts(tmp_path, "15,17,ж", columns))
+    assert (posts["602"].min_age, posts["602"].max_age, posts["602"].sex, warnings) == (15, 17, "female", [])
+
+
+def test_notes_do_not_override_a_limit(tmp_path):
+    assert load_posts(write_posts(tmp_path, "м,ж", "Пол,sex"))["602"].sex == "female"
+
+
+@pytest.mark.parametrize(
+    ("specialities", "state", "is_limited"),
+    [
+        ((201, 602), "open", True),
+        ((3,), "open", True),
+        ((201, 3), "open", False),
+        ((602,), "closed", False),
+        ((602,), "deleted", False),
+    ],
+)
+async def test_patient_whom_the_clinic_cannot_serve_is_unattached(tmp_path, specialities, state, is_limited):
+    kinds = write_posts(tmp_path, "18,,\n59,59,201,,17,\n122,122,3,,,")
+    async with booking_env(tmp_path) as (env, _):
+        ref = env.emias.put("organization", record("organization", oid=HEAD, parent_oid=None))
+        for code in specialities:
+            schedule = {"organization_oid": HEAD, "schedule_id": str(code), "speciality_code": code}
+            env.emias.put("schedule", record("schedule", from_date=None, to_date=None, **schedule))
+        env.emias.put("policy", record("policy", policy_number=NUMBER, clinic_oid=HEAD))
+        await env.synchronize()
+        if state == "closed":
+            env.emias.edit("organization", ref, deleteDate="2026-01-01")
+        elif state == "deleted":
+            env.emias.remove("organization", ref)
+        await env.synchronize()
+        hub = connect_hub(env, FakeHubClient(), settings=FerSettings(attached_only=True), kinds=kinds)
+        await hub.identify(NUMBER)
+        assert (CLINIC in (await hub.call("GetMOInfoExtended")).all("MO_OID")) != is_limited
+        await hub.close()
 
 
 def test_unknown_age_or_sex_excludes_nothing(tmp_path):

@@ -121,7 +121,9 @@ def directory() -> list[Resource]:
 class Clinic:
     """A FHIR server that contains the given resources, and medmost's connection to it."""
 
-    def __init__(self, *resources: Resource, file: SystemFile = FILE, **settings: Any) -> None:
+    def __init__(
+        self, *resources: Resource, file: SystemFile = FILE, clock: Any = None, **settings: Any
+    ) -> None:
         self.server = FhirServer()
         self.sent: list[Resource] = []  # the documents that `synchronized` has sent to Gosuslugi
         self.server.tick = timedelta(seconds=3)
@@ -130,7 +132,7 @@ class Clinic:
         usual = {"base_url": BASE, "collections": file.collections or {}, "overlap": 1.0}
         options = EmiasSettings(**empty | usual | settings)
         self.system = connect_emias(
-            options, MemoryVault(), MachineClock(), transport=self.server, system=file
+            options, MemoryVault(), clock or MachineClock(), transport=self.server, system=file
         )
 
     def put(self, *resources: Resource) -> None:

@@ -155,6 +155,12 @@ def _reject_duplicates(rows: list[PairRow]) -> None:
     duplicated_sides = [side.value for side, count in counts.items() if count > 1]
     if duplicated_sides:
         systems = ", ".join(duplicated_sides)
+        if rows[0].pair.is_policy:
+            message = _(
+                "several cards still have this policy number ({systems}): give a newborn or another person "
+                "their own number, or merge the cards of one person"
+            )
+            raise Fatal("MM-CLI-TWINS", message.format(systems=systems))
         raise Fatal(
             "MM-CLI-TWINS",
             _(

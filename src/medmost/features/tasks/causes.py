@@ -7,9 +7,13 @@ from enum import StrEnum, auto
 from typing import Any, Final, NamedTuple
 
 from medmost.auth.roles import RIGHTS, Role
+from medmost.domain.consent import Suspension
 from medmost.domain.reasons import RULES, Reason
+from medmost.domain.record import POLICY
+from medmost.features.tasks.schemas import Task
 from medmost.i18n.choices import REASON_LABELS
 from medmost.i18n.labels import Choices, Label
+from medmost.i18n.names import Lang
 from medmost.operations.rights import Right
 
 CRITICAL, SERIOUS, MINOR = SEVERITIES = ("critical", "serious", "minor")
@@ -295,10 +299,16 @@ CAUSE_LABELS: Final = Choices({name: cause.label for name, cause in CAUSES.items
 CAUSE_ADVICE: Final = Choices({name: cause.advice for name, cause in CAUSES.items()})
 REMD_WITHDRAWAL: Final = "remd_withdrawal"
 REMD_DOCTOR: Final = "remd_doctor"
+SHARED_NUMBER: Final = "shared_number"
 LETTER_REQUESTS: Final = Choices(
     {name: cause.request for name, cause in CAUSES.items() if cause.request}
     | {
         REMD_WITHDRAWAL: Label("To the REMD operator: these documents are wrong or outdated. Withdraw them."),
+        SHARED_NUMBER: Label(
+            "Another card has the same policy number. A likely cause is a newborn who is registered with the "
+            "mother's policy. If the cards describe different people, keep both, and enter each person's own "
+            "number. Merge the cards only if they describe one person."
+        ),
         REMD_DOCTOR: Label(
             "REMD rejected the doctor's details. Compare them with FRMR. "
             "If you correct FRMR, tell us, so that we can send the documents again."
@@ -325,6 +335,38 @@ PARTY_LABELS: Final = Choices(
 GROUP_VISIT_ADVICE: Final = Label(
     "The record is correct, but medmost cannot show a group appointment. The clinic informs the participants."
 )
+SHARED_NUMBER_ADVICE: Final = Label(
+    "Two cards have had the same policy number. A likely cause is a newborn who is registered with the "
+    "mother's policy. Have the clinic enter each person's own number, or merge the cards if they describe "
+    "one person. Then check again, and have a consent officer resume the suspended link."
+)
+_OTHER_HOLDER_ADVICE: Final = Label(
+    "If a newborn's card has the mother's policy number, do not revoke her link. Resume it after the child's "
+    "card has its own number."
+)
+_REASSIGNED_VISIT_ADVICE: Final = Label(
+    "If the visit also has a conflict, resolve that in favor of the clinic's system to close this task. A "
+    "booking that was canceled through FER cannot be restored. If the move was a mistake, tell the citizen."
+)
+
+
+def advice_for(task: Task, lang: Lang) -> list[str]:
+    """Return the advice for a task's causes."""
+    if is_group_visit(task.detail):
+        return [GROUP_VISIT_ADVICE.text(lang)]
+    if is_shared_number(task.cause, task.kind):
+        return [SHARED_NUMBER_ADVICE.text(lang)]
+    advice = list(dict.fromkeys(CAUSE_ADVICE[lang][cause] for cause in task.causes))
+    if "link" in task.causes and task.detail in ("", Suspension.OTHER_PERSON):
+        advice.append(_OTHER_HOLDER_ADVICE.text(lang))
+    if (task.cause, task.kind) == ("reassigned", "visit"):
+        advice.insert(0, _REASSIGNED_VISIT_ADVICE.text(lang))
+    return advice
+
+
+def is_shared_number(cause: str, kind: str) -> bool:
+    """Return whether a cause is about cards with one policy number, which may describe different people."""
+    return cause == Reason.DUPLICATE and kind == POLICY
 
 
 def is_group_visit(detail: str) -> bool:

@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from medmost.domain.values.pair_ids import format_pair_id
-from medmost.features.tasks.causes import CAUSE_ADVICE, CAUSE_LABELS, PARTY_LABELS, SEVERITY_LABELS
+from medmost.features.tasks.causes import CAUSE_LABELS, PARTY_LABELS, SEVERITY_LABELS, advice_for
 from medmost.features.tasks.schemas import ListTasks, ShowTask, Task, TaskDetails
 from medmost.i18n.field_errors import invalid_reason
 from medmost.terminal.execute import run_and_print
@@ -48,7 +48,7 @@ def print_tasks(listed: list[Task]) -> None:
 
 def print_task(details: TaskDetails) -> None:
     out.print(details.task.title[lang()], style="bold")
-    for advice in dict.fromkeys(CAUSE_ADVICE[lang()][cause] for cause in details.task.causes):
+    for advice in advice_for(details.task, lang()):
         out.print(advice)
     rows = table("ID", translate("Record"), translate("Reason"))
     for record in details.records:

@@ -11,6 +11,7 @@ from typing import Final
 from msgspec import UNSET, structs
 
 from medmost.app import TEMPLATES_DIR, App
+from medmost.domain.consent import Suspension
 from medmost.domain.errors import Fatal
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.reasons import Reason, reasons_of
@@ -27,7 +28,13 @@ from medmost.features.pairs.labels_service import name_rows, policy_numbers
 from medmost.features.pairs.schemas import InvalidField
 from medmost.features.pairs.service import pair_line
 from medmost.features.tasks import store, titles
-from medmost.features.tasks.causes import CAUSES, REMD_DOCTOR, REMD_WITHDRAWAL
+from medmost.features.tasks.causes import (
+    CAUSES,
+    REMD_DOCTOR,
+    REMD_WITHDRAWAL,
+    SHARED_NUMBER,
+    is_shared_number,
+)
 from medmost.features.tasks.grouping import TaskGroups, letter_side
 from medmost.features.tasks.schemas import LetterLine, Recipient, RefGroup
 from medmost.features.tasks.store import ItemRefs, Problem, Selection
@@ -80,6 +87,8 @@ def recipient_name(
 
 def _request(app: App, problem: Problem) -> str:
     """Return the key of a problem's text in `LETTER_REQUESTS`."""
+    if is_shared_number(problem.cause, problem.kind):
+        return SHARED_NUMBER
     is_document = problem.kind in app.context.mappings and app.context.kind(problem.kind).channel == "remd"
     if is_document and problem.cause == "not_withdrawn":
         return REMD_WITHDRAWAL
@@ -237,7 +246,11 @@ def _impersonal_remark(tx: Transaction, app: App, problem: Problem, pair: int, l
     suspended = (links.by_id(tx, app.context.cipher, id_) for id_ in store.suspended_links(tx, [pair]))
     names = [name for link in suspended if link for name in differing_attributes(tx, app.context, link)]
     labels = ", ".join(ATTRIBUTE_LABELS[lang][name] for name in dict.fromkeys(names))
-    return f"{Label('These details differ').text(lang)}: {labels}" if labels else ""
+    remark = f"{Label('These details differ').text(lang)}: {labels}" if labels else ""
+    if problem.detail == Suspension.OTHER_PERSON and "birth_date" in names:
+        hint = Label("If a newborn's card has this policy number too, enter the child's own number there.")
+        return f"{remark}. {hint.text(lang)}"
+    return remark
 
 
 def _registry_entries(tx: Transaction, app: App, pair: int, lang: Lang) -> str:

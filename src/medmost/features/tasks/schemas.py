@@ -160,7 +160,9 @@ class RefGroup(Struct):
     remark: str = ""
     reply_by: float | None = None
     lines: list[LetterLine] = []
-    request: str = ""  # what a letter asks for: the cause, `remd_withdrawal` or `remd_doctor`
+    request: str = (
+        ""  # what a letter asks for: the cause, `shared_number`, `remd_withdrawal` or `remd_doctor`
+    )
 
 
 class AcceptedRecord(Struct):

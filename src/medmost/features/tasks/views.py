@@ -26,16 +26,14 @@ from medmost.features.pairs.schemas import ListClinics
 from medmost.features.safety_stops.schemas import HeldChanges, ShowSafetyStop
 from medmost.features.tasks import evidence
 from medmost.features.tasks.causes import (
-    CAUSE_ADVICE,
     CAUSE_LABELS,
     CAUSES,
-    GROUP_VISIT_ADVICE,
     LETTER_REQUESTS,
     PARTY_LABELS,
     SEVERITY_LABELS,
     Party,
+    advice_for,
     is_for,
-    is_group_visit,
 )
 from medmost.features.tasks.evidence import RECORD_FILTER_LABELS, RECORD_LISTS
 from medmost.features.tasks.schemas import (
@@ -52,7 +50,6 @@ from medmost.features.tasks.schemas import (
     UpdateTask,
     WriteLetter,
 )
-from medmost.i18n.names import Lang
 from medmost.i18n.safety_stops import REASONS
 from medmost.web.filters import (
     MAX_DIGITS,
@@ -199,7 +196,7 @@ async def _task_page(
         approver=Party.SHIFT_LEAD,
         filters=filters,
         clinics=[clinic for clinic in clinics if clinic.oid in details.clinics],
-        advice=_advice(task, page_language(request)),
+        advice=advice_for(task, page_language(request)),
         cause_page=CAUSES[task.cause].page,
         letter_requests=LETTER_REQUESTS,
         max_note_length=MAX_NOTE_LENGTH,
@@ -245,12 +242,6 @@ async def _safety_stops(ports: ConsolePorts, ids: list[int]) -> list[HeldChanges
         with suppress(Fatal):  # the stop was released in the meantime
             stops.append(await ports.run(ShowSafetyStop(id_, limit=1)))
     return stops
-
-
-def _advice(task: Task, lang: Lang) -> list[str]:
-    if is_group_visit(task.detail):
-        return [GROUP_VISIT_ADVICE.text(lang)]
-    return list(dict.fromkeys(CAUSE_ADVICE[lang][cause] for cause in task.causes))
 
 
 def _day(moment: float | None) -> str:

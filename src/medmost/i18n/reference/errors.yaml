@@ -386,10 +386,10 @@ commands:
     MM-CLI-TWINS:
       en:
         - A system still contains duplicate records.
-        - Delete the extra record in that system. Then run `medmost sync` and repeat `medmost records release`.
+        - Delete the extra record in that system. If it is another person's card, correct its policy number instead. Then run `medmost sync` and repeat `medmost records release`.
       ru:
         - В системе по-прежнему есть дубли.
-        - Удалите лишнюю запись в самой системе, выполните `medmost sync` и повторите `medmost records release`.
+        - Удалите лишнюю запись в самой системе. Если это карта другого человека, не удаляйте её, а исправьте номер полиса. Затем выполните `medmost sync` и повторите `medmost records release`.
     MM-CLI-RESOLVE:
       en:
         - The command does not specify how to resolve the conflict.

@@ -146,7 +146,11 @@ def test_a_false_flag_or_status_overrides_the_paper_number() -> None:
 
 @pytest.mark.parametrize(
     ("text", "valid"),
-    [("№ 5 до 01.01.2026", False), ("с 01.03.2027", False), ("с 01.03.2026 по 01.03.2027", True)],
+    [
+        ("№ 5 до 01.01.2026", False),
+        ("с 01.03.2027 по 01.02.2027", False),
+        ("с 01.03.2026 по 01.03.2027", True),
+    ],
 )
 def test_a_consent_counts_only_within_its_period(text: str, valid: bool) -> None:
     row = {"oid": "1", "policy_number": "7756410834123459", "consent": {"text": text}}
@@ -155,6 +159,14 @@ def test_a_consent_counts_only_within_its_period(text: str, valid: bool) -> None
             "text": text,
             "last_day": "2027-03-01",
         }
+
+
+@pytest.mark.parametrize(
+    ("today", "starts_on"), [(date(2027, 2, 28), date(2027, 3, 1)), (date(2027, 3, 1), None)]
+)
+def test_a_consent_has_not_started_before_its_first_day(today: date, starts_on: date | None) -> None:
+    row = {"oid": "1", "policy_number": "7756410834123459", "consent": {"text": "с 01.03.2027"}}
+    assert read_row(1, row, today).starts_on == starts_on
 
 
 def test_wordings_are_counted() -> None:

@@ -13,6 +13,7 @@ from medmost.features.links.schemas import ConfirmLink, ImportLinks
 from medmost.features.pairs.schemas import ReleasePair
 from medmost.features.tasks.causes import LETTER_REQUESTS, advice_for
 from medmost.features.tasks.schemas import ListTasks, ShowTask
+from medmost.systems.clock import MachineClock
 from support.console.server import app_of
 from support.memory import fhir_clinic as fhir
 from support.memory.app import ManualClock
@@ -42,7 +43,9 @@ async def test_tasks_and_letters_name_the_cause_and_delete_no_card(clinic: Clini
 
 async def test_mother_and_child_get_their_own_records(tmp_path) -> None:
     clock = ManualClock()
-    server = fhir.Clinic(fhir.patient(), *fhir.directory(), clock=clock)
+    connector_clock = MachineClock()
+    connector_clock.now = clock.now
+    server = fhir.Clinic(fhir.patient(), *fhir.directory(), clock=connector_clock)
     clock.at = server.server.now.timestamp()
 
     def report(name, patient):

@@ -44,7 +44,7 @@ async def test_tasks_and_letters_name_the_cause_and_delete_no_card(clinic: Clini
 async def test_mother_and_child_get_their_own_records(tmp_path) -> None:
     clock = ManualClock()
     connector_clock = MachineClock()
-    connector_clock.now = clock.now
+    connector_clock.now = lambda: datetime.fromtimestamp(clock.at, UTC)
     server = fhir.Clinic(fhir.patient(), *fhir.directory(), clock=connector_clock)
     clock.at = server.server.now.timestamp()
 

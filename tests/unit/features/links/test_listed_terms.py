@@ -486,3 +486,18 @@ async def test_suspended_link_is_never_a_success(clinic: Clinic, file: Path) -> 
     assert [row.code for row in (await run_import(clinic, file, DATED, FIRST)).refused] == [
         "MM-LINK-SUSPENDED"
     ]
+
+
+async def test_new_link_that_is_suspended_is_not_counted_as_linked(clinic: Clinic) -> None:
+    await clinic.register(MOTHER, ZOYA)
+    row = {"oid": "1", "policy_number": MOTHER, "consent": {"text": "да"}}
+    result = await import_links(clinic.app, ImportLinks([row], again=True), lambda *_: None)
+    assert (result.linked, result.present, result.refused[0].code) == ([], 0, "MM-LINK-SUSPENDED")
+
+
+async def test_early_paper_does_not_wait_for_emias(clinic: Clinic) -> None:
+    clinic.env.emias.down = True
+    row = {"oid": "1", "policy_number": "7756410834123459", "consent": {"text": "с 01.01.2027"}}
+    result = await import_links(clinic.app, ImportLinks([row], wait=True), lambda *_: None)
+    assert "could not be verified" in result.refused[0].en
+    assert result.unchecked == []

@@ -171,6 +171,7 @@ async def test_page_updates_automatically(screen: Screen) -> None:
     await expect(page.locator("[data-banner]")).to_have_count(0)
     wall = await screen.open("/wall")
     await expect(wall.locator("[data-chart][data-outages='1']")).to_have_count(4)
+    await expect(wall.locator(".legend .outage")).to_be_visible()
     await expect(wall.locator("[data-chart=errors] .series-emias")).to_have_text("ЕМИАС 32")
     screen.backend.systems["emias"] = {
         **screen.backend.systems["emias"],

@@ -59,6 +59,9 @@ CONFIRMATION_LABELS: Final = Choices(
         "signed": Label("The result is signed off."),
         "stage": Label("The stage is changed."),
         "undone": Label("Undone. Nothing was sent."),
+        "user_prepared": Label(
+            "No user has signed in under this name yet. The clinic will apply at the first OpenID sign-in."
+        ),
         "user": Label("The user is saved."),
     }
 )

@@ -18,7 +18,9 @@ _STATE_LABELS: Final = {
 
 
 def describe_state(clinic: ClinicActivity, lang: Lang) -> str:
-    seconds = None if clinic.last_change_at is None else time.time() - clinic.last_change_at
+    if clinic.last_change_at is None:  # the counters start with the upgrade
+        return Label("nothing counted yet").text(lang)
+    seconds = time.time() - clinic.last_change_at
     return _STATE_LABELS[clinic.state].text(lang).format(duration=short_duration(seconds, lang))
 
 

@@ -74,7 +74,8 @@ async def user_action(request: WebRequest, ports: Ports) -> Response[str] | Redi
     try:
         if action not in operations:
             raise Fatal("MM-WEB-ACT", _("unknown action: {action}").format(action=action))
-        await ports.run(operations[action])
+        result = await ports.run(operations[action])
     except MedmostError as error:
         return await _render_page(request, ports, error, entered)
-    return Redirect("/users?said=user", status_code=303)
+    confirmation = "user_prepared" if "expected_login" in result else "user"
+    return Redirect(f"/users?said={confirmation}", status_code=303)

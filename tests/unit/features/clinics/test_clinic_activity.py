@@ -13,6 +13,7 @@ import pytest
 from medmost.domain.record import BOTH, Side
 from medmost.domain.safety_stops import ChangeType
 from medmost.features.clinics.cli import print_clinics
+from medmost.features.clinics.presenters import describe_state
 from medmost.features.clinics.schemas import ClinicActivity, ListClinicActivity
 from medmost.features.clinics.service import list_clinic_activity
 from medmost.store.controls import safety_stops
@@ -130,6 +131,7 @@ async def test_clinics_that_need_attention_come_first(
         (oid(10), "sending", 0, []),
         (oid(1), "inactive", 0, []),
     ]
+    assert describe_state(rows[-1], "en") == "nothing counted yet"
     capsys.readouterr()
     print_clinics(rows)
     assert [line.split()[0] for line in capsys.readouterr().out.splitlines()[1:]] == [row.oid for row in rows]

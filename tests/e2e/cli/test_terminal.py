@@ -47,7 +47,6 @@ COMMANDS = (
     "runs list",
     "notify list",
     "shift",
-    "clinics",
     "mapping drift",
     "dictionaries list",
     "documents list",

@@ -18,8 +18,10 @@ from medmost.config.settings import Config
 from medmost.domain.record import BOTH
 
 _DIRECTORIES: Final = ("kinds", "systems", "templates", "documents")
-_SUFFIXES: Final = (".yaml", ".yml", ".xml", ".xsd", ".sch")
+_SUFFIXES: Final = (".yaml", ".yml", ".xml", ".xsd", ".sch", ".csv", ".xlsx")
 """Other files, such as an editor's backups, are never loaded."""
+_HIDDEN_PREFIXES: Final = (".", "~$")
+"""Excel creates a `~$` file while a crosswalk is open."""
 
 
 def load_with_digests(folder: Path, load: Callable[[], Config]) -> Config:
@@ -57,6 +59,6 @@ def _files(folder: Path) -> Iterator[Path]:
     for directory in _DIRECTORIES:
         with suppress(OSError):
             for path in (folder / directory).rglob("*"):
-                is_hidden = any(part.startswith(".") for part in path.relative_to(folder).parts)
-                if path.suffix in _SUFFIXES and not is_hidden:
+                is_hidden = any(part.startswith(_HIDDEN_PREFIXES) for part in path.relative_to(folder).parts)
+                if path.suffix.lower() in _SUFFIXES and not is_hidden:
                     yield path

@@ -39,6 +39,7 @@ def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Config:
 def test_edited_added_and_removed_files_are_named(config: Config) -> None:
     names = ["medmost.toml", "systems.toml", "systems/emias.yaml", "systems/emias/kinds/policy.yaml"]
     names += ["templates/request.xml", "documents/1/edition.yaml"]
+    names += ["kinds/crosswalks/post.csv", "kinds/crosswalks/sex.XLSX"]
     for name in names:
         append(config.folder / name)
     (config.folder / "kinds/visit.yaml").unlink()
@@ -48,6 +49,7 @@ def test_edited_added_and_removed_files_are_named(config: Config) -> None:
 def test_other_files_need_no_restart(config: Config) -> None:
     for name in ("secrets/token", "templates/consent.yaml", "systems/draft.yaml", "kinds/visit.yaml~"):
         append(config.folder / name)
+    append(config.folder / "kinds/crosswalks/~$post.xlsx")
     (config.folder / "medmost.toml").touch()
     assert changed_files(config) == []
 

@@ -91,7 +91,11 @@ def _change_stage(folder: Path | None, request: SetStage | ApproveStage | Cancel
     """Run a stage change. Its warnings go to stderr, so that the JSON result has no new keys."""
     code, result = perform(folder, request)
     proposed = result["proposed"].split(",") if "proposed" in result else []
-    if kinds := [kind for kind in KINDS_WITH_WARNINGS if kind in result]:
+    kinds = [kind for kind in KINDS_WITH_WARNINGS if kind in result]
+    if "warning_en" in result:  # from the service, whose settings may be older than the files
+        warn(Message(result.pop("warning_ru"), result.pop("warning_en")))
+        kinds.remove("result")
+    if kinds:
         config = load(folder)
         for kind in kinds:
             for warning in stage_warnings(config, kind, result[kind], proposed):

@@ -31,7 +31,9 @@ async def test_only_an_unset_list_warns(tmp_path: Path, value: str | None, warns
         assert found == ["warning"] * warns
         await env.operate("stage.set", kind="result", stage="observe")
         assert b"in_person_services" not in (await client.request("GET", "/stages"))[1]
-        assert "proposed" in (await env.operate("stage.set", kind="result", stage="full"))[1]
+        _, proposal = await env.operate("stage.set", kind="result", stage="full")
+        assert "proposed" in proposal
+        assert ("in_person_services" in proposal.get("warning_en", "")) is warns
         assert (b"in_person_services" in (await client.request("GET", "/stages"))[1]) is warns
 
 
@@ -60,6 +62,17 @@ def test_stage_change_warns_without_changing_its_result(
     printed = capsys.readouterr()
     assert (stopped.value.exit_code, json.loads(printed.out)) == (0, result)
     assert warning in printed.err if warning else not printed.err
+
+
+def test_warning_of_the_service_is_printed_on_stderr(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    result = {"result": "observe", "proposed": "full"}
+    monkeypatch.setattr(cli, "perform", lambda *_: (0, result | {"warning_ru": "ВИЧ", "warning_en": "HIV"}))
+    with pytest.raises(typer.Exit):
+        cli.stage_set("result", "full", tmp_path, json=True)
+    printed = capsys.readouterr()
+    assert (json.loads(printed.out), printed.err.strip()) == (result, "ВИЧ")
 
 
 def test_init_and_the_manual_have_the_same_example(tmp_path: Path) -> None:

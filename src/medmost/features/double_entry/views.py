@@ -80,12 +80,18 @@ async def entries(request: WebRequest, ports: Ports, pending_after: After = None
 async def _pending(
     request: WebRequest, ports: ConsolePorts, query: dict[str, Any], after: int | None
 ) -> PendingPage | None:
-    """Return the bookings to enter. Each shows a complete record, so it counts toward the view limit."""
+    """Return the bookings to enter, if the user may see them and this is the first page."""
     user = current_user(request)
     is_first_page = not (query.get("after") or query["verdict"])
     if not (user.may(Right.JUDGE) and is_first_page):
         return None
-    pending = await ports.run(ListPending(query.get("kind"), query["organization"], after))
+    return await view_pending(request, ports, ListPending(query.get("kind"), query["organization"], after))
+
+
+async def view_pending(request: WebRequest, ports: ConsolePorts, query: ListPending) -> PendingPage:
+    """Return the bookings to enter. Each shows a complete record, so it counts toward the view limit."""
+    user = current_user(request)
+    pending = await ports.run(query)
     for row in pending.rows:
         await ports.auth.count_record_view(
             user, f"/pairs/{row.pair}", by_program=ports.auth.cookie not in request.cookies

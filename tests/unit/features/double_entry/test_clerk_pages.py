@@ -203,13 +203,28 @@ async def test_shadow_sample_has_values_but_no_name(
     assert await desk.server.operate("entries.name", pairs=[sample.pair]) == (0, [])
 
 
-async def test_bookings_count_toward_the_view_limit(tmp_path: Path) -> None:
+async def test_move_between_clinics_hides_the_other_clinics_doctor(desk: FrontDesk) -> None:
+    booking = await desk.book(PORTAL)
+    await desk.book(EMIAS, room="1")
+    await desk.expire_grace_period()
+    await desk.edit(PORTAL, booking, organization_oid=OTHER_CLINIC, speciality_name="Нарколог", **slot(12))
+    (row,) = await pending(desk, organization=OTHER_CLINIC)
+    assert row["moved_from"] == [slot(10)["starts_at"]]
+    assert "Офтальмолог" in (await pending(desk))[0]["moved_from"]
+    _, (name,) = await desk.server.operate("entries.name", pairs=[row["pair"]], organization=CLINIC)
+    assert (name["person"], name["about"]) == (row["person"], [])
+    _, (name,) = await desk.server.operate("entries.name", pairs=[row["pair"]])
+    assert "Нарколог" in name["about"]
+
+
+@pytest.mark.parametrize("path", ["/entries", "/api/v1/entries/pending"])
+async def test_bookings_count_toward_the_view_limit(tmp_path: Path, path: str) -> None:
     async with front_desk(tmp_path, max_cards=1) as desk, desk.server.browser("clerk") as client:
         await desk.book(PORTAL, 10)
         await desk.book(PORTAL, 11)
-        assert ANNA not in str(await client.request("GET", "/entries"))
+        assert ANNA not in str(await client.request("GET", path))
         await client.request("POST", "/api/v1/session/reason", {"reason": "двойной ввод за день"})
-        assert ANNA in str(await client.request("GET", "/entries"))
+        assert ANNA in str(await client.request("GET", path))
 
 
 async def test_page_names_the_users_clinic(desk: FrontDesk) -> None:

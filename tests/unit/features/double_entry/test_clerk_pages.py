@@ -67,6 +67,14 @@ async def test_booking_move_and_cancellation_are_listed_until_entered(desk: Fron
     assert len(await desk.comparisons("equal")) == 3
 
 
+async def test_cancellation_precedes_a_booking_of_the_same_time(desk: FrontDesk) -> None:
+    booking = await desk.book(PORTAL)
+    await desk.book(EMIAS)
+    await desk.edit(PORTAL, booking, status="cancelled")
+    await desk.book(PORTAL, organization_oid=OTHER_CLINIC)
+    assert await actions(desk) == ["cancel", "book"]
+
+
 async def test_undone_requests_and_other_edits_are_not_listed(desk: FrontDesk) -> None:
     await desk.edit(PORTAL, await desk.book(PORTAL, 15), status="cancelled")
     booking = await desk.book(PORTAL)
@@ -162,6 +170,8 @@ async def test_patient_is_named_only_to_reviewers_of_the_clinic(desk: FrontDesk)
             bodies.append(await client.request("GET", f"/api/v1/entries/pending?organization={CLINIC}"))
             bodies.append(await client.request("POST", "/api/v1/entries/names", {"pairs": [comparison.pair]}))
             _, sheet = await client.request("POST", "/exports/corrections", data={"format": "xlsx"})
+            status, table = await client.request("POST", "/exports/corrections", data={"format": "csv"})
+        assert (status, desk.last_name in table.decode()) == (200, False)  # programs rely on its columns
         with zipfile.ZipFile(io.BytesIO(sheet)) as archive:
             bodies.append(b"".join(map(archive.read, archive.namelist())).decode())
         return {desk.last_name in str(body) for body in bodies}

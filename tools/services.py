@@ -3,6 +3,7 @@
     services.py start [postgresql] [rabbitmq] [kafka]    start these (default: all three); idempotent
     services.py start hapi medplum                       start FHIR R4 servers (never by default)
     services.py start hapi_on_disk gateway               start the servers of the maintenance drill
+    services.py start limiting_gateway                   start nginx with rate limits before MEDMOST_HAPI_URL
     services.py start vault                              start a key service (never by default)
     services.py start nginx compose_postgresql pgbouncer start servers configured from deploy/
     services.py start mutual_tls gost_tls                start servers that need a certificate or a gateway

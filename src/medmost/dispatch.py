@@ -16,6 +16,7 @@ from medmost.operations.base import Request, ResponseT, decode
 from medmost.operations.discovery import modules_of
 from medmost.operations.progress import Progress, no_progress
 from medmost.store.database import Reader, reading_on
+from medmost.systems.http.repeats import without_repeats
 from medmost.translation import gettext as _
 
 
@@ -42,9 +43,12 @@ async def run(app: App, request: Request[ResponseT], progress: Progress = no_pro
     handler = OPERATIONS[type(request)]
     reports_progress = "progress" in signature(handler).parameters
     with reading_on(Reader.OPERATIONS):  # however slow its reads are, polling does not wait for them
-        response: ResponseT = await (
-            handler(app, request, progress) if reports_progress else handler(app, request)
-        )
+        response: ResponseT
+        if reports_progress:
+            response = await handler(app, request, progress)
+        else:
+            with without_repeats():  # a user is waiting for it
+                response = await handler(app, request)
     return response
 
 

@@ -9,8 +9,7 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation
-from medmost.systems.adapter.record_headers import headers_only_for
-from medmost.systems.contract import Page
+from medmost.systems.contract import Page, reading
 from support.fakes.list_server import RECORDS, ListServer, connected
 
 FULL_RECORDS = [{**record, "email": f"{record['id']}@post.example"} for record in RECORDS]
@@ -50,7 +49,7 @@ async def list_records(
         queried.update(versions)
         return known & versions.keys()
 
-    with headers_only_for(among):
+    with reading(known=among):
         pages = await fetch_pages(keywords, respond)
     return (
         [observation for page in pages for observation in page.observations],

@@ -10,6 +10,7 @@ from contract.system_harness import SystemHarness, change, read_all, running
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost.systems.http.repeats import without_repeats
 
 
 @pytest.fixture(params=list(Side))
@@ -176,7 +177,7 @@ async def test_rate_limit_error_includes_retry_after(remote: SystemHarness) -> N
     policy = await remote.some_policy()
     system = remote.adapter()
     await remote.faults({"method": "GET", "effect": "status", "code": 429, "retry_after": 2, "count": 1})
-    with pytest.raises(Transient) as caught:
+    with without_repeats(), pytest.raises(Transient) as caught:
         await system.read("policy", policy.ref)
     assert (caught.value.retry_after, caught.value.arrived) == (2, False)
 

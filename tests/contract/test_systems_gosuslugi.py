@@ -14,6 +14,7 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.systems.contract import Page, Write
 from medmost.systems.http.calls import Call, SystemResponse
 from medmost.systems.http.client import HttpClient
+from medmost.systems.http.repeats import without_repeats
 from medmost_stand.world import World, build_world
 
 ONE_SECOND = datetime(2026, 11, 20, 12, 0, 30, tzinfo=MOSCOW)
@@ -168,7 +169,7 @@ async def test_repeated_rows_are_written_once(remote: SystemHarness) -> None:
     await remote.faults(
         {"method": "POST", "path": "/api/gusmev/order/*", "effect": "answer-lost", "count": 1}
     )
-    with pytest.raises(Transient):
+    with without_repeats(), pytest.raises(Transient):
         await system.write(write)
     updated = await system.write(write)
     assert len(updated.doc["order"]["statuses"]) == len(request.doc["order"]["statuses"]) + 2

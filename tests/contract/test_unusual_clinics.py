@@ -143,7 +143,7 @@ async def test_write_with_failed_read_back_counts_as_arrived(create: bool) -> No
         )
         if create:
             write = Write(kind="policy", ref=None, doc=doc, base=None, expected=-1, key="k", origin="mm-2")
-        system._http.limits.back_off("read", 30.0)
+        system._http.limits.back_off("read", 300.0)
         with pytest.raises(Transient) as caught:
             await system.write(write)
         await system.close()

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import secrets
 import subprocess
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import certificates
 
@@ -78,6 +80,29 @@ def _start_gateway(folder: Path, entry: Entry) -> None:
     (home / "routes.conf").write_text("return 404;\n")
     site = f"access_log off;\nserver {{ listen 127.0.0.1:{port}; include {home}/routes.conf; }}\n"
     serve_nginx("gateway", folder, entry, site)
+
+
+def _start_limiting_gateway(folder: Path, entry: Entry) -> None:
+    """Start nginx with the usual request and connection limits, in front of MEDMOST_HAPI_URL."""
+    upstream = urlsplit(os.environ.get("MEDMOST_HAPI_URL", ""))
+    if not upstream.netloc:
+        raise ServiceError("limiting_gateway needs MEDMOST_HAPI_URL: start hapi first, and set this variable")
+    home = make_home("gateway", unprivileged())
+    port = free_port()
+    entry |= {"home": str(home), "port": port, "url": f"http://127.0.0.1:{port}{upstream.path}"}
+    site = f"""
+        limit_req_zone $binary_remote_addr zone=requests:1m rate=10r/s;
+        limit_conn_zone $binary_remote_addr zone=connections:1m;
+        log_format limits '$status requests=$limit_req_status connections=$limit_conn_status';
+        access_log {home}/access.log limits;
+        server {{
+            listen 127.0.0.1:{port};
+            limit_req zone=requests burst=5 nodelay;
+            limit_conn connections 2;
+            location / {{ proxy_pass http://{upstream.netloc}; proxy_set_header Host $http_host; }}
+        }}
+    """
+    serve_nginx("limiting_gateway", folder, entry, site)
 
 
 def serve_nginx(name: str, folder: Path, entry: Entry, site: str, **options: Any) -> None:
@@ -161,12 +186,14 @@ def _accepts_queries(url: str) -> bool:
 HEALTH_CHECKS: Mapping[str, Callable[[Entry], bool]] = {
     "nginx": responds_to_http,
     "gateway": responds_to_http,
+    "limiting_gateway": responds_to_http,
     "compose_postgresql": lambda entry: _accepts_queries(entry["admin"]),
     "pgbouncer": lambda entry: _accepts_queries(entry["url"]),
 }
 STARTS: Mapping[str, Callable[[Path, Entry], None]] = {
     "nginx": _start_nginx,
     "gateway": _start_gateway,
+    "limiting_gateway": _start_limiting_gateway,
     "compose_postgresql": _start_compose_postgresql,
     "pgbouncer": _start_pgbouncer,
 }

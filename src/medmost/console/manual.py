@@ -32,7 +32,7 @@ SECTIONS: Final = (
         _("Operate").as_dict(),
         "operator-guide staff citizen-faq users monitoring backup keys scaling troubleshooting data-loss",
     ),
-    (_("Concepts").as_dict(), "how-it-works security performance glossary"),
+    (_("Concepts").as_dict(), "how-it-works unreliable-servers security performance glossary"),
     (
         _("Reference").as_dict(),
         """commands configuration errors states metrics api python-api limits mapping mapping-language

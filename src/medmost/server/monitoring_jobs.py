@@ -101,8 +101,8 @@ class ThroughputRecorder:
 
 async def probe_systems(app: App) -> None:
     """Probe both systems, so that a process without the `poll` role can report their health."""
-    for side, system in app.systems.items():
-        app.engine.reachable[side] = (await system.probe()).reachable
+    for side in app.systems:
+        await app.engine.outage_monitor.check_silently(side)
 
 
 async def report_rate_limits(app: App) -> None:

@@ -147,16 +147,17 @@ class Leaders:
         return self._leaders.setdefault(leader.name, leader)
 
     async def run_until(self, stop: asyncio.Event, *, delivers: bool, polls: bool = False) -> None:
-        """Renew the held leases until `stop` is set. Return immediately if the database is not shared."""
+        """Renew the held leases until `stop` is set."""
         roles = {DELIVERY_LEASE_PREFIX: delivers, POLLER_LEASE_PREFIX: polls}
-        presence = [self.leader_for(f"{prefix}{self.holder}") for prefix, active in roles.items() if active]
-        while self.database.shared and not stop.is_set():
+        prefixes = [prefix for prefix, active in roles.items() if active and self.database.shared]
+        presence = [self.leader_for(f"{prefix}{self.holder}") for prefix in prefixes]
+        while not stop.is_set():
             await Leader.renew_all(self._leaders.values(), self.database, self.clock.now())
             for lease in presence:
                 await lease.is_leader()
-            self.delivery_process_count, self.polling_process_count = await self.database.read(
-                self._count_processes
-            )
+            if self.database.shared:
+                counts = await self.database.read(self._count_processes)
+                self.delivery_process_count, self.polling_process_count = counts
             await sleep_unless_stopped(stop, RENEW_INTERVAL_SECONDS)
 
     def _count_processes(self, tx: Transaction) -> list[int]:

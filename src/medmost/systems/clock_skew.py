@@ -26,10 +26,10 @@ class RemoteClock:
         self.skew_seconds: float | None = None
         self._monotonic_offset: float | None = None
 
-    def observe(self, remote_time: datetime) -> None:
-        """Update the skew from a timestamp that the system just returned."""
-        self.skew_seconds = round((remote_time - self.clock.now()).total_seconds(), 1)
-        self._monotonic_offset = remote_time.timestamp() - self.clock.monotonic()
+    def observe(self, remote_time: datetime, age_seconds: float = 0.0) -> None:
+        """Update the skew from a timestamp that the system returned `age_seconds` ago."""
+        self.skew_seconds = round((remote_time - self.clock.now()).total_seconds() + age_seconds, 1)
+        self._monotonic_offset = remote_time.timestamp() + age_seconds - self.clock.monotonic()
 
     def unix_time(self) -> float | None:
         """Return the system's time, even if the local clock has jumped since the last response."""
@@ -39,12 +39,15 @@ class RemoteClock:
         """Return the system's current time, estimated from previous responses."""
         return self.clock.now() + timedelta(seconds=self.skew_seconds or 0.0)
 
-    def backward_jump(self, kind: str, remote_time: datetime) -> timedelta:
-        """Return how far the remote clock was set back since the last completed polling cycle of `kind`."""
+    def backward_jump(self, kind: str, remote_time: datetime, started_at: float) -> timedelta:
+        """Return how far the remote clock was set back since the last completed polling cycle of `kind`.
+
+        `started_at` is the monotonic time at which this cycle started, so a slow response is no jump.
+        """
         if kind not in self._cycle_starts:
             return timedelta(0)
         remote_start, local_start = self._cycle_starts[kind]
-        lost_seconds = (self.clock.monotonic() - local_start) - (remote_time - remote_start).total_seconds()
+        lost_seconds = (started_at - local_start) - (remote_time - remote_start).total_seconds()
         return (
             timedelta(seconds=lost_seconds + TOLERANCE_SECONDS)
             if lost_seconds > TOLERANCE_SECONDS

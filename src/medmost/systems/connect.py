@@ -280,6 +280,7 @@ def _create_client(
         headers=headers,
         environment=env,
         response_rules=envelope,
+        timeout_seconds=settings.deadline,
     )
 
 

@@ -9,7 +9,10 @@ for deferring a delivery, which an adapter needs in order to return `Unready`.
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
+from contextvars import ContextVar
 from datetime import datetime
 from typing import Any, Protocol, runtime_checkable
 
@@ -18,6 +21,7 @@ import msgspec
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.wait_reasons import WaitReason as WaitReason  # noqa: PLC0414  # public re-export
+from medmost.systems.http.context_vars import set_temporarily
 from medmost.translation import Message
 
 Cursor = dict[str, Any]
@@ -33,6 +37,44 @@ async def no_records(_kind: str, _versions: Mapping[str, int]) -> set[str]:
     return set()
 
 
+StoredDocuments = Callable[[str], AsyncIterator[list[tuple[str, Doc]]]]
+"""A function that yields the IDs and stored documents of a kind's records, in batches."""
+
+
+class ReadOptions(msgspec.Struct, frozen=True, kw_only=True):
+    """What the caller already has, so that a connector can omit requests. A connector may ignore all of it.
+
+    Attributes:
+        known: Looks up the versions that are stored. A page only counts those, in `Page.unchanged`.
+        stored: Yields the stored records. Only with it does a list include the changes of embedded rows.
+        known_for_seconds: How long the caller has stored records of the list. Earlier deletions are omitted.
+        fresh_since: The monotonic time before which a cached referenced record is too old to use.
+        is_verifying: The caller uses only the records whose own time is in its range, and needs no details
+            of unlinked patients.
+        resume_at: The cursor of the last page that an interrupted `everything` has yielded.
+    """
+
+    known: KnownRecords | None = None
+    stored: StoredDocuments | None = None
+    known_for_seconds: float | None = None
+    fresh_since: float = -math.inf
+    is_verifying: bool = False
+    resume_at: Cursor | None = None
+
+
+_READ_OPTIONS = ContextVar("read_options", default=ReadOptions())  # noqa: B039  # the default is immutable
+
+
+def read_options() -> ReadOptions:
+    """Return the options of the current task's reads."""
+    return _READ_OPTIONS.get()
+
+
+def reading(**options: Any) -> AbstractContextManager[None]:
+    """Set the named `ReadOptions` for the duration of the block. The others keep their values."""
+    return set_temporarily(_READ_OPTIONS, msgspec.structs.replace(read_options(), **options))
+
+
 class Page(msgspec.Struct, frozen=True):
     """A batch of observations and the cursor that follows them.
 
@@ -45,6 +87,7 @@ class Page(msgspec.Struct, frozen=True):
     unchanged: int = 0  # the number of records omitted because the same version is already stored
     scanned: int = 0  # the number of other entries, such as those of a history, that the cursor has passed
     warning: Message | None = None  # a doubt about the list, which does not prevent reading it
+    skipped: int = 0  # the number of rows that the cursor has passed although they could not be read
 
 
 class Write(msgspec.Struct, frozen=True, kw_only=True):
@@ -175,6 +218,7 @@ class Health(msgspec.Struct, frozen=True, kw_only=True):
     retries_held_back: int = 0  # retries suppressed by the retry budget since startup
     trouble: MedmostError | None = None  # the error, if the probe failed
     client_certificate_days: int | None = None  # `certificate_days` is for the signing certificate
+    is_idle: bool = False  # the last request has succeeded, and no other is in flight
 
     @property
     def days_to_first_expiry(self) -> int | None:
@@ -198,7 +242,8 @@ class System(Protocol):
         """Yield pages of records changed since `cursor`, or since the start if it is None.
 
         The range includes an overlap to catch late commits. Each page contains the next cursor. A record may
-        be returned more than once, but must never be skipped.
+        be returned more than once. A row may be omitted only if it cannot be read, and must then be counted
+        in `Page.skipped`. `read_options` describes what the caller already has.
         """
         ...
 

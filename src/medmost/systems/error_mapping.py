@@ -43,6 +43,10 @@ class ServiceUnavailable(Transient):
     """Status 503, which describes the state of the system and not the request."""
 
 
+class TimedOut(Transient):
+    """A request that the system or its gateway (status 504) did not complete in time."""
+
+
 def system_title(side: Side) -> Message:
     """Return the display name of the system on `side`."""
     return SYSTEM_NAMES[side]
@@ -63,7 +67,7 @@ def error_for_status(
         return rate_limit_error(side, retry_after)
     # Some systems use status 500 even for version conflicts, so a recognized error code takes precedence.
     if status in (408, 425) or (status >= 500 and remote_error.means is None):
-        error_class = ServiceUnavailable if status == 503 else Transient
+        error_class = {503: ServiceUnavailable, 504: TimedOut}.get(status, Transient)
         return error_class(
             "MM-SYS-DOWN",
             _("{reason} failed with status {status}").format(reason=message, status=status),
@@ -161,9 +165,10 @@ def missing_api_error(side: Side, status: int) -> Transient:
     )
 
 
-def lost_response_error(side: Side, cause: str) -> Transient:
+def lost_response_error(side: Side, cause: str, *, is_timeout: bool = False) -> Transient:
     """Return the error for a request that was sent but got no complete response. It may have taken effect."""
-    return Transient(
+    error_class = TimedOut if is_timeout else Transient
+    return error_class(
         "MM-SYS-LOST",
         _("{system} did not return a complete response{detail}").format(
             system=system_title(side), detail=english_only(f" ({cause})")

@@ -9,6 +9,7 @@ from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.contract import Health
 from medmost.systems.http.client import HttpClient
 from medmost.systems.http.client_certificates import days_left
+from medmost.systems.http.repeats import without_repeats
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.signing.signer import Signer
 
@@ -36,6 +37,7 @@ class HealthView:
         signer = self._signer
         return Health(
             reachable=self._http.reachable,
+            is_idle=self._http.is_idle,
             breaker=self._http.limits.state(),
             token_seconds=self._tokens.seconds_left() if self._tokens is not None else None,
             certificate_days=signer.certificate_days() if signer is not None else None,
@@ -57,7 +59,8 @@ class HealthView:
     async def measure(self, call: Awaitable[None]) -> Health:
         """Await `call` and return the health. An error is reported in `trouble` instead of raised."""
         try:
-            await call
+            with without_repeats():
+                await call
         except MedmostError as error:
             _log_probe_failure(self._http.side.value, error)
             return self.now().with_trouble(error)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
-from contextvars import ContextVar
 from functools import partial
 from typing import Final, TypeVar
 
@@ -23,8 +22,6 @@ ATTEMPTS: Final = 3
 MAX_WITNESSES: Final = 3
 TOKEN_REJECTED: Final = "MM-SYS-TOKEN"  # noqa: S105  # an error code
 SKIP_LOG_SECONDS: Final = 600.0
-SKIPPED_LISTS: ContextVar[set[str] | None] = ContextVar("skipped_lists", default=None)
-"""Collects the names of the lists in which the current task has skipped an entry."""
 K = TypeVar("K")
 T = TypeVar("T")
 
@@ -91,8 +88,6 @@ class SkipLog:
         self._next_warnings: dict[str, float] = {}
 
     def add(self, name: str, count: int) -> None:
-        if count and (names := SKIPPED_LISTS.get()) is not None:
-            names.add(name)
         now = self._clock.monotonic()
         if count and now >= self._next_warnings.get(name, now):
             self._next_warnings[name] = now + SKIP_LOG_SECONDS

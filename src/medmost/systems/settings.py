@@ -56,7 +56,7 @@ class _End(TlsSettings, frozen=True, kw_only=True, forbid_unknown_fields=True):
     per_minute: int = 60_000
     in_flight: int = 32  # the maximum number of concurrent requests
     connect: float = 3.0  # the connection timeout
-    deadline: float = 20.0  # the total timeout of a read or write, including queuing and token renewal
+    deadline: float = 20.0  # the timeout of one request, or of an entire operation if a user is waiting
     list_deadline: float = 60.0  # the timeout for one page of a list
     # The collection name in URLs for each kind. The default comes from the kind's mapping.
     collections: dict[str, str] = {}

@@ -272,6 +272,8 @@ async def test_retries_and_maintenance_are_displayed(
         "rate_limited": True,
     }
     context.current_status["kinds"]["policy"]["stale"] = ["emias"]
+    stale = {"system": "emias", "kind": "policy", "code": "MM-STALE", "age_seconds": 1500, "last_error": None}
+    context.current_status["stale_lists"] = [stale]
     await fetch(client, "/?lang=en")  # the language choice persists
     html = await read_live_overview(client)
     assert "<dt>Maintenance</dt><dd>in progress, sending is deferred</dd>" in html

@@ -312,13 +312,13 @@ async def _simulate_activity(env: MemoryEnv, stop: asyncio.Event, rng: random.Ra
 # ---------------------------------------------------------------- outages, safety stops
 async def test_audit_survives_short_outage(env: MemoryEnv, monkeypatch: pytest.MonkeyPatch):
     await add_synced_policy(env)
-    monkeypatch.setattr("medmost.features.audit.scan.RETRY_SECONDS", 0.0)
+    monkeypatch.setattr("medmost.systems.retries.MAX_DELAY_SECONDS", 0.0)
     env.emias.corrupt_pages(2)
     assert (await run_audit(env)).healthy
 
 
 async def test_audit_fails_if_system_is_unreachable(env: MemoryEnv, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("medmost.features.audit.scan.RETRY_SECONDS", 0.0)
+    monkeypatch.setattr("medmost.systems.retries.MAX_DELAY_SECONDS", 0.0)
     env.emias.start_outage()
     with pytest.raises(Transient, match="MM-SYS-UNREACHABLE"):
         await run_audit(env, "policy")

@@ -89,7 +89,7 @@ async def test_polling_waits_for_rate_limit(tmp_path: Path) -> None:
 
 
 async def test_polling_survives_transient_failures(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("medmost.sync.inbound.poll.OUTAGE_RETRY_DELAYS", (0.01, 0.01))
+    monkeypatch.setattr("medmost.systems.retries.LIST_DELAYS", (0.01, 0.01))
     async with memory_env(tmp_path) as env:
         world = env.populate(20, 3, TODAY)
         env.emias.page = 5

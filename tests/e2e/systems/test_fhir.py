@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -14,9 +16,11 @@ from tools.ports import free_port
 from medmost.domain.record import Side
 from medmost.mapping.load import load_mappings
 from medmost_demo.fhir_clinic import FHIR_KINDS, clinic_records, fill
-from services.brokers import broker, exclusive_server
-from support.e2e.fhir_kills import run_scenario
-from support.e2e.processes import command
+from services.brokers import broker, entry_of, exclusive_server
+from simulation import documents
+from support.e2e.fhir_kills import replace_emias, run_scenario
+from support.e2e.processes import command, medmost, simulator_process, until
+from support.memory import fhir_clinic
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 KILLS = 10
@@ -32,6 +36,12 @@ KINDS = {
     "result": "DiagnosticReport",
     "vaccination": "Immunization",
 }
+TAGGED_SYSTEM = """\
+extends: fhir-r4
+system: tagged
+list:
+  ask: {_lastUpdated: "ge{since}", _sort: _lastUpdated, _count: "{size}", _tag: "urn:test|limited"}
+"""
 
 
 def objects(value: Any) -> Iterator[dict[str, Any]]:
@@ -109,6 +119,73 @@ async def test_third_party_server_synchronizes_with_gosuslugi(tmp_path: Path) ->
             DEMO_PORTS=",".join(str(free_port()) for _ in range(3)),
         )
     assert result.code == 0, str(result)
+
+
+def laboratory(policy: str) -> Iterator[dict[str, Any]]:
+    """Yield a patient with 25 reports of 16 values, which need eight concurrent searches."""
+    subject = {"subject": fhir_clinic.ref("Patient/limited")}
+    yield fhir_clinic.patient("limited", identifier=[fhir_clinic.policy(policy)])
+    for number in range(25):
+        ids = [f"limited-{number}-{index}" for index in range(16)]
+        yield from (fhir_clinic.observation(id_, valueString="4,1", **subject) for id_ in ids)
+        yield fhir_clinic.report(*(f"Observation/{id_}" for id_ in ids), id=f"limited-{number}", **subject)
+
+
+async def test_results_and_bookings_pass_the_limits_of_nginx(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    policy = "7799000000000025"
+    entries = [
+        {
+            "resource": resource | {"meta": {"tag": [{"system": "urn:test", "code": "limited"}]}},
+            "request": {"method": "PUT", "url": f"{resource['resourceType']}/{resource['id']}"},
+        }
+        for resource in laboratory(policy)
+    ]
+    with exclusive_server("hapi") as url:
+        monkeypatch.setenv("MEDMOST_HAPI_URL", url)
+        gateway = entry_of("limiting_gateway")
+        monkeypatch.delenv("MEDMOST_HAPI_URL")
+        async with (
+            simulator_process(tmp_path, people=3, seed=77) as systems,
+            aiohttp.ClientSession(headers={"Cache-Control": "no-cache"}, raise_for_status=True) as session,
+        ):
+            (
+                await session.post(
+                    url, json={"resourceType": "Bundle", "type": "transaction", "entry": entries}
+                )
+            ).close()
+            replace_emias(systems, "tagged", gateway["url"])
+            (systems.folder / "systems").mkdir()
+            (systems.folder / "systems/tagged.yaml").write_text(TAGGED_SYSTEM)
+            await command(systems, "sync", "--kind", "policy")
+            (tmp_path / "links.csv").write_text(
+                f"oid,policy_number,consent\n1000000077,{policy},бланк № 17\n"
+            )
+            imported = await command(systems, "link", "import", str(tmp_path / "links.csv"))
+            assert imported.code == 0, str(imported)
+            for hour in range(9, 15):
+                slot = (5, hour, 0, documents.DOCTORS[0])
+                values = {"comment": "осмотр", "room": "1", "doctor_name": "Врач"}
+                booking = documents.new_document("gosuslugi", "visits", policy, slot, values)
+                for name in ("Начало приёма", "Окончание приёма"):
+                    booking[name] = booking[name].replace("2026", str(datetime.now(UTC).year + 1))
+                await systems.as_user("gosuslugi", "POST", "visits", booking)
+
+            async def copies() -> Counter[str]:
+                results = (await systems.export("gosuslugi", "results")).values()
+                visits = (await read_all(session, url, "Appointment")).values()
+                own_results = [row["Номер документа"] for row in results if row.get("Номер полиса") == policy]
+                return Counter(own_results + [visit["start"] for visit in visits if policy in str(visit)])
+
+            async def have_arrived() -> bool:
+                return len(await copies()) == 25 + 6
+
+            async with medmost(systems):
+                await until(have_arrived, "every result and booking", within=300)
+            assert set((await copies()).values()) == {1}
+    log = Path(gateway["home"], "access.log").read_text()
+    assert "requests=REJECTED" in log or "connections=REJECTED" in log
 
 
 async def test_each_change_is_delivered_once_despite_ten_kills(tmp_path: Path) -> None:

@@ -20,10 +20,9 @@ from medmost.domain.errors import Transient
 from medmost.domain.placeholders import HELD
 from medmost.domain.record import Observation, Side
 from medmost.systems.adapter.definition.load import shipped
-from medmost.systems.adapter.record_headers import headers_only_for
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
-from medmost.systems.contract import System, no_records
+from medmost.systems.contract import System, no_records, reading
 from medmost.systems.http.record_filter import StreamingRecordFilter
 from medmost.systems.http.transport import HttpRequest, HttpResponse, ResponseTooLarge
 from medmost.systems.settings import EmiasSettings
@@ -91,7 +90,7 @@ async def serving(style: str, extras: list[bytes], *, endless: bool = False) -> 
 
 
 async def list_records(system: System, kind: str = "policy") -> dict[str, Observation]:
-    with headers_only_for(no_records):
+    with reading(known=no_records):
         return {
             observation.ref: observation
             async for page in system.changes(kind, None)

@@ -14,6 +14,7 @@ from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Observation
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.contract import Write
+from medmost.systems.http.repeats import without_repeats
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 
 SYSTEM = """\
@@ -143,7 +144,7 @@ async def test_failed_list_does_not_mark_record_as_missing(
 ) -> None:
     calendar.busy = 1
     write = visit({"medmost": {"patient": "7701"}, "at": "11:00"})
-    with pytest.raises(Transient):
+    with without_repeats(), pytest.raises(Transient):
         await system.write(write)
     await system.write(write)
     assert calendar.tables["visits"]["8"]["patient_id"] == "2"

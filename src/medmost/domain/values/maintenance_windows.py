@@ -11,6 +11,7 @@ Examples::
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from datetime import date, datetime, timedelta
 
 import msgspec
@@ -66,3 +67,20 @@ def parse(text: str) -> Window | None:
         return Window(date.fromisoformat(day), start, length)
     except ValueError:  # invalid date, such as February 30
         return None
+
+
+def seconds_within(windows: Sequence[Window], since: float, until: float) -> float:
+    """Return how much of a period between two Unix times is inside any of the windows."""
+    seconds = 0.0
+    counted_until = since
+    midnight = datetime.fromtimestamp(since, MOSCOW).replace(hour=0, minute=0, second=0, microsecond=0)
+    day = midnight - timedelta(days=1)
+    while windows and day.timestamp() < until:
+        for window in sorted(windows, key=lambda window: window.start):
+            start = day.timestamp() + 60 * window.start
+            end = min(start + 60 * window.length, until)
+            if window.day in (None, day.weekday(), day.date()) and end > max(start, counted_until):
+                seconds += end - max(start, counted_until)
+                counted_until = end
+        day += timedelta(days=1)
+    return seconds

@@ -294,6 +294,7 @@ class _Audit(Classifier):
         await in_thread(comparison.classify, self._context.clock.now())
         counts = self.report.kinds[kind.name] = _initial_counts(kind, comparison)
         counts.recalled = reader.cache_hits
+        counts.skipped = reader.skipped
         counts.from_list = reader.from_list
         await self._compare_totals(kind, counts, reader)
         await self.confirm_copies(pauses)

@@ -28,13 +28,14 @@ from medmost.features.audit.known_state import (
     refine_finding_type,
 )
 from medmost.features.audit.marked_results import differing_fields
-from medmost.features.audit.reads import read_record, with_retries
+from medmost.features.audit.reads import read_record
 from medmost.features.audit.schemas import MISSING_AT, AuditFinding, What
 from medmost.store.database import Database
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import System
+from medmost.systems.retries import with_retries
 
 CONFIRMATION_DELAYS = (0.0, 2.0, 5.0)
 """The delay before each round of checks, in seconds."""
@@ -292,7 +293,8 @@ class Confirmer:
             return _CheckResult(what="gone", refs=candidate.refs, versions={})
         natural = parent.write(side, {parent.kind.key[0]: parent_key}, None)
         async with self._semaphore:
-            matches = await with_retries(partial(self._systems[side].find, parent.kind.name, natural=natural))
+            system = self._systems[side]
+            matches = await with_retries(system, partial(system.find, parent.kind.name, natural=natural))
         return _CheckResult(
             what="orphan" if all(match.gone for match in matches) else "gone",
             refs=candidate.refs,
@@ -333,7 +335,8 @@ class Confirmer:
             return None
         natural = mapping.write(side, {name: fields.get(name) for name in mapping.kind.key}, None)
         async with self._semaphore:
-            matches = await with_retries(partial(self._systems[side].find, kind_name, natural=natural))
+            system = self._systems[side]
+            matches = await with_retries(system, partial(system.find, kind_name, natural=natural))
         live = [self._context.map_observation(record) for record in matches if not record.gone]
         # The search may also return records with a different key.
         exact = [record for record in live if mapping.kind.key_of(_fields(record)) == key]

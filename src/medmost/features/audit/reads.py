@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TypeVar
 
 from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.placeholders import unreadable_record
@@ -15,8 +12,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.rereads.witnesses import require_witness
 from medmost.systems.contract import System
 from medmost.systems.isolation import may_concern_one_record
-
-_T = TypeVar("_T")
+from medmost.systems.retries import with_retries
 
 
 async def read_record(
@@ -24,7 +20,7 @@ async def read_record(
 ) -> Observation | None:
     """Return a record, or a placeholder if the clinic fails to return it but returns others of its kind."""
     try:
-        return await with_retries(partial(system.read, kind, ref))
+        return await with_retries(system, partial(system.read, kind, ref))
     except MedmostError as error:
         if system.side is not Side.EMIAS or not may_concern_one_record(error):
             raise
@@ -35,13 +31,3 @@ async def read_record(
         if is_other_kind:
             raise
     return unreadable_record(system.side, kind, ref)
-
-
-async def with_retries(call: Callable[[], Awaitable[_T]]) -> _T:
-    """Await `call`, retrying up to twice after a transient error."""
-    for delay in (0.5, 2.0):
-        try:
-            return await call()
-        except Transient as error:
-            await asyncio.sleep(min(error.retry_after or delay, 10.0))
-    return await call()

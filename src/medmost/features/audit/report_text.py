@@ -97,6 +97,7 @@ _LABELS: Final[dict[str, Message]] = {
     "recalled": _("Unchanged since the last audit"),
     "from_list": _("Checked by the version in the list"),
     "unlisted": _("Counted but not listed by the system"),
+    "skipped": _("Skipped as unreadable"),
     "findings": _("Unknown differences"),
     # Manual actions during double entry
     "enter_gosuslugi": _("enter in Gosuslugi"),

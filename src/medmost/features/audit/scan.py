@@ -8,7 +8,6 @@ from functools import partial
 
 import msgspec
 
-from medmost.domain.errors import Transient
 from medmost.domain.placeholders import within_limits
 from medmost.domain.record import Observation, Side
 from medmost.features.audit.copies import CopyChecker
@@ -23,11 +22,8 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import Page, System
 from medmost.systems.http.limits import PURPOSE
+from medmost.systems.retries import read_everything
 
-MAX_ATTEMPTS = 3
-# a per-minute rate limit resets within 60 seconds
-RETRY_SECONDS = 2.0
-MAX_RETRY_SECONDS = 60.0
 PAIR_PAGE_SIZE = 10_000
 CACHE_BATCH_LIMITS = (3_000, 10_000)
 """The minimum and maximum number of records in one lookup in the digest cache.
@@ -63,6 +59,8 @@ class RecordLoader:
         self.totals: dict[Side, int | None] = {}
         self.cache_hits = 0
         """The number of records that were identical at the last audit and were not mapped again."""
+        self.skipped = 0
+        """The number of rows that the lists could not read."""
         self.from_list = 0
         """The number of records whose details were not fetched, because the listed version is stored."""
 
@@ -88,29 +86,24 @@ class RecordLoader:
                 return
 
     async def _read_side(self, side: Side, comparison: SqlComparison, digester: Digester) -> None:
-        for retries_left in reversed(range(MAX_ATTEMPTS)):
-            self._read_counts[side] = 0
-            self.totals[side] = None
-            try:
-                PURPOSE.set("audit")  # this task's requests use the audit's share of the rate limit
-                batch: list[Observation] = []
-                batch_size = (
-                    min(CACHE_BATCH_LIMITS[1], max(CACHE_BATCH_LIMITS[0], comparison.cached_count // 100))
-                    if comparison.cached_count
-                    else 1
-                )
-                async for page in prefetch_pages(self._systems[side].everything(digester.kind.name)):
-                    batch += await self._with_stored_details(side, page.observations)
-                    if len(batch) >= batch_size:
-                        await self._add_records(side, batch, comparison, digester)
-                        batch = []
-                    self._report_progress(side, page)
+        """Read one system's list. A record that is read twice after an error is counted once."""
+        self._read_counts[side] = 0
+        self.totals[side] = None
+        PURPOSE.set("audit")  # this task's requests use the audit's share of the rate limit
+        batch: list[Observation] = []
+        batch_size = (
+            min(CACHE_BATCH_LIMITS[1], max(CACHE_BATCH_LIMITS[0], comparison.cached_count // 100))
+            if comparison.cached_count
+            else 1
+        )
+        async for page in prefetch_pages(read_everything(self._systems[side], digester.kind.name)):
+            self.skipped += page.skipped
+            batch += await self._with_stored_details(side, page.observations)
+            if len(batch) >= batch_size:
                 await self._add_records(side, batch, comparison, digester)
-                return
-            except Transient as error:  # start again; a record that is read twice is counted once
-                if not retries_left:
-                    raise
-                await asyncio.sleep(min(error.retry_after or RETRY_SECONDS, MAX_RETRY_SECONDS))
+                batch = []
+            self._report_progress(side, page)
+        await self._add_records(side, batch, comparison, digester)
 
     async def _with_stored_details(
         self, side: Side, observations: Sequence[Observation]
@@ -200,7 +193,8 @@ class RecordLoader:
 
     def _report_progress(self, side: Side, page: Page) -> None:
         self._read_counts[side] += len(page.observations)
-        self.totals[side] = page.total
+        if page.total is not None:  # a resumed list has none
+            self.totals[side] = page.total
         reported = [total for system in self._systems if (total := self.totals.get(system)) is not None]
         # If one system reports no total, assume that it has as many records as the other.
         done = sum(self._read_counts.values())

@@ -129,6 +129,7 @@ class KindCounts(msgspec.Struct, kw_only=True):
     recalled: int = 0  # identical to the last audit, so not mapped again
     from_list: int = 0  # details not fetched, because the listed version matches the stored version
     unlisted: int = 0  # records included in a system's total but not returned
+    skipped: int = 0  # rows of a list that could not be read
     by_field: dict[str, int] = {}  # the number of differing objects by field, including known differences
     said: dict[str, int | None] = {}
     listed: dict[str, int] = {}
@@ -189,7 +190,7 @@ class AuditReport(msgspec.Struct, kw_only=True):
 
     @property
     def healthy(self) -> bool:
-        return not any(counts.findings or counts.unlisted for counts in self.kinds.values())
+        return not any(counts.findings or counts.unlisted or counts.skipped for counts in self.kinds.values())
 
     def find(self, finding: AuditFinding) -> None:
         """Count and list a newly found difference."""
@@ -228,7 +229,7 @@ class AuditReport(msgspec.Struct, kw_only=True):
                 "level": counts.level + counts.rejected,
                 "findings": counts.findings,
             }
-            | {what: count for what in get_args(What) if (count := getattr(counts, what))}
+            | {what: count for what in (*get_args(What), "skipped") if (count := getattr(counts, what))}
             for kind, counts in self.kinds.items()
         }
         totals = {

@@ -181,7 +181,7 @@ def _record_result(
     stages = kind_stages.stages(tx)
     for kind, counts in report.kinds.items():
         if stages[kind].stage == Stage.FULL:
-            failed = counts.unlisted or kind in out_of_sync
+            failed = counts.unlisted or counts.skipped or kind in out_of_sync
             events.add_event(
                 tx, now, "audit" if failed else "audit-ok", system="", kind=kind, code="MM-AUDIT-APART"
             )

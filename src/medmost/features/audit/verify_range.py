@@ -28,7 +28,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.rereads.list_ranges import read_range
-from medmost.systems.contract import System
+from medmost.systems.contract import Page, System
 from medmost.systems.http.limits import request_purpose
 
 Verdict = str | ComparedObject | None
@@ -83,8 +83,9 @@ class RangeVerifier:
                 await self._database.read(partial(self._vanished, missing[start : start + BATCH]))
             )
 
-    async def _check(self, records: list[Observation]) -> None:
-        if records:
+    async def _check(self, page: Page, _unlisted: set[str]) -> None:
+        self._counts.skipped += page.skipped
+        if records := list(page.observations):
             self._restricted.clear()
             verdicts = await self._database.read(partial(self._check_page, records))
             await self._classifier.copies[self._part.kind].collect(records, self._restricted)

@@ -30,6 +30,7 @@ from medmost.store.controls import drift, mapping_versions
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.capabilities import limits_of
 from medmost.systems.adapter.definition.language import SystemFile
+from medmost.systems.http.repeats import without_repeats
 from medmost.translation import gettext as _
 from medmost.translation import verbatim
 
@@ -39,6 +40,11 @@ CHECK_STEPS = 3
 
 async def check_systems(app: App, _request: CheckSystems, progress: Progress) -> CheckedSystems:
     """Check both systems and the installation, and return the findings with recommended actions."""
+    with without_repeats():  # a repeated request would hide its error
+        return await _check_systems(app, progress)
+
+
+async def _check_systems(app: App, progress: Progress) -> CheckedSystems:
     environment = app.config.environment.name
     progress("check", 0, CHECK_STEPS)
     report = await check(

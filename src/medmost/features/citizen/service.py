@@ -46,6 +46,7 @@ from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import read_backlog
 from medmost.systems.gosuslugi.login import EsiaLogin, login_error, unverified_account_error
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
+from medmost.systems.http.repeats import without_repeats
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -307,9 +308,9 @@ class CitizenService:
             )
         policy = None
         if choice.verified:
-            policy = await policy_at(
-                self._context, self._database, self._engine.systems[Side.EMIAS], choice.number
-            )
+            emias = self._engine.systems[Side.EMIAS]
+            with without_repeats():
+                policy = await policy_at(self._context, self._database, emias, choice.number)
         verdict = matches(policy, person_of_holder(choice.holder, choice.number))
         if verdict.answer != "same" or policy is None or policy.get("status") == "closed":
             self._sessions.record_rejection(account, now)
@@ -380,7 +381,8 @@ class CitizenService:
             group = await self._database.read(
                 lambda tx: patients.group(tx, links.patient_index(self._context.cipher, number))
             )
-            await read_backlog(self._context, self._database, self._engine.pollers, sorted(group))
+            with without_repeats():
+                await read_backlog(self._context, self._database, self._engine.pollers, sorted(group))
         except Exception as error:
             code = failures.contained(error, "reading the backlog of a new link failed").code
             log.warning("reading the backlog of a new link failed, will retry", code=code)

@@ -24,8 +24,7 @@ from medmost.mapping.compiler import KindMapping
 from medmost.systems.adapter.definition.capabilities import repeats_creates_safely, reports_deletes
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.kind_router import KindRouter
-from medmost.systems.adapter.record_headers import headers_only_for
-from medmost.systems.contract import Cursor, System, Write, complete_record, no_records
+from medmost.systems.contract import Cursor, System, Write, complete_record, no_records, reading
 from medmost.systems.error_mapping import GatewayError
 from medmost.systems.fhir.system import FhirSystem
 from medmost.translation import EMPTY, Message, verbatim
@@ -97,7 +96,7 @@ class SystemProbe:
     async def check_lists(self) -> None:
         await self._lists(None, _("the list of changes can be read"))
         if not self.steps[-1].broken:
-            with headers_only_for(no_records):  # polling uses this decoder
+            with reading(known=no_records):  # polling uses this decoder
                 await self._pages_follow()
         await self._embedded_lists()
         await self._key_filters()

@@ -18,7 +18,7 @@ from medmost.features.audit.schemas import (
     ShowPeriod,
 )
 from medmost.features.migration.schemas import Migrate, MigrationResult, PlannedMigration
-from medmost.features.status.cli import EXCLUDED_STATES, print_synced
+from medmost.features.status.cli import EXCLUDED_STATES, print_skipped, print_synced
 from medmost.terminal.execute import finish, perform, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
@@ -205,6 +205,7 @@ def _print_totals(result: AuditResult) -> None:
 def print_audit(result: AuditResult) -> None:
     """Print the counts for each kind and the newly found differences."""
     _print_totals(result)
+    print_skipped({kind: counts.skipped for kind, counts in result.kinds.items()})
     if result.lines:
         findings = table(
             translate("Data type"),

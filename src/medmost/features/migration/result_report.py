@@ -37,6 +37,7 @@ _FIRST_COUNTS: Final = ("objects", "level", "findings")
 class _StoredResult(msgspec.Struct):
     read: int = 0
     errors: dict[str, str] = {}
+    skipped: dict[str, int] = {}
     compared: ComparedKinds | None = None
 
 
@@ -56,6 +57,7 @@ def result_file(run: ReportedRun, suffix: str, kinds: Mapping[str, Kind], lang: 
         [label("finished"), run.finished_at or ""],
         [label("records_read"), result.read],
         *([label("read_error"), f"{source} {code}"] for source, code in result.errors.items()),
+        *([label("skipped"), f"{kind} {count}"] for kind, count in result.skipped.items()),
         [label("final_audit"), label(verdict)],
     ]
     if run.signed_by:

@@ -135,6 +135,8 @@ class Migrate(WriteOperation[MigrationResult | PlannedMigration]):
     def exit_code(self, response: MigrationResult | PlannedMigration) -> int:
         if response.errors or isinstance(response, PlannedMigration):
             return int(bool(response.errors))
+        if response.skipped:
+            return 1
         return int(
             not is_in_sync(response.status) or bool(response.compared and not response.compared.healthy)
         )

@@ -84,10 +84,15 @@ async def _run_migration(app: App, kinds: list[str], request: Migrate, progress:
         )
         if request.compare:
             result.compared = await _final_audit(app, kinds, run)
+        if result.compared:  # the audit has also read the rows that earlier runs skipped
+            audited = result.compared.kinds
+            result.skipped |= {kind: row["skipped"] for kind, row in audited.items() if "skipped" in row}
         run.summary |= _summary(result)
         fields = msgspec.to_builtins(result)
         run.report = {
-            name: fields[name] for name in ("read", "errors", "backup", "compared") if name in fields
+            name: fields[name]
+            for name in ("read", "errors", "skipped", "backup", "compared")
+            if name in fields
         }
     return result
 

@@ -68,7 +68,9 @@ async def read_list(
     if not await reader.execute():
         finish = partial(_finish, parts=await reader.refresh(), kind=kind, side=side)
         if await app.database.write(finish):
-            reader.result.error = (await app.engine.pollers[side].poll_to_end(kind)).error
+            rest = await app.engine.pollers[side].poll_to_end(kind)
+            reader.result.error = rest.error
+            reader.result.skipped = max(reader.result.skipped, rest.skipped)  # the lists overlap
     return reader.result
 
 
@@ -106,6 +108,7 @@ class _ListReader:
         """Report the progress and return the slices."""
         parts = await self._app.database.read(partial(slices.select, selection=self._selection))
         self.result.read = _total_read(parts) - self._read_before
+        self.result.skipped = sum(int(part.result.get("skipped", 0)) for part in parts)
         self._on_progress(self.result.read, None)
         return parts
 
@@ -151,6 +154,7 @@ async def execute_slice(app: App, part: Slice, on_progress: ProgressCallback = l
     else:
         result = await poller.poll_to_end(part.kind, on_progress)
         part.result["read"] = result.read
+        part.result["skipped"] = result.skipped
     if result.error is not None:
         raise result.error
 
@@ -164,11 +168,13 @@ async def _pages(app: App, part: Slice) -> AsyncIterator[Page]:
     # A list ends at the time when its reading started, which may be before the end that a split has set.
     for _ in range(2):
         async for page in system.changes(part.kind, part.position):
-            if inside := tuple(record for record in page.observations if list_ranges.contains(part, record)):
-                yield Page(inside, page.cursor, None if part.since_ms else page.total)
+            inside = tuple(record for record in page.observations if list_ranges.contains(part, record))
+            if inside or page.skipped:
+                yield Page(inside, page.cursor, None if part.since_ms else page.total, skipped=page.skipped)
             page_count += 1
             part.position = page.cursor
             part.result["read"] = part.result.get("read", 0) + len(inside)
+            part.result["skipped"] = part.result.get("skipped", 0) + page.skipped
             may_split = app.database.shared and page_count % PAGES_BETWEEN_SPLITS == 0
             middle = _middle(app, part, page) if may_split else None
             part.until_ms = await app.database.write(partial(_save, part=part, middle=middle))

@@ -16,6 +16,7 @@ from medmost.features.notifications.state import Event, NotifierState, decode, e
 from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.history import events as event_log
+from medmost.store.history import stale_lists
 from medmost.sync.pairs.context import Context
 
 EVENT_ALIASES = {"dead": "refused", "ambiguous": "refused"}
@@ -66,6 +67,9 @@ async def forward_events(notifier: Notifier, database: Database) -> None:
             "system": system,
         }
         fields |= {"object_kind": kind or None, "code": code or None}
+        for entry in await database.read(stale_lists.load) if event == "stale" else ():
+            if (entry.system, entry.kind, entry.code) == (system, kind, code):
+                fields |= {"age_seconds": at - entry.read_at, "last_error": entry.last_error}
         await notifier.event(msgspec.convert(fields, Event))
     if events:
         await database.write(partial(event_log.delete_events, ids=[event[0] for event in events]))

@@ -76,6 +76,8 @@ class Event(msgspec.Struct, frozen=True, kw_only=True):
     system: str  # gosuslugi | emias
     object_kind: str | None = None  # policy, visit, …
     code: str | None = None  # an MM-… code or the remote system's error code
+    age_seconds: float | None = None  # of a stale list
+    last_error: str = ""  # the code of that list's last error
 
 
 class Notification(msgspec.Struct, frozen=True, kw_only=True):

@@ -14,6 +14,7 @@ from medmost.features.notifications.state import Event, Notification
 from medmost.i18n.labels import NotificationText
 from medmost.i18n.names import Lang, Titles, duration, format_moment, kind_name, system_name
 from medmost.i18n.safety_stops import DRIFTS, REASONS
+from medmost.i18n.stale_lists import describe_delay
 from medmost.logging import mask
 
 _CERTIFICATE_EXPIRY: Final = {
@@ -61,6 +62,9 @@ def render_notification(
         "length": duration((at - event.at).total_seconds(), lang),
     }
     title, body = (part.text(lang).format(**values) for part in NOTIFICATIONS[text])
+    if text == "stale" and event.age_seconds is not None:
+        summary, _, advice = body.partition("\n")
+        body = f"{summary} {describe_delay(event.age_seconds, mask(event.last_error), lang)}\n{advice}"
     return Notification(
         code=f"MM-NTF-{text.upper()}", group=group, title=f"medmost: {title}", body=body, at=at
     )

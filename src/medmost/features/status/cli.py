@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 from typing import Final
 
 from rich.text import Text
@@ -11,6 +12,7 @@ from medmost.features.status.choices import DELIVERY_COUNT_LABELS, PROBLEM_LABEL
 from medmost.features.status.schemas import ShiftReport, Status, SyncResult
 from medmost.features.tasks.schemas import TaskCounts
 from medmost.i18n.choices import EVENT_LABELS
+from medmost.i18n.stale_lists import describe_delay
 from medmost.terminal.formatting import at, display_name, format_counts, stage, table, translate
 from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.translation import Message
@@ -71,6 +73,12 @@ def print_status(result: Status) -> None:
     if code := result.commits_stalled:
         message = _("The database does not commit, so nothing is read or sent: {code}")
         print_localized(message.format(code=code), style="bold red")
+    for entry in result.stale_lists:
+        delay = describe_delay(entry.age_seconds, entry.last_error, lang())
+        out.print(
+            f"{entry.code}: {display_name(entry.system)} · {display_name(entry.kind)}. {delay}",
+            style="bold red",
+        )
     _print_tasks(result.tasks)
     _print_blockers(result)
 
@@ -132,7 +140,16 @@ def print_synced(result: SyncResult) -> None:
     for (system, code), kinds in stopped.items():
         out.print(Text.assemble((f"{display_name(system)}: {code}", "red"), f" ({', '.join(kinds)})"))
     print_localized(_("Records read: {read}").format(read=result.read))
+    print_skipped(result.skipped)
     print_status(result.status)
+
+
+def print_skipped(counts: Mapping[str, int]) -> None:
+    """Print the number of each kind's rows that could not be read."""
+    message = _("{name}: rows skipped as unreadable: {count}. Ask the system's administrator to correct them")
+    for kind, count in counts.items():
+        if count:
+            print_localized(message.format(name=display_name(kind), count=count), style="red")
 
 
 def print_shift(report: ShiftReport) -> None:

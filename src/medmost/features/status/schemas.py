@@ -91,6 +91,16 @@ class Drift(Struct, kw_only=True):
     since: str
 
 
+class StaleListStatus(Struct, kw_only=True):
+    """A list that polling (`MM-STALE`) or verification (`MM-UNVERIFIED`) has not read to its end in time."""
+
+    system: str
+    kind: str
+    code: str
+    age_seconds: int
+    last_error: str | None
+
+
 class Status(Struct, kw_only=True):
     """The output of `medmost status --json`."""
 
@@ -105,6 +115,7 @@ class Status(Struct, kw_only=True):
     queue: dict[str, str | None]
     tasks: TaskCounts = field(default_factory=TaskCounts)
     commits_stalled: str | None = None  # the error code of the cause
+    stale_lists: list[StaleListStatus] = []
 
 
 def is_in_sync(status: Status) -> bool:
@@ -124,18 +135,20 @@ class ShowStatus(Request[Status]):
     """Get the synchronization status"""
 
     def exit_code(self, response: Status) -> int:
-        return 0 if response.healthy and is_in_sync(response) else 1
+        return 0 if response.healthy and is_in_sync(response) and not response.stale_lists else 1
 
 
 class SyncResult(Struct, kw_only=True):
     """The result of a synchronization.
 
     `read` is the number of records read. `errors` maps a kind and system to the error that stopped polling.
+    `skipped` is the number of each kind's rows that could not be read.
     """
 
     read: int
     errors: dict[str, str]
     status: Status
+    skipped: dict[str, int] = {}
 
 
 @operation("sync", Right.WORK)

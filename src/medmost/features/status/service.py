@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 
 from medmost.app import App
 from medmost.domain.record import Side
@@ -79,4 +80,8 @@ async def deliver_all(
         f"{kind} {side}": result.error.code for (side, kind), result in poll_results.items() if result.error
     }
     read = sum(result.read for result in poll_results.values())
-    return SyncResult(read=read, errors=errors, status=await current_status(app.engine))
+    skipped = Counter[str]()
+    for (_side, kind), result in poll_results.items():
+        skipped += Counter({kind: result.skipped})
+    status = await current_status(app.engine)
+    return SyncResult(read=read, errors=errors, status=status, skipped=dict(skipped))

@@ -14,6 +14,7 @@ from medmost.features.tasks.causes import CRITICAL, MINOR, SERIOUS, SEVERITIES, 
 from medmost.i18n.choices import ADVICE_LABELS
 from medmost.i18n.formatting import pause_note, short_time
 from medmost.i18n.names import Lang, Titles, kind_name, parse, system_name
+from medmost.i18n.stale_lists import describe_delay
 from medmost.logging import mask
 from medmost.operations.base import Attention
 
@@ -106,7 +107,7 @@ def concerns(status: Status, attention: Iterable[Attention], lang: Lang, titles:
     }
     all_items += [
         item
-        for item in _items_from_status(status)
+        for item in _items_from_status(status, lang)
         if item["what"] != "paused" or (item.get("system", ""), item.get("kind", "")) not in paused
     ]
     for item in all_items:
@@ -127,7 +128,7 @@ def concerns(status: Status, attention: Iterable[Attention], lang: Lang, titles:
     )
 
 
-def _items_from_status(status: Status) -> list[Attention]:
+def _items_from_status(status: Status, lang: Lang) -> list[Attention]:
     """Derive items from the status: outages, pauses, expiring certificates and stale kinds."""
     items: list[Attention] = []
     for name, system in status.systems.items():
@@ -141,8 +142,12 @@ def _items_from_status(status: Status) -> list[Attention]:
             code = next(code for max_days, code in _CERTIFICATE_CODES if days <= max_days)
             items.append({"what": "certificate", "code": code, "system": name})
     for name, kind in status.kinds.items():
-        items += [{"what": "stale", "code": "MM-STALE", "kind": name}] if kind.stale else []
         items += [{"what": "paused", "kind": name}] if kind.paused else []
+    for entry in status.stale_lists:
+        delay = describe_delay(entry.age_seconds, entry.last_error, lang)
+        items.append(
+            {"what": "stale", "code": entry.code, "system": entry.system, "kind": entry.kind, "reason": delay}
+        )
     return items
 
 
@@ -176,4 +181,7 @@ def _build_part(item: Attention, page: str, lang: Lang, titles: Titles) -> Conce
     if item_page := item.get("page"):
         return ConcernPart(APPROVAL_LABELS[lang][item_page], item.get("count", 1), item_page)
     names = (system_name(item.get("system", ""), lang), kind_name(item.get("kind", ""), lang, titles))
-    return ConcernPart(" · ".join(name for name in names if name), item.get("count", 1), page)
+    title = " · ".join(name for name in names if name)
+    return ConcernPart(
+        f"{title}. {item['reason']}" if item["what"] == "stale" else title, item.get("count", 1), page
+    )

@@ -1831,13 +1831,20 @@ records:
       ru:
         - Часть записей не перечитана в заявленный срок или в списке пропущена нечитаемая запись, поэтому запись или изменение могли остаться незамеченными.
         - Выполните `medmost check` и поищите в журнале ошибки проверки или сверки. Если там есть `skipped unreadable records in a list`, попросите клинику исправить записи. Иначе увеличьте `audit.verify_share` или срок.
+    MM-ROWS-SKIPPED:
+      en:
+        - A list contains rows that cannot be read, for example because they have no ID or modification time. The other rows are synchronized.
+        - Run `medmost audit` to count these rows, and ask the system's administrator to correct them.
+      ru:
+        - В списке есть нечитаемые строки, например без идентификатора или времени изменения. Остальные строки синхронизируются.
+        - Выполните `medmost audit`, чтобы узнать число таких строк, и попросите администратора системы исправить их.
     MM-STALE:
       en:
         - A data type has not been read for too long, although the system is responding.
-        - Run `medmost status` to see any delay that the system requested and the time of the next poll.
+        - Run `medmost status` to see the list's age and its last error.
       ru:
         - 'Данные устарели: тип данных давно не считывался, хотя система отвечает.'
-        - Выполните `medmost status`, чтобы узнать запрошенную системой задержку и время следующего опроса.
+        - Выполните `medmost status`, чтобы узнать, когда список был прочитан и какой была последняя ошибка.
     MM-BRAKE-DELETES:
       en:
         - Too many records were deleted in one polling cycle or verification window.

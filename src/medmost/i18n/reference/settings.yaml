@@ -369,8 +369,8 @@ systems.*.connect:
   en: The connection timeout, in seconds
   ru: Тайм-аут соединения, в секундах
 systems.*.deadline:
-  en: The total timeout for a read or write, in seconds
-  ru: Общий тайм-аут чтения или записи, в секундах
+  en: The timeout for one read or write request, in seconds. If a user is waiting, it covers the entire operation
+  ru: Тайм-аут одного запроса на чтение или запись, в секундах. Если ответа ждёт пользователь, относится ко всей операции
 systems.*.list_deadline:
   en: The timeout for one page of a list, in seconds
   ru: Тайм-аут получения одной страницы списка, в секундах

@@ -20,6 +20,7 @@ class Passes(msgspec.Struct, omit_defaults=True):
     resume_ms: int = 0
     attempted_at: float | None = None  # the start of the running attempt
     failed_seconds: float = 0.0  # the duration of the last attempt, if it failed
+    last_error: str = ""  # the code of that failure
 
     def attempt_seconds(self, now: float) -> float:
         return now - (self.attempted_at or now)

@@ -46,7 +46,7 @@ class SchemaCheck:
 
     async def read_if_unverified(self, kind: str, ref: str, base: Doc) -> Observation | None:
         """Read the record unless the system has recently returned all paths of `base`."""
-        while not self._is_verified(kind, base):
+        while not self.is_verified(kind, base):
             read_done = self._pending_reads.get(kind)
             if read_done is None:
                 read_done = self._pending_reads[kind] = asyncio.Event()
@@ -75,7 +75,8 @@ class SchemaCheck:
         self._validity.clear()
         return record
 
-    def _is_verified(self, kind: str, base: Doc) -> bool:
+    def is_verified(self, kind: str, base: Doc) -> bool:
+        """Return whether the system has recently returned all paths of `base`."""
         cache_key = (kind, _structure(base))
         now = self._now()
         if cache_key not in self._validity:

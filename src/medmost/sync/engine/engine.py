@@ -25,6 +25,7 @@ from medmost.sleep import sleep_unless_stopped
 from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database, timed_read
+from medmost.store.history import stale_lists
 from medmost.store.leader import Leaders, Leadership, SoleProcess
 from medmost.store.poll_leases import PollLeases
 from medmost.store.records import cursors, deliveries, pairs, wakeups
@@ -49,6 +50,8 @@ from medmost.sync.remapping.end_dates import apply_end_dates
 from medmost.sync.rereads.patient_links import read_pending_records
 from medmost.sync.stops.environment import EnvironmentGuard
 from medmost.systems.contract import System
+from medmost.systems.http.page_sizes import PageTimeout
+from medmost.systems.retries import MAX_SMALLER_PAGES
 
 log = structlog.get_logger()
 WATCH_SECONDS = 2.0
@@ -190,6 +193,7 @@ class Engine:
         """
         await self._finish_backlogs()
         min_remaining = math.inf
+        min_pending = math.inf
         deadline = 0.0
         while True:
             remaining, pause_seconds = await timed_read(self.database, self._count_sendable, 0.1)
@@ -199,8 +203,10 @@ class Engine:
                 or self.context.active_remaps
             ):
                 return True
-            if remaining < min_remaining:
-                min_remaining = remaining
+            postponed = (await self.database.read(deliveries.pending))["waiting"]
+            if remaining < min_remaining or remaining + postponed < min_pending:
+                min_remaining = min(remaining, min_remaining)
+                min_pending = min(remaining + postponed, min_pending)
                 deadline = self.context.clock.now() + self.context.wait_timeout
             elif self.context.clock.now() > deadline:
                 return False
@@ -233,7 +239,16 @@ class Engine:
                 on_page(read, total)
                 progress(f"{kind} {side}", read, total)
 
-            return await self._poll_kind(side, kind, None, report)
+            # A command's smaller page size ends with its process, so it cannot be left to the next cycle.
+            total = PollResult()
+            timeouts = 0
+            while timeouts < MAX_SMALLER_PAGES:
+                result = await self._poll_kind(side, kind, None, report)
+                total.add(result)
+                if not isinstance(result.error, PageTimeout) or not self.reachable[side]:
+                    break
+                timeouts = 0 if result.new else timeouts + 1
+            return total
 
         async def poll_side(side: Side) -> dict[tuple[Side, str], PollResult]:
             async with ListReaders[PollResult]() as lists:
@@ -289,6 +304,10 @@ class Engine:
         self.on_poll(side, kind, result, self.context.clock.now() - started_at)
         if result.error is not None:
             log.warning("poll stopped", system=side.value, kind=kind, code=result.error.code)
+            record = partial(
+                stale_lists.record_poll_error, system=side.value, kind=kind, code=result.error.code
+            )
+            await self.database.write(partial(record, now=self.context.clock.now()))
         await self.outage_monitor.after_poll(side, kind, result.error)
         return result
 
@@ -333,6 +352,8 @@ class Engine:
     ) -> None:
         result = await self._poll_kind(side, kind, leadership, on_page)
         overloaded = self.systems[side].health().overloaded
+        if result.new:
+            self.schedule.record_progress(side, kind)
         self.schedule.reschedule(side, kind, result.error, overloaded, reachable=self.reachable[side])
 
     def poll_now(self, side: Side, kinds: list[str] | None = None) -> None:

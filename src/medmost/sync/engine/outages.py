@@ -30,9 +30,11 @@ from medmost.translation import gettext as _
 log = structlog.get_logger()
 PROBE_SECONDS = 5.0
 OUTAGE_PROBE_SECONDS = 2.0
-"""The intervals between health checks of a reachable system and of an unreachable system."""
-BUSY_PROBE_SECONDS = 60.0
-"""The interval while other calls succeed. A write does not show the system's time, or that lists work."""
+"""The intervals between health checks of a system whose requests fail or hang, and during an outage."""
+HEALTHY_PROBE_SECONDS = 60.0
+"""The interval for any other system. A write does not show the system's time, or that lists work."""
+BRIEF_OUTAGE_SECONDS = 30.0
+"""A shorter outage is no reason for a list to be stale. An unreliable system has many."""
 INTERRUPTED_WRITE_CODES = ("MM-SYS-DOWN", "MM-SYS-LOST")
 """The error codes of writes that were interrupted by an outage and may have been applied."""
 LIST_ERROR_CODES = ("MM-SYS-PAGE", RESPONSE_TOO_LARGE, RECORD_FAILED, failures.INTERNAL)
@@ -78,6 +80,7 @@ class OutageMonitor:
         self.reachable: dict[Side, bool] = dict.fromkeys(BOTH, True)
         self._available_since: dict[Side, float] = dict.fromkeys(BOTH, context.clock.now())
         self._probed_at: dict[Side, float] = {}
+        self._unreachable_since: dict[Side, float] = {}
         self._subscribed: set[Side] = set()
         self._auth_failed: set[Side] = set()
         self._in_maintenance: set[Side] = set()
@@ -101,20 +104,28 @@ class OutageMonitor:
 
         The probe detects the start and the end of an outage even if no other requests are being sent.
         """
-        now = self._context.clock.now()
         if side in self._in_maintenance and not self._context.in_maintenance(side):
             await self._after_maintenance(side)
-        probed_at = self._probed_at.get(side, 0.0)
-        interval = PROBE_SECONDS if self.reachable[side] else OUTAGE_PROBE_SECONDS
-        is_due = not 0 <= now - probed_at < interval
-        if is_due and not self._has_just_responded(side, now):
+        if self._is_probe_due(side):
             await self._update_availability(side, await self._probe(side))
         if self._subscribe is not None and side not in self._subscribed and self.reachable[side]:
             await self._subscribe_webhooks(side, self._subscribe)
 
-    def _has_just_responded(self, side: Side, now: float) -> bool:
-        """Return whether a recent successful call replaces the health check of a system without problems."""
-        was_probed = side in self._probed_at and 0 <= now - self._probed_at[side] < BUSY_PROBE_SECONDS
+    async def check_silently(self, side: Side) -> None:
+        """Update `reachable` without events, which the process that polls emits."""
+        if self._is_probe_due(side):
+            self._probed_at[side] = self._context.clock.now()
+            self.reachable[side] = (await self._systems[side].probe()).reachable
+
+    def _is_probe_due(self, side: Side) -> bool:
+        now = self._context.clock.now()
+        interval = PROBE_SECONDS if self.reachable[side] else OUTAGE_PROBE_SECONDS
+        was_just_probed = 0 <= now - self._probed_at.get(side, 0.0) < interval
+        return not was_just_probed and not self._is_healthy(side, now)
+
+    def _is_healthy(self, side: Side, now: float) -> bool:
+        """Return whether a system has passed a recent health check, and is idle or has just responded."""
+        was_probed = side in self._probed_at and 0 <= now - self._probed_at[side] < HEALTHY_PROBE_SECONDS
         was_healthy = was_probed and self.reachable[side] and side not in self._auth_failed
         if not was_healthy or self._context.in_maintenance(side):
             return False
@@ -123,7 +134,9 @@ class OutageMonitor:
             age = now - datetime.fromisoformat(health.last_ok or "").timestamp()
         except Exception:  # no time is known, or a custom class has failed, which the probe reports
             return False
-        return health.reachable and health.breaker == "closed" and 0 <= age < PROBE_SECONDS
+        return (
+            health.reachable and health.breaker == "closed" and (health.is_idle or 0 <= age < PROBE_SECONDS)
+        )
 
     async def _probe(self, side: Side) -> MedmostError | None:
         """Run a health check and return the error, or None if the system is healthy."""
@@ -149,6 +162,8 @@ class OutageMonitor:
         if is_reachable == self.reachable[side]:
             return
         self.reachable[side] = is_reachable
+        if not is_reachable:
+            self._unreachable_since[side] = self._context.clock.now()
         await self._emit_event(
             "reachable" if is_reachable else "unreachable", side, "", "" if error is None else error.code
         )
@@ -184,7 +199,9 @@ class OutageMonitor:
         await self._handle_recovery(side)
 
     async def _handle_recovery(self, side: Side) -> None:
-        self._available_since[side] = self._context.clock.now()
+        now = self._context.clock.now()
+        if not 0 <= now - self._unreachable_since.pop(side, 0.0) < BRIEF_OUTAGE_SECONDS:
+            self._available_since[side] = now
         self._subscribed.discard(side)
         await self._database.write(lambda tx: _end_outage(tx, side))
         await self._on_recovery(side)

@@ -20,6 +20,8 @@ from medmost.domain.traffic.rate_limits import next_interval, next_start
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database
 from medmost.store.history import events as event_log
+from medmost.store.history import stale_lists
+from medmost.store.history.stale_lists import STALE, StaleList
 from medmost.store.records import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
@@ -120,6 +122,10 @@ class PollSchedule:
             delay = min(delay, max(retry_delay, retry_after or 0.0))
         self._schedule_in(side, kind, delay)
 
+    def record_progress(self, side: Side, kind: str) -> None:
+        """Restart the backoff of a list whose cycle has stored records, even if it has then failed."""
+        self._failures.pop((side, kind), None)
+
     def _schedule_in(self, side: Side, kind: str, delay: float) -> None:
         self._delays[side, kind] = delay
         self.next_poll[side, kind] = self.context.clock.now() + delay
@@ -158,7 +164,6 @@ class PollSchedule:
 
 
 # ---------------------------------------------------------------- data freshness
-STALE = "MM-STALE"
 FRESHNESS_TARGET_SECONDS = 900.0
 """The freshness target: the maximum age of data from a reachable system, in seconds."""
 
@@ -200,10 +205,13 @@ class Freshness:
         )
         now = self.context.clock.now()
         events: list[tuple[str, Side, str]] = []
+        read_at: dict[tuple[str, str], float] = {}
         for side in BOTH:
             available_since = since[side]
             for kind in self.context.mappings:
                 if available_since is None or stages[kind].stage == Stage.STOPPED:
+                    if (side, kind) in self.stale and (at := passes.get((side.value, kind))):
+                        read_at[side.value, kind] = at  # the outage may end before the next check
                     continue
                 age = now - max(passes.get((side.value, kind)) or 0.0, available_since)
                 was_stale = (side, kind) in self.stale
@@ -212,12 +220,21 @@ class Freshness:
                 if is_stale != was_stale or not (self._has_checked or is_stale):
                     events.append(("stale" if is_stale else "stale-ok", side, kind))
                 (self.stale.add if is_stale else self.stale.discard)((side, kind))
+                if is_stale:
+                    read_at[side.value, kind] = passes.get((side.value, kind)) or available_since
         self._has_checked = True
-        if events:
-            await self.database.write(lambda tx: _emit_events(tx, now, events))
+        if events or self.stale:
+            await self.database.write(lambda tx: _record(tx, now, events, read_at))
         return bool(events)
 
 
-def _emit_events(tx: Transaction, now: float, events: list[tuple[str, Side, str]]) -> None:
+def _record(
+    tx: Transaction, now: float, events: list[tuple[str, Side, str]], read_at: Mapping[tuple[str, str], float]
+) -> None:
+    lists = [
+        StaleList(system, kind, STALE, at, stale_lists.poll_error(tx, system, kind, at))
+        for (system, kind), at in read_at.items()
+    ]
+    stale_lists.save(tx, STALE, lists)
     for event, side, kind in events:
         event_log.add_event(tx, now, event, system=side.value, kind=kind, code=STALE)

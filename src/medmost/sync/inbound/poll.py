@@ -6,14 +6,14 @@ import asyncio
 import math
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
-from contextlib import asynccontextmanager
 from functools import partial
 from typing import Literal
 
 import msgspec
+import structlog
 
 from medmost import failures
-from medmost.domain.errors import MedmostError, Transient, Unusable
+from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.read_purposes import READ
 from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.domain.wait_reasons import WaitReason
@@ -31,25 +31,18 @@ from medmost.sync.inbound.skipped_entries import SkipRetries, record_skip
 from medmost.sync.matching.patient import quarantine_ref
 from medmost.sync.pairs.context import Context
 from medmost.sync.stops.safety_stops import check_emptied
-from medmost.systems.adapter.dependencies import STORED
 from medmost.systems.adapter.kind_router import lists_per_patient
 from medmost.systems.adapter.paced_reads import PacedReads
 from medmost.systems.adapter.paging.guards import EmptyPages
-from medmost.systems.adapter.record_headers import headers_only_for
-from medmost.systems.contract import Cursor, Page, System
-from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS, set_temporarily
+from medmost.systems.contract import Page, System, reading
 from medmost.systems.http.pacing import as_history
-from medmost.systems.isolation import SKIPPED_LISTS
+from medmost.systems.retries import Retries, read_everything
 
+log = structlog.get_logger()
 READ_BATCH_SIZE = 200
 MAX_CONCURRENT_READS = 16
 HISTORY_BATCH_SECONDS = 5.0
 """The intended duration of a batch of paced reads, whose records are stored only at its end."""
-MAX_RETRIES = 5
-MAX_RETRY_DELAY_SECONDS = 60.0
-"""The maximum consecutive retries and the maximum delay in seconds for `Retry-After` responses."""
-OUTAGE_RETRY_DELAYS = (2.0, 5.0)
-"""The delays in seconds between successive retries after other transient errors, such as an outage."""
 ProgressCallback = Callable[[int, int | None], None]
 """A progress callback.
 
@@ -65,15 +58,6 @@ def _report_cumulative(
     on_progress(previously_read + done, total)
 
 
-def _retry_delay(error: MedmostError | None, failures: int) -> float | None:
-    """Return the delay in seconds before the next attempt, or None if there should be no retry."""
-    if not isinstance(error, Transient):
-        return None
-    if error.retry_after is not None:
-        return min(error.retry_after, MAX_RETRY_DELAY_SECONDS) if failures <= MAX_RETRIES else None
-    return OUTAGE_RETRY_DELAYS[failures - 1] if failures <= len(OUTAGE_RETRY_DELAYS) else None
-
-
 class PollLeaseLost(Exception):
     """Another process has taken over polling this list. The current transaction wrote nothing."""
 
@@ -84,8 +68,19 @@ class PollResult(msgspec.Struct):
     read: int = 0
     live: int = 0  # records read that are not tombstones
     new: int = 0
+    last_ref: str = ""  # the ID of the last record that was decoded
+    skipped: int = 0  # rows that could not be read
     error: MedmostError | None = None
     lease_lost: bool = False  # another process holds the lease and reads the remaining pages
+
+    def add(self, attempt: PollResult) -> None:
+        """Add the counts of the next attempt, and take its outcome."""
+        self.read += attempt.read
+        self.live += attempt.live
+        self.new += attempt.new
+        self.skipped += attempt.skipped
+        self.error = attempt.error
+        self.lease_lost = attempt.lease_lost
 
 
 class Poller:
@@ -120,6 +115,7 @@ class Poller:
         except Unusable:  # the local database rejects writes, so no polling can continue
             raise
         except PollLeaseLost:
+            log.warning("the polling lease was lost, ending the cycle", system=self.side.value, kind=kind)
             result.lease_lost = True
         except Exception as error:
             result.error = failures.contained(error, "polling failed", system=self.side.value, kind=kind)
@@ -132,25 +128,20 @@ class Poller:
         loop.
         """
         total = PollResult()
-        failures = 0
+        retries = Retries(self.system)
+        reached = {""}
         while True:
             previously_read = total.read
             result = await self.poll_once(
                 kind, on_progress=partial(_report_cumulative, on_progress, previously_read)
             )
-            total.read = previously_read + result.read
-            total.live = total.live + result.live
-            total.new = total.new + result.new
-            total.error = result.error
-            total.lease_lost = result.lease_lost
-            # An incomplete list returns the same records in every attempt, which is no progress.
-            is_incomplete = result.error is not None and result.error.code == "MM-SYS-PAGE"
-            has_progressed = result.new if is_incomplete else result.read
-            failures = 1 if has_progressed else failures + 1
-            delay_seconds = _retry_delay(result.error, failures)
-            if delay_seconds is None:
+            total.add(result)
+            # A list that starts again returns the same records in every attempt, which is no progress.
+            if result.new or result.last_ref not in reached:
+                reached.add(result.last_ref)
+                retries.record_progress()
+            if not await retries.wait(result.error):
                 return total
-            await asyncio.sleep(delay_seconds)
 
     async def _run_cycle(
         self,
@@ -178,17 +169,13 @@ class Poller:
         pages = (
             self.system.changes(kind, earlier or position)
             if mode == "changes"
-            else self.system.everything(kind)
+            else read_everything(self.system, kind)
         )
         if mode == "everything" or finish_times.get((side, kind)) is None:
             pages = as_history(pages)
         age = await self.database.read(partial(journal.age_seconds, now=now())) if known else None
-        with (
-            headers_only_for(self._unchanged),
-            set_temporarily(KNOWN_FOR_SECONDS, age),
-            set_temporarily(STORED, self._stored_documents),
-        ):
-            async with self.noting_skips(kind, position if can_retry else None) as skipped:
+        try:
+            with reading(known=self._unchanged, stored=self._stored_documents, known_for_seconds=age):
                 await self._ingest_pages(
                     kind,
                     pages,
@@ -199,26 +186,15 @@ class Poller:
                     leadership=leadership,
                     on_progress=on_progress,
                 )
-        if earlier and not skipped:
+        finally:
+            if result.skipped and can_retry and position is not None:
+                self._skip_retries[kind].add(position, now())
+        if earlier and not result.skipped:
             self._skip_retries[kind].clear()
         if await self._write(
             leadership, partial(self._finish_cycle, kind=kind, listed=result.live, known=known)
         ):
             self.wakeup.notify(*delivery_topics(BOTH))
-
-    @asynccontextmanager
-    async def noting_skips(self, kind: str, retry_from: Cursor | None = None) -> AsyncIterator[set[str]]:
-        """Record whether the lists that are read in the block skip an entry, and yield their names."""
-        skipped: set[str] = set()
-        now = self.context.clock.now
-        try:
-            with set_temporarily(SKIPPED_LISTS, skipped):
-                yield skipped
-        finally:
-            if skipped and retry_from is not None:
-                self._skip_retries[kind].add(retry_from, now())
-        if skipped:
-            await self.database.write(partial(record_skip, kind=kind, now=now()))
 
     async def _write(self, leadership: Leadership, work: Work[T]) -> T:
         """Run a write transaction if this process holds the lease, or raise `PollLeaseLost`.
@@ -272,6 +248,9 @@ class Poller:
         async for page in pages:
             if not await leadership.is_leader():
                 raise PollLeaseLost
+            if page.skipped:
+                result.skipped += page.skipped
+                await self._write(leadership, partial(record_skip, kind=kind, now=self.context.clock.now()))
             cursor = (self.side.value, kind, dict(page.cursor)) if save_cursor else None
             commit = partial(
                 ingest,
@@ -294,14 +273,16 @@ class Poller:
                 await self._write(leadership, partial(commit, page=()))
                 result.error = result.error or isolated.error()
             result.read += page.unchanged + len(page.observations)
-            result.live += page.unchanged + sum(not observation.gone for observation in page.observations)
+            live_count = sum(not observation.gone for observation in page.observations)
+            result.live += page.unchanged + page.skipped + live_count
+            result.last_ref = page.observations[-1].ref if page.observations else result.last_ref
             result.new += ingested.new_count
             if self.on_records is not None:
                 self.on_records(page.observations)
             on_progress(result.read, page.total)
             self.wakeup.notify(*delivery_topics(ingested.due_sides))
             if not lists_per_patient(self.system, kind):
-                empty_pages.count(page.scanned + page.unchanged + len(page.observations))
+                empty_pages.count(page.scanned + page.skipped + page.unchanged + len(page.observations))
             requested_at = self.context.clock.now()
 
     async def _stored_documents(self, kind: str) -> AsyncIterator[list[tuple[str, Doc]]]:

@@ -9,8 +9,7 @@ from typing import Literal
 from medmost.store.history import journal
 from medmost.store.leader import Leadership
 from medmost.sync.inbound.poll import Poller, PollResult, ProgressCallback
-from medmost.systems.contract import Page
-from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS, set_temporarily
+from medmost.systems.contract import Page, reading
 from medmost.systems.http.pacing import as_history
 
 
@@ -33,7 +32,7 @@ class RangePoller(Poller):
         on_progress: ProgressCallback,
     ) -> None:
         age = await self.database.read(partial(journal.age_seconds, now=self.context.clock.now()))
-        with set_temporarily(KNOWN_FOR_SECONDS, age):
+        with reading(known_for_seconds=age):
             await self._ingest_pages(
                 kind,
                 as_history(self._pages()),

@@ -33,6 +33,7 @@ from medmost.sync.matching.patient import quarantine_ref
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 from medmost.systems.http.record_filter import parse_records
+from medmost.systems.http.repeats import without_repeats
 
 log = structlog.get_logger()
 Verdict = Literal["accepted", "duplicate", "bad_signature", "malformed", "later"]
@@ -111,7 +112,7 @@ class Receiver:
             return "malformed"
         webhook_id = headers["webhook-id"]
         try:
-            with self.context.page_lock.webhook():
+            with self.context.page_lock.webhook(), without_repeats("webhook"):
                 verdict = await self._ingest(webhook_id, kind, payload)
         except Exception as raised:
             error = failures.contained(raised, "a webhook failed", system=self.system.side.value, kind=kind)

@@ -15,8 +15,9 @@ import structlog
 from medmost import failures
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Observation, Side
+from medmost.domain.states import SendResult
 from medmost.domain.traffic.bulkheads import SlotsSnapshot
-from medmost.domain.traffic.priorities import Rotation
+from medmost.domain.traffic.priorities import Priority, Rotation
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
 from medmost.store.records import deliveries, pairs, refs
@@ -28,7 +29,7 @@ from medmost.sync.outbound.failed_deliveries import hold_delivery
 from medmost.sync.outbound.patient_turns import start_turns
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import MatchType, OutboundRequest, Outcome, not_sent, send
-from medmost.sync.outbound.send_guard import SendGuard
+from medmost.sync.outbound.send_guard import GuardedRequest, SendGuard
 from medmost.sync.outbound.send_slots import SendSlots
 from medmost.sync.outbound.wrong_slots import reject_wrong_slot
 from medmost.sync.pairs.context import Context
@@ -81,6 +82,7 @@ class Deliverer:
         self._results: list[Outcome] = []
         self._commit_lock = asyncio.Lock()
         self._last_commit_seconds = 0.0
+        self._written: set[int] | None = None  # the pairs written since a one-time run first became idle
         self._draining = False
         self._task_error: BaseException | None = None
         self._taken: list[int] = []  # the pairs that the current claim has selected
@@ -155,9 +157,10 @@ class Deliverer:
     async def _execute(self, request: OutboundRequest) -> None:
         caller = Caller(
             is_history=request.priority.is_history,
+            is_urgent=request.priority is Priority.URGENT,
             on_wait=lambda waiting: self._slots.set_waiting(request, waiting, self.context.clock.now()),
             was_queued=lambda: self._slots.may_have_been_delayed(request, self.context.clock.now()),
-            check_write=partial(self._send_guard.allows, request),
+            delivery=GuardedRequest(self._send_guard, request),
         )
         try:
             with calling_as(caller):
@@ -173,6 +176,8 @@ class Deliverer:
                 )
             # Access the list only after the await, because a commit may have replaced it.
             self._results.append(outcome)
+            if outcome.result == SendResult.OK and self._written is not None:
+                self._written.add(request.pair)
         finally:
             self._slots.finish(request, self.context.clock.now())
 
@@ -377,17 +382,23 @@ class Deliverer:
         """Process deliveries until none is due. This is used for one-time runs.
 
         Postponed deliveries get `timeout_seconds` seconds, counted from the first time that no other work is
-        left. Return True if no postponed delivery remains.
+        left. Each of them that is written restarts this timeout. Return True if none remains.
         """
-        deadline = None
-        while True:
-            if await self._run_once():
-                continue
-            if deadline is None:
-                deadline = self.context.clock.now() + (
-                    self.context.wait_timeout if timeout_seconds is None else timeout_seconds
-                )
-            next_due_at = await self.database.read(deliveries.next_wake)
-            if next_due_at is None or next_due_at > deadline:
-                return next_due_at is None
-            await asyncio.sleep(max(0.01, min(next_due_at - self.context.clock.now(), 1.0)))
+        seconds = self.context.wait_timeout if timeout_seconds is None else timeout_seconds
+        written: set[int] = set()
+        written_count = -1
+        deadline = 0.0
+        try:
+            while True:
+                if await self._run_once():
+                    continue
+                self._written = written
+                if len(written) > written_count:
+                    written_count = len(written)
+                    deadline = self.context.clock.now() + seconds
+                next_due_at = await self.database.read(deliveries.next_wake)
+                if next_due_at is None or next_due_at > deadline:
+                    return next_due_at is None
+                await asyncio.sleep(max(0.01, min(next_due_at - self.context.clock.now(), 1.0)))
+        finally:
+            self._written = None

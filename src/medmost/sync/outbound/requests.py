@@ -451,6 +451,7 @@ def _build_request(
         correlation=claim.delivery.correlation,
         first_at=claim.delivery.first_at,
         claimed_at=work.now,
+        previous_ref=state.ref,
         patient=row.patient_index,
         read_first=remote and _must_read_first(work.context, kind, side, state.ref),
         modified_ms=state.modified_ms if remote else None,

@@ -15,10 +15,11 @@ from medmost.domain.restores import compare_times
 from medmost.domain.states import SendResult
 from medmost.domain.traffic.priorities import Priority
 from medmost.domain.traffic.rate_limits import Purpose
-from medmost.sync.drift.schema_check import SchemaCheck, is_outdated
+from medmost.sync.drift.schema_check import SCHEMA_TTL_SECONDS, SchemaCheck, is_outdated
 from medmost.systems.contract import Accepted, System, Unready, Write
 from medmost.systems.error_mapping import local_limit_error, lost_response_error
 from medmost.systems.http.limits import request_purpose
+from medmost.systems.http.pacing import current_caller
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -32,7 +33,7 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
     side: Side
     kind: str
     token: int
-    lease_until: float
+    lease_until: float  # the latest start of a write whose timeout ends within the lease
     op: Literal["create", "put", "delete"]
     ref: str | None
     doc: Doc | None
@@ -48,6 +49,7 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
     correlation: str
     first_at: float  # when the side became out of date, in UTC seconds
     claimed_at: float = 0.0
+    previous_ref: str | None = None  # the side's record ID at that time, also for a create
     patient: bytes | None = None  # the blind index of the patient
     priority: Priority = Priority.CURRENT
     search_first: bool = True  # a create must be preceded by a search (see `create_search`)
@@ -248,14 +250,23 @@ async def _update_or_delete(
             return _checked_outcome(request, result, current)
         if now() >= request.lease_until:
             return Outcome(request=request, result=SendResult.LATE)
+    checked_at = now()
+
+    async def is_check_valid() -> bool:  # rule: current-form
+        if (
+            schema_check is not None
+            and request.base
+            and not schema_check.is_verified(request.kind, request.base)
+        ):
+            return False
+        return now() - checked_at < SCHEMA_TTL_SECONDS
+
     try:
-        if request.op == "delete":
-            return _checked_outcome(
-                request,
-                SendResult.OK,
-                await system.delete(request.kind, request.ref, request.expected, request.key),
-            )
-        return await _write(request, system)
+        with current_caller().guarded_by(is_check_valid):
+            if request.op != "delete":
+                return await _write(request, system)
+            tombstone = await system.delete(request.kind, request.ref, request.expected, request.key)
+            return _checked_outcome(request, SendResult.OK, tombstone)
     except Stale:
         return _checked_outcome(request, SendResult.SEEN, await system.read(request.kind, request.ref))
 

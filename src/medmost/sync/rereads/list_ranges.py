@@ -2,30 +2,26 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import Final, Protocol
 
-from medmost.domain.errors import Transient
+from msgspec.structs import replace
+
 from medmost.domain.record import Observation
 from medmost.systems.contract import Cursor, Page, System
+from medmost.systems.retries import read_changes
 
 ROUNDING_MS: Final = 1000
 """The margin at both ends of a range, because some responses omit fractions of a second."""
-MAX_ATTEMPTS: Final = 3
-# a per-minute rate limit resets within 60 seconds
-RETRY_SECONDS = 2.0
-MAX_RETRY_SECONDS = 60.0
 
 
 class ListRange(Protocol):
-    """A range of a kind's list. `position` is the cursor after the last page that was read."""
+    """A range of a kind's list."""
 
     kind: str
     since_ms: int
     until_ms: int | None
-    position: Cursor | None
 
 
 def start_of(part: ListRange, system: System, overlap_seconds: float) -> Cursor | None:
@@ -58,23 +54,19 @@ async def read_range(
     overlap_seconds: float,
     *,
     stored_refs: Callable[[], Awaitable[set[str]]],
-    on_page: Callable[[list[Observation]], Awaitable[None]],
+    on_page: Callable[[Page, set[str]], Awaitable[None]],
+    resume_at: Cursor | None = None,
 ) -> list[str]:
-    """Pass the records in a range to `on_page`, and return the stored records that the list omitted."""
+    """Read a range, and return the stored records that the list omitted.
+
+    `on_page` receives each page with only the records in the range, and the stored IDs not yet listed.
+    """
     unlisted = await stored_refs()
-    part.position = start_of(part, system, overlap_seconds)
-    for retries_left in reversed(range(MAX_ATTEMPTS)):
-        try:
-            async for page in system.changes(part.kind, part.position):
-                unlisted.difference_update(record.ref for record in page.observations)
-                await on_page([record for record in page.observations if contains(part, record)])
-                part.position = page.cursor
-                if is_passed(part, page):
-                    break
+    async for page in read_changes(system, part.kind, resume_at or start_of(part, system, overlap_seconds)):
+        unlisted.difference_update(record.ref for record in page.observations)
+        inside = tuple(record for record in page.observations if contains(part, record))
+        await on_page(replace(page, observations=inside), unlisted)
+        if is_passed(part, page):
             break
-        except Transient as error:  # continue after the last page that was checked
-            if not retries_left:
-                raise
-            await asyncio.sleep(min(error.retry_after or RETRY_SECONDS, MAX_RETRY_SECONDS))
     # A record that changed during the read has moved to a later range.
     return sorted(unlisted & await stored_refs()) if unlisted else []

@@ -48,6 +48,7 @@ class RequestBuilder:
     def __init__(self, http: HttpClient, system: SystemFile, collections: Mapping[str, str]) -> None:
         self.side: Side = http.side
         self.clock = http.clock
+        self.page_sizes = http.page_sizes
         self._http = http
         self._system = system
         self._names = collections
@@ -266,6 +267,7 @@ class RequestBuilder:
             body=body,
             content_type=content_type or self._system.accepts,
             defined_by=defined_by,
+            is_page=defined_by[1] == "list",
             ok=self._ok_statuses,
             rules=self._envelope,
             record_depth=self._list_depth,

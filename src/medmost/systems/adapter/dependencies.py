@@ -6,8 +6,7 @@ changed rows first, and then reads the records that they affect, unless the kind
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from contextvars import ContextVar
+from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from functools import partial
@@ -20,10 +19,8 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.placeholders import unreadable_record
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.definition.language import Dependency, SystemFile, Version
-from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.adapter.system import DeclarativeSystem
-from medmost.systems.contract import Cursor, Page
-from medmost.systems.http.context_vars import set_temporarily
+from medmost.systems.contract import Cursor, Page, StoredDocuments, read_options, reading
 from medmost.systems.isolation import RecentReads
 
 POSITIONS: Final = "depends"
@@ -33,10 +30,6 @@ MAX_REFERRERS: Final = 200
 """The number of records to read after a change to one shared row. Verification finds the older ones."""
 INDEX_SECONDS: Final = 3600.0
 """The lifetime of the index of references, to which other processes do not add their records."""
-StoredDocuments = Callable[[str], AsyncIterator[list[tuple[str, Doc]]]]
-"""A function that yields the IDs and stored documents of a kind's records, in batches."""
-STORED: ContextVar[StoredDocuments | None] = ContextVar("stored", default=None)
-"""The stored records of the current task. Only polling sets it, so no other reader lists embedded rows."""
 
 
 def definition_of_rows(base: SystemFile, dependency: Dependency) -> SystemFile:
@@ -73,6 +66,7 @@ class _Changes:
     positions: dict[str, Cursor]
     refs: dict[str, None] = field(default_factory=dict)  # the affected records, in order
     rows: set[int] = field(default_factory=set)  # hashes of the rows' contents
+    skipped: int = 0
     error: MedmostError | None = None
 
 
@@ -95,13 +89,13 @@ class EmbeddedChanges:
         A failure to list the rows does not delay the kind's own changes. It is raised after the last page.
         """
         own = {name: value for name, value in (cursor or {}).items() if name != POSITIONS}
-        if (stored := STORED.get()) is None:
+        if (stored := read_options().stored) is None:
             async for page in self._client.changes(kind, own or None):
                 yield page
             return
         began = self._clock.clock.monotonic()
         positions: dict[str, Cursor] = dict((cursor or {}).get(POSITIONS) or {})
-        with set_temporarily(KNOWN, None):
+        with reading(known=None):
             changed = await self._changed_rows(kind, positions, stored)
             async for page in self._client.changes(kind, own or None):
                 for entry in self.embedded:  # the first response has shown the system's time
@@ -113,7 +107,7 @@ class EmbeddedChanges:
                     self._recent.add(kind, record.ref)
                 own = page.cursor
                 revised = _revised(page.observations)
-                yield Page(revised, own | {POSITIONS: dict(positions)}, page.total, warning=page.warning)
+                yield replace(page, observations=revised, cursor=own | {POSITIONS: dict(positions)})
         refs = list(changed.refs)
         for start in range(0, len(refs), READS_PER_PAGE):
             batch = refs[start : start + READS_PER_PAGE]
@@ -123,8 +117,8 @@ class EmbeddedChanges:
             records += [unreadable_record(self._client.side, kind, ref) for ref in batch if ref not in read]
             yield Page(_revised(filter(None, records)), own | {POSITIONS: positions}, scanned=len(batch))
         changed.positions = positions | changed.positions
-        if changed.positions != positions:
-            yield Page((), own | {POSITIONS: changed.positions})
+        if changed.positions != positions or changed.skipped:
+            yield Page((), own | {POSITIONS: changed.positions}, skipped=changed.skipped)
         self._handled = changed
         if changed.error is not None:
             raise changed.error
@@ -150,6 +144,7 @@ class EmbeddedChanges:
                     rows += [
                         row for row, key in zip(page.observations, hashes, strict=True) if key not in handled
                     ]
+                    changed.skipped += page.skipped
                     changed.rows.update(hashes)
                     changed.positions[collection] = page.cursor
             except MedmostError as error:

@@ -12,7 +12,6 @@ import math
 import re
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import suppress
-from contextvars import ContextVar
 from datetime import datetime
 from functools import partial
 from itertools import islice
@@ -28,10 +27,8 @@ from medmost.systems.adapter.definition.language import NamedRecord
 from medmost.systems.adapter.paced_reads import PacedReads, is_listing_history
 from medmost.systems.adapter.paths import keys_at, path_reader
 from medmost.systems.adapter.record import ADDED, UNREADABLE, unreadable_references
-from medmost.systems.adapter.record_headers import KNOWN
-from medmost.systems.contract import Cursor, Page
+from medmost.systems.contract import Cursor, Page, read_options, reading
 from medmost.systems.error_mapping import RemoteError, rejection_error
-from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.pacing import as_history
 from medmost.systems.isolation import MAX_WITNESSES, read_each, reads_any
 from medmost.systems.settings import SystemSettings
@@ -44,8 +41,6 @@ BETWEEN_UPDATES = 5.0
 """The minimum interval in seconds between full scans of a collection, and between lists of its changes."""
 MIN_READS_PER_LIST = 5
 """The number of reads by ID that even the shortest list must save."""
-FRESH_SINCE: ContextVar[float] = ContextVar("fresh_since", default=-math.inf)
-"""The monotonic time before which the current task does not trust cached records, except policies."""
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:")
 
 
@@ -152,7 +147,7 @@ class NamedRecords:
     async def _expand(
         self, name: str, docs: list[Doc], refs: list[str | None], deadline: Callable[[], float], is_list: bool
     ) -> None:
-        is_verifying = FRESH_SINCE.get() > -math.inf
+        is_verifying = read_options().fresh_since > -math.inf
         unique_refs = sorted({ref for ref in refs if ref is not None})
         await self._refresh_from_list(name, unique_refs)
         if is_list and not is_verifying and is_listing_history():
@@ -198,7 +193,7 @@ class NamedRecords:
             return True
         if client.list_scope == "patient":
             return False
-        with set_temporarily(KNOWN, None):
+        with reading(known=None):
             async for page in client.raw_changes(collection, None):
                 if listed := [row.ref for row in page.observations if not row.gone and row.ref not in failed]:
                     return await reads_any(listed, read)
@@ -225,7 +220,7 @@ class NamedRecords:
             return None
         oldest = self._now() - CACHE_SECONDS
         if self._configs[name].of != self._policies or not target.exists:  # polling keeps policies current
-            oldest = max(oldest, FRESH_SINCE.get())
+            oldest = max(oldest, read_options().fresh_since)
         return target if target.cached_at > oldest else None
 
     async def _target(self, name: str, ref: str, until: float) -> _Target:
@@ -239,14 +234,14 @@ class NamedRecords:
         """
         known = self._known[name]
         collection = self._configs[name].of
-        since = FRESH_SINCE.get()
+        since = read_options().fresh_since
         if since == -math.inf or collection not in self._polled or known.refreshed > since:
             return
         if self._collections(collection).list_scope == "patient":
             return
         known.stale_reads += sum(self._fresh(name, ref) is None for ref in refs)
         if known.stale_reads > max(len(known.targets) / self._settings.page_size, MIN_READS_PER_LIST):
-            with set_temporarily(KNOWN, None):
+            with reading(known=None):
                 async for page in self._collections(collection).raw_changes(collection, None):
                     self.cache_records(collection, page.observations)
             known.refreshed = self._now()
@@ -271,7 +266,7 @@ class NamedRecords:
                 return
             page_count = 0
             # If the list fails, the records are read by ID.
-            with set_temporarily(KNOWN, None), suppress(Refused, Transient):
+            with reading(known=None), suppress(Refused, Transient):
                 async for page in as_history(client.raw_changes(collection, known.preload_cursor)):
                     self.cache_records(collection, page.observations)
                     known.preload_cursor = page.cursor
@@ -478,7 +473,7 @@ class NamedRecords:
     async def _scan(self, name: str, cursor: Cursor | None) -> None:
         known = self._known[name]
         collection = self._configs[name].of
-        with set_temporarily(KNOWN, None):
+        with reading(known=None):
             async for page in self._collections(collection).raw_changes(collection, cursor):
                 self.cache_records(collection, page.observations)
                 known.listed_nothing = known.listed_nothing and not (

@@ -19,15 +19,14 @@ from urllib.parse import quote, unquote
 
 from msgspec.structs import replace
 
-from medmost.domain.errors import MedmostError, Transient
+from medmost.domain.errors import MedmostError
 from medmost.domain.placeholders import unreadable_record
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.patients import PATIENT, Patient, PatientBatch, PatientDirectory
 from medmost.systems.adapter.record import ADDED
-from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.clock import Clock
-from medmost.systems.contract import Accepted, Cursor, Page, SignedFile, Write
+from medmost.systems.contract import Accepted, Cursor, Page, SignedFile, Write, reading
 from medmost.systems.error_mapping import THROTTLED_CODES, RemoteError, rejection_error
 from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.isolation import may_concern_one_record
@@ -36,8 +35,6 @@ from medmost.translation import gettext as _
 RATE_LIMIT_SHARE: Final = 0.5
 """The share of the rate limit for all per-patient lists. The rest remains for writes and other lists."""
 MAX_CONCURRENT_LISTS: Final = 4
-MAX_ATTEMPTS = 3
-MAX_RETRY_DELAY_SECONDS = 60.0
 _OUTAGE_CODES: Final = (*THROTTLED_CODES, "MM-SYS-BREAKER", "MM-SYS-CREDENTIALS", "MM-SYS-TOKEN")
 
 
@@ -55,22 +52,17 @@ class Pacer:
         self._next_start = 0.0
         self._slots = asyncio.Semaphore(MAX_CONCURRENT_LISTS)
 
-    async def run(self, read: Callable[[], Awaitable[list[Observation]]]) -> list[Observation] | MedmostError:
-        """Return the records that `read` returns, or its error. A rate-limited read is retried."""
+    async def run(self, read: Callable[[], Awaitable[Page]]) -> Page | MedmostError:
+        """Return the page that `read` returns, or its error."""
         async with self._slots:
-            for __ in range(MAX_ATTEMPTS):
-                now = self._clock.monotonic()
-                start = max(now, self._next_start)
-                self._next_start = start + cycle_seconds(1, self.per_minute, 0.0)
-                await self._clock.sleep(start - now)
-                try:
-                    return await read()
-                except MedmostError as error:
-                    failure = error
-                if not isinstance(failure, Transient) or failure.code not in THROTTLED_CODES:
-                    break
-                await self._clock.sleep(min(failure.retry_after or 1.0, MAX_RETRY_DELAY_SECONDS))
-            return failure
+            now = self._clock.monotonic()
+            start = max(now, self._next_start)
+            self._next_start = start + cycle_seconds(1, self.per_minute, 0.0)
+            await self._clock.sleep(start - now)
+            try:
+                return await read()
+            except MedmostError as error:
+                return error
 
 
 class PerPatientClient:
@@ -97,13 +89,13 @@ class PerPatientClient:
         first_error: MedmostError | None = None
         while after is not None:
             batch = await self._directory().batch(kind, after)
-            records, errors = await self._read_batch(kind, batch)
+            page, errors = await self._read_batch(kind, batch)
             if outage := next((error for error in errors if error.code in _OUTAGE_CODES), None):
                 raise outage  # the next cycle resumes with this batch
             first_error = first_error or next(iter(errors), None)
             after = batch.after
-            if records or not errors or position or after is not None:
-                yield Page(tuple(records), {"patients_after": after or 0})
+            if page.observations or not errors or position or after is not None:
+                yield replace(page, cursor={"patients_after": after or 0})
             position = after
         if first_error is not None:
             raise first_error
@@ -114,17 +106,15 @@ class PerPatientClient:
     def position_at(self, _at: datetime) -> Cursor:
         return {}
 
-    async def _read_batch(
-        self, kind: str, batch: PatientBatch
-    ) -> tuple[list[Observation], list[MedmostError]]:
-        async def read_again(ref: str) -> list[Observation]:
+    async def _read_batch(self, kind: str, batch: PatientBatch) -> tuple[Page, list[MedmostError]]:
+        async def read_again(ref: str) -> Page:
             try:
                 record = await self.read(kind, ref)
             except MedmostError as error:
                 if error.code in _OUTAGE_CODES or not may_concern_one_record(error):
                     raise
                 record = unreadable_record(self._client.side, kind, ref)  # its patient's list works
-            return [record] if record is not None and record.ref == ref else []
+            return Page((record,) if record is not None and record.ref == ref else (), {})
 
         patients = [patient for patient in batch.patients if self._is_addressable(patient)]
         run = self._pacer.run
@@ -133,24 +123,27 @@ class PerPatientClient:
         unlisted = {
             ref
             for patient, result in zip(patients, results, strict=True)
-            if isinstance(result, list)
+            if isinstance(result, Page)
             for ref in batch.stored_refs.get(patient, ())
-        } - {record.ref for result in results if isinstance(result, list) for record in result}
+        } - {record.ref for result in results if isinstance(result, Page) for record in result.observations}
         results += await asyncio.gather(*(run(partial(read_again, ref)) for ref in sorted(unlisted)))
-        records = {record.ref: record for result in results if isinstance(result, list) for record in result}
+        pages = [result for result in results if isinstance(result, Page)]
+        records = {record.ref: record for page in pages for record in page.observations}
         # A deletion comes first, because a moved record reappears under a new reference with the same key.
         ordered = sorted(records.values(), key=lambda record: not record.gone)
-        return ordered, [result for result in results if isinstance(result, MedmostError)]
+        joined = Page(tuple(ordered), {}, skipped=sum(page.skipped for page in pages))
+        return joined, [result for result in results if isinstance(result, MedmostError)]
 
     def _is_addressable(self, patient: Patient) -> bool:
         """Return whether the placeholders have values. Without them, a list would be unfiltered."""
         return patient.policy_number is not None and (patient.patient_id is not None or not self._needs_id)
 
-    async def _list(self, kind: str, patient: Patient) -> list[Observation]:
-        with _for(patient), set_temporarily(KNOWN, None):
+    async def _list(self, kind: str, patient: Patient) -> Page:
+        with _for(patient), reading(known=None, resume_at=None):
             pages = [page async for page in self._client.everything(kind)]
         records = (replace(record, may_be_revised=True) for page in pages for record in page.observations)
-        return [self._filed(record, patient) for record in records]
+        filed = tuple(self._filed(record, patient) for record in records)
+        return Page(filed, {}, skipped=sum(page.skipped for page in pages))
 
     # Single records
     async def read(self, kind: str, ref: str, until: float | None = None) -> Observation | None:
@@ -178,7 +171,7 @@ class PerPatientClient:
         if patient is None or not self._is_addressable(patient):
             return []
         if search is None or not search.finds(kind):
-            listed = await self._list(kind, patient)
+            listed = (await self._list(kind, patient)).observations
             return [
                 record for record in listed if record.doc and directory.same_key(kind, record.doc, natural)
             ]

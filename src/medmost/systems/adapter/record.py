@@ -77,7 +77,14 @@ def _deleted_flag(record: Record) -> str | None:
     return record.deleted if isinstance(record.deleted, str) else None
 
 
-Row = tuple[Any, str, int, Observation | None]
+class SkippedRow(NamedTuple):
+    """A list row without an ID or a version. It has a placeholder if its ID is known."""
+
+    placeholder: Observation | None = None
+
+
+ListedRecord = Observation | SkippedRow | None
+Row = tuple[Any, str, int, ListedRecord]
 """A list row: the modification time, ID, version and record.
 
 The record is None if this version is already stored. The time is in the system's format.

@@ -7,8 +7,6 @@ decoded.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager
-from contextvars import ContextVar
 from operator import attrgetter
 from typing import Any, TypedDict
 
@@ -18,18 +16,8 @@ from medmost.domain.record import Doc
 from medmost.systems.adapter.definition.language import Sign, SystemFile
 from medmost.systems.adapter.paths import keys_at, members_of, path_reader, sign_reader
 from medmost.systems.adapter.record import metadata_paths
-from medmost.systems.contract import KnownRecords
 from medmost.systems.http.calls import SystemResponse
-from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.record_filter import parse_records
-
-KNOWN: ContextVar[KnownRecords | None] = ContextVar("known", default=None)
-"""The current task's lookup for already stored records. If it is None, every record is fully decoded."""
-
-
-def headers_only_for(known: KnownRecords) -> AbstractContextManager[None]:
-    """Return a context in which lists decode only the headers of the records that `known` reports."""
-    return set_temporarily(KNOWN, known)
 
 
 class RecordHeaderReader:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
@@ -24,10 +25,9 @@ from medmost.systems.adapter.paging.lists import PageReader
 from medmost.systems.adapter.paging.searches import search_results
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.record import RecordForm, with_retained_cleared
-from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.adapter.references import ReferenceExpander
 from medmost.systems.clock_skew import RemoteClock
-from medmost.systems.contract import Accepted, Cursor, Health, Page, SignedFile, Write
+from medmost.systems.contract import Accepted, Cursor, Health, Page, SignedFile, Write, read_options, reading
 from medmost.systems.error_mapping import (
     RemoteError,
     after_write,
@@ -38,8 +38,8 @@ from medmost.systems.error_mapping import (
 from medmost.systems.health import HealthView
 from medmost.systems.http.calls import Call, SystemResponse
 from medmost.systems.http.client import HttpClient, encode_json
-from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.gateway import ErrorForm, health_check
+from medmost.systems.http.pacing import current_caller
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.settings import SystemSettings
 from medmost.systems.signing.signer import Signer
@@ -55,7 +55,8 @@ _METHODS: dict[bool, language.Method] = {True: "POST", False: "PUT"}
 class DeclarativeSystem:
     """A client for one system.
 
-    Every call except a list finishes within `settings.deadline` seconds, including token renewal and waiting.
+    If a user is waiting, every call except a list finishes within `settings.deadline` seconds. Otherwise,
+    that is the timeout of each request.
     """
 
     def __init__(
@@ -123,7 +124,7 @@ class DeclarativeSystem:
             yield page
 
     async def everything(self, kind: str) -> AsyncIterator[Page]:
-        async for page in self._pages.pages(kind, None, until_end=True):
+        async for page in self._pages.pages(kind, read_options().resume_at, until_end=True):
             yield page
 
     def position_at(self, at: datetime) -> Cursor:
@@ -162,7 +163,7 @@ class DeclarativeSystem:
         return self._form.observation(kind, record)
 
     async def _read_from_list(self, kind: str, ref: str) -> Observation | None:
-        with set_temporarily(KNOWN, None):
+        with reading(known=None, resume_at=None):
             listed = {row.ref: row async for page in self.everything(kind) for row in page.observations}
         return listed.get(ref, self._missing_now(kind, ref) if self._system.read.gone else None)
 
@@ -336,8 +337,6 @@ class DeclarativeSystem:
         else:
             config = self._system.change
             body = self._form.changed(doc, write.ref, write.expected)
-            if config.guard is not None:
-                await self._guard(write.kind, write.ref, write.expected)
         sent = body
         if (
             write.ref is not None
@@ -355,22 +354,24 @@ class DeclarativeSystem:
         }
         response = None
         is_partial = write.ref is not None and write.base is None
-        if self._bulk is not None and not is_partial:
-            response = await self._bulk.write(
-                write.kind, write.ref, values, record=sent, until=until, ok=config.expected_statuses
-            )
-        if response is None:
-            response = await self._requests.on_record(
-                "write",
-                method,
-                config,
-                kind=write.kind,
-                ref=write.ref,
-                until=until,
-                values=values,
-                body=sent,
-                ok=config.expected_statuses,
-            )
+        guarded_ref = write.ref if self._system.change.guard is not None else None
+        async with self._guarded(write.kind, guarded_ref, write.expected):
+            if self._bulk is not None and not is_partial:
+                response = await self._bulk.write(
+                    write.kind, write.ref, values, record=sent, until=until, ok=config.expected_statuses
+                )
+            if response is None:
+                response = await self._requests.on_record(
+                    "write",
+                    method,
+                    config,
+                    kind=write.kind,
+                    ref=write.ref,
+                    until=until,
+                    values=values,
+                    body=sent,
+                    ok=config.expected_statuses,
+                )
         if response.status in config.missing:
             raise self._unknown()
         if response.status in config.later:
@@ -391,21 +392,20 @@ class DeclarativeSystem:
         self._check_writable(kind, delete=True)
         until = self._end()
         config = self._system.delete
-        current_doc = None
-        if config.guard is not None or self._form.tagged:
-            current_doc = (await self._guard(kind, ref, expected)).doc
-        version, tag = self._form.conditions(current_doc, expected)
-        values = {"id": self._form.id_value(ref), "key": key, "version": version, "tag": tag}
-        response = await self._requests.on_record(
-            "write",
-            "DELETE",
-            config,
-            kind=kind,
-            ref=ref,
-            until=until,
-            values=values,
-            ok=(*config.expected_statuses, ACCEPTED),
-        )
+        needs_read = config.guard is not None or self._form.tagged
+        async with self._guarded(kind, ref if needs_read else None, expected) as current_doc:
+            version, tag = self._form.conditions(current_doc, expected)
+            values = {"id": self._form.id_value(ref), "key": key, "version": version, "tag": tag}
+            response = await self._requests.on_record(
+                "write",
+                "DELETE",
+                config,
+                kind=kind,
+                ref=ref,
+                until=until,
+                values=values,
+                ok=(*config.expected_statuses, ACCEPTED),
+            )
         if response.status in config.missing:
             raise self._unknown()
         if self._system.record.deleted is not None and response.body:
@@ -548,6 +548,16 @@ class DeclarativeSystem:
     def _missing_now(self, kind: str, ref: str) -> Observation:
         """Return a tombstone with the system's time, rounded up because that is known to a second."""
         return self._form.tombstone_at(kind, ref, self.remote_clock.now() + timedelta(seconds=1))
+
+    @asynccontextmanager
+    async def _guarded(self, kind: str, ref: str | None, expected: int) -> AsyncIterator[Doc | None]:
+        """Check the version of `ref`, if given, before the block's write and before each repeat of it."""
+        if ref is None:
+            yield None
+            return
+        guard = partial(self._guard, kind, ref, expected)
+        with current_caller().guarded_by(guard):
+            yield (await guard()).doc
 
     async def _guard(self, kind: str, ref: str, expected: int) -> Observation:
         """Return the current record. Raises Stale if its version is not the expected one."""

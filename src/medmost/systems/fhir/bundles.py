@@ -12,6 +12,8 @@ from medmost.systems.fhir.datatypes import instant
 
 BATCH_SIZE = 50
 """The number of values in one search. Some servers return no more than this on a page."""
+UNUSED_ID = "00000000-0000-4000-8000-000000000000"
+"""The ID in a search that must have no match. Some servers reject an ID that is not a UUID."""
 
 Parameters = Mapping[str, Any]
 

@@ -21,9 +21,8 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc, Observation
 from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.systems.adapter.paging.lists import PageReader
-from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.adapter.templates import filled_all
-from medmost.systems.contract import Cursor, Page
+from medmost.systems.contract import Cursor, Page, read_options
 from medmost.systems.fhir.bundles import BATCH_SIZE, Parameters, member
 from medmost.systems.fhir.client import PER_REQUEST, FhirClient
 from medmost.systems.fhir.datatypes import instant
@@ -32,8 +31,6 @@ from medmost.systems.fhir.membership import REPORT
 from medmost.systems.fhir.normalize.owners import REF_PREFIX, keys_of, ref_of
 from medmost.systems.fhir.normalize.standalone import is_laboratory
 from medmost.systems.fhir.reader import PART_TYPES, FhirReader
-from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS
-from medmost.systems.verifying import IS_VERIFYING
 
 BY_TIME = {"_lastUpdated": "ge{since}", "_sort": "_lastUpdated", "_count": "{size}"}
 MAX_CACHED_VERSIONS = 500_000
@@ -53,6 +50,7 @@ class _Cycle:
     type: str
     cursor: Cursor
     earlier: set[int]
+    began: float = 0.0  # on the monotonic clock
     handled: set[int] = field(default_factory=set)
 
     def is_handled(self, version: Hashable) -> bool:
@@ -72,7 +70,7 @@ def _version(resource: Doc) -> Hashable:
 
 
 def _is_empty(page: Page) -> bool:
-    return not (page.observations or page.unchanged or page.scanned)
+    return not (page.observations or page.unchanged or page.scanned or page.skipped)
 
 
 class ChangeFeed:
@@ -100,18 +98,22 @@ class ChangeFeed:
     async def everything(self, kind: str) -> AsyncIterator[Page]:
         type_ = self._types[kind]
         await self._reader.prepare(PER_REQUEST, force=type_ == "Patient")
-        async for batch in self.scan(type_, self._lists.definition.ask, None, to_the_end=True):
-            yield await self._page(_Cycle(kind, type_, {}, set()), batch)
-        async for page in self._all_standalone(_Cycle(kind, type_, {}, set()), to_the_end=True):
-            yield replace(page, cursor={})
+        cycle = _Cycle(kind, type_, read_options().resume_at or {}, set())
+        if "parts" not in cycle.cursor:
+            since = instant(cycle.cursor.get("from"))
+            async for batch in self.scan(type_, self._lists.definition.ask, since, to_the_end=True):
+                cursor = {"from": self._text(batch.checkpoint)}
+                yield await self._page(_Cycle(kind, type_, cursor, set()), batch)
+        async for page in self._all_standalone(cycle, to_the_end=True):
+            yield page
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         began = self._client.clock.monotonic()
-        is_stored = KNOWN.get() is not None
+        is_stored = read_options().known is not None
         # The cached versions are valid only for the reader that stored them, and not after a rewind.
         last_cursor, versions = self._last_cycles.get(kind, (None, set()))
         earlier = versions if is_stored and cursor == last_cursor else set()
-        cycle = _Cycle(kind, self._types[kind], self._start(cursor or {}), earlier)
+        cycle = _Cycle(kind, self._types[kind], self._start(cursor or {}), earlier, began)
         await self._reader.prepare(PER_REQUEST, force=cycle.type == "Patient")
         await self._finish_rechecks(cursor or {})
         pending: Page | None = None  # held back, so that a short cycle needs only one commit
@@ -123,6 +125,9 @@ class ChangeFeed:
                 if pending is not None and not _is_empty(pending):
                     yield pending
                 pending = page
+                if read_options().is_verifying and not _is_empty(page):  # the next request may take long
+                    yield page
+                    pending = Page((), page.cursor)
         except MedmostError:
             if pending is not None:
                 yield pending
@@ -166,7 +171,7 @@ class ChangeFeed:
         if has_parts and "deletes" not in cycle.cursor:
             async for page in self._all_standalone(cycle):
                 yield page
-        elif has_parts and cycle.type == REPORT and IS_VERIFYING.get():
+        elif has_parts and cycle.type == REPORT and read_options().is_verifying:
             # The reports in the range have just been read with their parts.
             async for page in self._standalone_since(cycle, instant(cycle.cursor.get("parts")) or since):
                 yield page
@@ -187,14 +192,15 @@ class ChangeFeed:
         batches = self.scan(cycle.type, template, since)
         first = await anext(batches)
         if "started" not in cycle.cursor:
-            if since and (lost := self._lists.remote_clock.backward_jump(cycle.kind, first.time)):
+            clock = self._lists.remote_clock
+            if since and (lost := clock.backward_jump(cycle.kind, first.time, cycle.began)):
                 since -= lost
                 cycle.advance("deletes", self._text(since))
                 cycle.earlier = set()
                 batches = self.scan(cycle.type, template, since)
                 first = await anext(batches)
             cycle.advance("started", self._text(first.time))
-            if (seconds := KNOWN_FOR_SECONDS.get()) is not None or since is None:
+            if (seconds := read_options().known_for_seconds) is not None or since is None:
                 known_since = first.time - timedelta(seconds=round(seconds or 0)) - self._lists.overlap
                 cycle.advance("history", self._text(max(known_since, since or known_since)))
         yield first
@@ -204,7 +210,7 @@ class ChangeFeed:
     async def _page(self, cycle: _Cycle, batch: ScanBatch) -> Page:
         """Normalize the resources, except those whose version is already stored."""
         changed = resources = batch.resources
-        known = KNOWN.get()
+        known = read_options().known
         has_parts = self._reader.has_parts(cycle.type)
         if has_parts:
             changed = [resource for resource in resources if not cycle.is_handled(_version(resource))]
@@ -223,7 +229,8 @@ class ChangeFeed:
             cycle.add(map(_version, (*resources, *new_parts)))
         if cycle.type == REPORT and self._reader.index is not None and not related:
             cycle.add((_LOADED, version) for version in map(_version, parts) if not cycle.is_handled(version))
-        return Page((*records, *related), cycle.cursor, batch.total, len(resources) - len(changed))
+        unchanged_count = len(resources) - len(changed)
+        return Page((*records, *related), cycle.cursor, batch.total, unchanged_count, skipped=batch.skipped)
 
     async def _split_unlinked(
         self, cycle: _Cycle, resources: list[Doc]
@@ -232,7 +239,7 @@ class ChangeFeed:
 
         Polling needs all parts, because a restriction outlives an order that is deleted before the link.
         """
-        if not IS_VERIFYING.get():
+        if not read_options().is_verifying:
             return resources, []
         headers = await self._reader.unlinked(cycle.kind, resources)
         await self._index(cycle, [resource for resource in resources if ref_of(resource) in headers])
@@ -266,7 +273,7 @@ class ChangeFeed:
                 if _version(used.get(part.get("id"), part)) == _version(part)
             )
             cursor = cycle.advance("parts", self._text(batch.checkpoint))
-            yield Page(tuple(records), cursor, scanned=len(unseen))
+            yield Page(tuple(records), cursor, scanned=len(unseen), skipped=batch.skipped)
 
     async def _all_standalone(self, cycle: _Cycle, *, to_the_end: bool = False) -> AsyncIterator[Page]:
         """Yield every laboratory Observation that belongs to no report."""
@@ -285,7 +292,7 @@ class ChangeFeed:
             records = await self._as_results(cycle, unused)
             records += await self._related(cycle, panels, records)
             cursor = cycle.advance("parts", self._text(batch.checkpoint))
-            yield Page(tuple(records), cursor, scanned=len(unused))
+            yield Page(tuple(records), cursor, scanned=len(unused), skipped=batch.skipped)
 
     async def _standalone(
         self, cycle: _Cycle, changed: list[Doc], deleted: Iterable[str] = ()
@@ -399,7 +406,8 @@ class ChangeFeed:
             unseen = [entry for entry in page.resources(type_) if not cycle.is_handled(_version(entry))]
             records += await self._related(cycle, changed | await self._index(cycle, unseen), records)
             cursor = cycle.advance(position, page.next or "")
-            yield Page(tuple(records), cursor, scanned=len(page.entries) if page.next else 0)
+            scanned = len(page.entries) if page.next else 0
+            yield Page(tuple(records), cursor, scanned=scanned, skipped=page.skipped)
 
     async def _records_within_filter(
         self, cycle: _Cycle, owners: list[Doc], parts: list[Doc] | None = None

@@ -52,7 +52,9 @@ class ListScanner:
         started: datetime | None = None
         while True:
             border = None
+            reported_skips = 0
             for traversal in range(MAX_TRAVERSALS):
+                skipped_in_traversal = 0
                 known = len(seen)
                 pages = 0
                 is_assembled = False
@@ -60,7 +62,9 @@ class ListScanner:
                 border = None
                 async for bundle, has_more in self._pages(type_, parameters(since)):
                     resources = await self._identified(type_, bundle)
-                    skipped = bundle.skipped + len(bundle.resources(type_)) - len(resources)
+                    skipped_in_traversal += bundle.skipped + len(bundle.resources(type_)) - len(resources)
+                    skipped = max(0, skipped_in_traversal - reported_skips)
+                    reported_skips += skipped
                     is_assembled = is_assembled or bundle.is_assembled
                     stamps = self._stamps(resources, since)
                     started = started or bundle.time
@@ -98,6 +102,7 @@ class ListScanner:
 
         If a page is too large, the search starts again with smaller pages, because a link has a fixed size.
         """
+        parameters = self._client.limited(f"/{type_}", parameters)
         empty_pages = EmptyPages(self._client.side)
         while True:
             try:

@@ -10,6 +10,7 @@ from functools import partial
 
 from medmost.domain.errors import MedmostError, Refused
 from medmost.systems.error_mapping import GatewayError, invalid_response_error
+from medmost.systems.fhir.bundles import UNUSED_ID
 from medmost.systems.fhir.client import FORBIDDEN, GONE, UNSUPPORTED, FhirClient
 from medmost.systems.fhir.graph import ORDER, Graph, Lookup
 from medmost.systems.fhir.normalize.owners import objects
@@ -25,7 +26,7 @@ from medmost.systems.isolation import (
 from medmost.translation import gettext as _
 
 ORDERS_RETRY_SECONDS = 60.0
-_NO_MATCH = {"_id": "0", "_count": "1"}
+_NO_MATCH = {"_id": UNUSED_ID, "_count": "1"}
 _BY_ID = ("id", "origin")
 _NOT_DENIED = tuple(status for status in UNSUPPORTED if status != FORBIDDEN)
 _ESSENTIAL_TYPES = ("Observation", "Patient")
@@ -111,7 +112,8 @@ class GraphLoader:
             return batch
         error = await attempt(partial(self._search, graph, until=until), batch)
         if isinstance(error, MedmostError):  # it must work if it has no match
-            nothing = first._replace(value=first.value.rpartition("/")[0] + "/0" if first.qualifier else "0")
+            prefix = first.value.rpartition("/")[0] + "/" if first.qualifier else ""
+            nothing = first._replace(value=prefix + UNUSED_ID)
             await self._search(Graph({}, graph.today), [nothing], until)
             return batch
         # A search index may lag behind, but a read does not.

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from medmost.domain.errors import MedmostError, Refused, Stale
 from medmost.domain.record import Doc
 from medmost.systems.error_mapping import RESPONSE_TOO_LARGE
-from medmost.systems.fhir.bundles import BATCH_SIZE, Bundle, Parameters, is_identified
+from medmost.systems.fhir.bundles import BATCH_SIZE, UNUSED_ID, Bundle, Parameters, is_identified
 from medmost.systems.isolation import ATTEMPTS, may_concern_one_record
 
 OFFSET_LINK = "offset:"
@@ -42,7 +42,7 @@ class RejectedList:
         self._parameters = dict(parameters)
         self._witness: Parameters | None = None
         if path == self._type_path:
-            self._no_match = {**parameters, "_id": "0"}
+            self._no_match = {**parameters, "_id": UNUSED_ID}
             # Without `_id`, the order of resources with the same timestamp differs between requests.
             order = str(parameters.get("_sort") or "_lastUpdated").removesuffix(",_id")
             self._parameters["_sort"] = f"{order},_id"

@@ -35,10 +35,7 @@ MAX_RETRY_FAILURES = 3
 
 
 class Gosuslugi(SystemProxy):
-    """The Gosuslugi client.
-
-    Every call except a list finishes within `settings.deadline` seconds, including queuing and token renewal.
-    """
+    """The Gosuslugi client. Its timeouts are those of `DeclarativeSystem`."""
 
     def __init__(
         self,

@@ -20,7 +20,7 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
     """A request to a system.
 
     `route` is the path template used in logs. `path` is URL-encoded and may include a query string. `until`
-    is the deadline on the monotonic clock.
+    is the deadline on the monotonic clock (see `HttpClient.call`).
     """
 
     operation: Operation
@@ -34,6 +34,7 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
     content_type: str = "application/json"
     ok: tuple[int, ...] = (200,)  # the statuses that the caller handles
     record_depth: int | None = None  # see `HttpRequest.record_depth`
+    is_page: bool = False  # a page or another large response, whose timeout is reported at once
     kind: str = ""  # for a request about one record, the kind whose list shows that the route works
     rules: ResponseRules | msgspec.UnsetType | None = msgspec.UNSET  # replaces the client's, for one kind
     defined_by: tuple[str, str] = ("", "")  # the kind and the key of the system file, for `TRACE`

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import secrets
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from contextlib import nullcontext
 from contextvars import ContextVar
 from datetime import datetime
 from functools import cache, partial
@@ -19,6 +21,7 @@ import orjson
 from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.domain.record import Side
 from medmost.domain.traffic.rate_limits import Breaker
+from medmost.domain.traffic.throttle import OVERLOAD_SECONDS, Ticket
 from medmost.systems import error_mapping
 from medmost.systems.clock import Clock
 from medmost.systems.error_mapping import RemoteError
@@ -26,6 +29,9 @@ from medmost.systems.http.calls import Call, ResponseRules, SystemResponse, deco
 from medmost.systems.http.gateway import GATEWAY_STATUSES, IN_HEALTH_CHECK, ApiCheck, ErrorForm, Sender
 from medmost.systems.http.limits import PURPOSE, TASK_DEADLINE, CallLimits
 from medmost.systems.http.pacing import current_caller
+from medmost.systems.http.page_sizes import PageSizes
+from medmost.systems.http.repeats import Attempts, Failure, Repeats, goes_first, is_awaited
+from medmost.systems.http.throttle_queue import position_of
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, ResponseTooLarge, Transport
 
@@ -35,8 +41,21 @@ FORM_CONTENT_TYPE = "application/x-www-form-urlencoded"
 TOKEN_PLACEHOLDER = f"session-{secrets.token_hex(16)}"
 """A placeholder for the access token in a request. It is random, so record data cannot collide with it."""
 BACKGROUND_TIMEOUT_SECONDS = 60.0
+THROTTLED_PAUSE_SECONDS = 0.1
+"""The pause after status 429 while other requests succeed. The throttle then finds the right rate."""
+REPEAT_PAUSE_SECONDS = 1.0
+"""The pause after a repeated request. It does not grow, because the system may reject only that one."""
 ENVIRONMENT_HEADER = "X-Environment"
 """The response header that identifies a system's environment. Real systems may omit it."""
+_FAILURES = {
+    408: Failure.BRIEF,
+    425: Failure.BRIEF,
+    429: Failure.RATE_LIMITED,
+    502: Failure.BRIEF,
+    503: Failure.BRIEF,
+    504: Failure.TIMEOUT,
+}
+_LOCAL_FAILURES = {"MM-SYS-BUSY": Failure.OWN_LIMIT, "MM-SYS-LIMIT": Failure.PAUSED}
 
 ErrorParser = Callable[[int, Any], RemoteError]
 """A system's error parser. It receives the status and the decoded body (None if it is not JSON)."""
@@ -69,18 +88,25 @@ class HttpClient:
         headers: Mapping[str, str] | None = None,
         environment: str | None = None,
         response_rules: ResponseRules | None = None,
+        timeout_seconds: float | None = None,
     ) -> None:
         """Initialize the client.
 
         Args:
             environment: The configured environment. If the system reports a different one, calls fail.
             response_rules: Rules for systems that report errors in responses with a success status.
+            timeout_seconds: The shortest timeout of a background request. Without it, none is repeated.
         """
         self.side = side
         self.limits = limits
         self.clock = clock
         self.last_ok: datetime | None = None
         self.reachable = False
+        self.page_sizes = PageSizes(clock)
+        self._timeout_seconds = timeout_seconds
+        self._repeats = Repeats()
+        self._has_succeeded = False  # the last request
+        self._is_hanging = False  # a health check has timed out since the last success
         self.environment: str | None = None  # the environment that the system reports
         self._expected_environment = environment
         self._base = base_url.rstrip("/")
@@ -93,6 +119,11 @@ class HttpClient:
         self._uses_token_placeholder = False
         self._attribution: tuple[ErrorForm, Callable[[str], ApiCheck]] | None = None
         self._api_missing = False  # since the last success, a gateway has responded instead of the system
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether the last request has succeeded, and no other is in flight."""
+        return self._has_succeeded and not self.limits.throttle.in_flight
 
     def set_error_form(self, form: ErrorForm, probe: Callable[[str], Awaitable[None]]) -> None:
         """Treat only errors in this form as final. `probe` lists a kind, or any kind if the name is empty."""
@@ -125,32 +156,81 @@ class HttpClient:
     async def call(self, call: Call) -> SystemResponse:
         """Send a request and return the response if its status is in `call.ok`.
 
-        If the token is rejected, it is renewed and the request is retried once. This is safe because status
-        401 means that the request had no effect. All other failures raise `Transient`, `Stale`, `Refused` or
-        `Fatal`.
+        If a user is waiting, the request is sent once and ends by `call.until`. A background request is
+        repeated as `repeats` decides, and each attempt has a full timeout from the moment it is sent.
+
+        Raises:
+            Transient, Stale, Refused, Fatal: The error of the last attempt.
         """
-        if call.until > (task_deadline := TASK_DEADLINE.get()):
-            call = msgspec.structs.replace(call, until=task_deadline)
-        response = await self._send_authenticated(call)
+        now = self.clock.monotonic()
+        attempts = Attempts(now, None)
+        if self._timeout_seconds is not None and not is_awaited(call):
+            attempts.timeout_seconds = max(call.until - now, 0.0 if call.is_page else self._timeout_seconds)
+        while True:
+            try:
+                return await self._attempt(call, attempts)
+            except Transient as error:
+                if not await self._wait_to_repeat(call, attempts, error):
+                    raise
+
+    async def _wait_to_repeat(self, call: Call, attempts: Attempts, error: Transient) -> bool:
+        """Wait without a slot until the request may be sent again, or return False if it may not."""
+        now = self.clock.monotonic()
+        has_just_responded = self._has_just_responded()
+        seconds = self._repeats.delay(call, attempts, error, now=now, has_just_responded=has_just_responded)
+        if seconds is None:
+            return False
+        caller = current_caller()
+        await caller.renew_lease()
+        is_throttled = attempts.failure not in (Failure.BRIEF, Failure.TIMEOUT)
+        with caller.waiting() if is_throttled else nullcontext():
+            await self.clock.sleep(seconds)
+        return call.operation != "write" or await caller.passes_guards()
+
+    def _deadline(self, call: Call, attempts: Attempts) -> float:
+        """Return the deadline of a wait or a request that starts now."""
+        seconds = attempts.timeout_seconds
+        return min(call.until if seconds is None else self.clock.monotonic() + seconds, TASK_DEADLINE.get())
+
+    async def _attempt(self, call: Call, attempts: Attempts) -> SystemResponse:
+        attempts.failure = Failure.OTHER
+        response = await self._send_authenticated(call, attempts)
         if response.status in GATEWAY_STATUSES and self._attribution is not None:
-            response = await self._attributed(call, response, *self._attribution)
-        self.check_response(call, response)
+            response = await self._attributed(call, attempts, response, *self._attribution)
+        self.check_response(call, response, pause_seconds=self._pause_seconds(attempts))
+        self._repeats.record_success(call)
         if call.operation == "write" and response.status < 300:
             current_caller().has_written = True
         return response
 
-    async def _send_authenticated(self, call: Call) -> SystemResponse:
+    def _pause_seconds(self, attempts: Attempts) -> float | None:
+        """Return how long status 429 without `Retry-After` pauses other requests, or None for a backoff."""
+        if attempts.timeout_seconds is not None and self._has_just_responded():
+            return THROTTLED_PAUSE_SECONDS
+        return REPEAT_PAUSE_SECONDS if attempts.is_repeat else None
+
+    def _has_just_responded(self) -> bool:
+        return self.clock.monotonic() - self.limits.throttle.accepted_at < OVERLOAD_SECONDS
+
+    async def _send_authenticated(self, call: Call, attempts: Attempts) -> SystemResponse:
+        """Send a request. Status 401 means that it had no effect, so it is sent again with a new token."""
         if call.operation == "auth" or self._tokens is None:
-            return await self._send(call, None)
-        token = self._tokens.ready() or await self._await_token(self._tokens.token(), call.until)
-        response = await self._send(call, token)
+            return await self._send(call, attempts, None)
+        token = self._tokens.ready()
+        token = token or await self._await_token(self._tokens.token(), self._deadline(call, attempts))
+        response = await self._send(call, attempts, token)
         if response.status == 401 or self._is_session_expired(response):
-            new_token = await self._await_token(self._tokens.replace(token), call.until)
-            response = await self._send(call, new_token)
+            new_token = await self._await_token(self._tokens.replace(token), self._deadline(call, attempts))
+            response = await self._send(call, attempts, new_token)
         return response
 
     async def _attributed(
-        self, call: Call, response: SystemResponse, form: ErrorForm, check_of: Callable[[str], ApiCheck]
+        self,
+        call: Call,
+        attempts: Attempts,
+        response: SystemResponse,
+        form: ErrorForm,
+        check_of: Callable[[str], ApiCheck],
     ) -> SystemResponse:
         """Return the system's own response, or raise `GatewayError` if a gateway may have sent this one."""
 
@@ -168,8 +248,8 @@ class HttpClient:
                 return response
             self._api_missing = True
             self.reachable = False
-        elif sender is Sender.EITHER and await check_of(call.kind).responds(call.until):
-            response = await self._send_authenticated(call)  # the route may have returned only just now
+        elif sender is Sender.EITHER and await check_of(call.kind).responds(self._deadline(call, attempts)):
+            response = await self._send_authenticated(call, attempts)  # the route may have just returned
             if sender_of(response) is not Sender.GATEWAY:
                 return response
         raise error_mapping.missing_api_error(self.side, response.status)
@@ -192,44 +272,81 @@ class HttpClient:
     async def close(self) -> None:
         await self._transport.close()
 
-    async def _send(self, call: Call, token: str | None) -> SystemResponse:
-        if PURPOSE.get() == "verify" and call.operation != "auth":  # the wait is not part of the timeout
-            await self.limits.wait_for_turn(immediately=IN_HEALTH_CHECK.get())
-            call = msgspec.structs.replace(call, until=self.clock.monotonic() + BACKGROUND_TIMEOUT_SECONDS)
-        breaker = await self.limits.acquire(call.operation, call.until)
+    async def _send(self, call: Call, attempts: Attempts, token: str | None) -> SystemResponse:
         try:
-            started = self.clock.monotonic()
-            # If this process was suspended while waiting, another process may have taken over the work.
-            if started >= call.until:
-                breaker.record_canceled()
-                raise error_mapping.local_limit_error(self.side)
-            exchange = Exchange(call, token)
-            if (trace := TRACE.get()) is not None:
-                trace.append(exchange)
-            try:
-                response = exchange.response = await self._transport(
-                    self._build_request(call, token, call.until - started)
-                )
-            except ResponseTooLarge as error:  # the system did respond, so this is not an outage
-                self._record_result(call, breaker, started, HttpResponse(200, {}, b""))
-                raise error_mapping.too_large_error(self.side, error.size) from None
-            except NoResponse as error:
-                self._record_result(call, breaker, started, None)
-                if error.obstacle is not None:
-                    raise error.obstacle.error(self.side) from None
-                raise (
-                    error_mapping.lost_response_error if error.arrived else error_mapping.unreachable_error
-                )(self.side, str(error)) from None
-            except BaseException:
-                breaker.record_canceled()
-                raise
-            self._record_result(call, breaker, started, response)
-            self._check_environment(response)
-            return SystemResponse(
-                self.side, response.status, response.headers, response.body, call.record_depth
-            )
+            breaker, timeout = await self._admit(call, attempts)
+        except Transient as error:
+            attempts.failure = _LOCAL_FAILURES.get(error.code, Failure.OTHER)
+            raise
+        throttle = self.limits.throttle
+        now = self.clock.monotonic()
+        is_probe = breaker.state(now) != "closed"
+        ticket = throttle.start(f"{call.method} {call.route}", now, is_counted=attempts.is_counted)
+        record_result = partial(self._record_result, call, attempts, breaker, ticket, is_probe=is_probe)
+        exchange = Exchange(call, token)
+        if (trace := TRACE.get()) is not None:
+            trace.append(exchange)
+        try:
+            response = await self._transport(self._build_request(call, token, timeout))
+        except ResponseTooLarge as error:  # the system did respond, so this is not an outage
+            record_result(HttpResponse(200, {}, b""))
+            raise error_mapping.too_large_error(self.side, error.size) from None
+        except NoResponse as error:
+            attempts.failure = _failure_of(error, has_responded=self.last_ok is not None)
+            record_result(None)
+            raise self._no_response_error(error) from None
+        except BaseException:
+            breaker.record_canceled()
+            raise
+        else:
+            exchange.response = response
+            attempts.failure = _FAILURES.get(response.status, Failure.OTHER)
+            record_result(response)
         finally:
+            attempts.is_counted = ticket.is_counted
+            throttle.finish(ticket)
             self.limits.release()
+        self._check_environment(response)
+        return SystemResponse(self.side, response.status, response.headers, response.body, call.record_depth)
+
+    async def _admit(self, call: Call, attempts: Attempts) -> tuple[Breaker, float]:
+        """Acquire a slot, and return the circuit breaker and the timeout of a request to be sent at once."""
+        caller = current_caller()
+        if PURPOSE.get() == "verify" and attempts.timeout_seconds is not None:
+            await self.limits.wait_for_turn(immediately=IN_HEALTH_CHECK.get())
+            attempts.timeout_seconds = max(attempts.timeout_seconds, BACKGROUND_TIMEOUT_SECONDS)
+        await caller.renew_lease()
+        is_first = goes_first(call) or IN_HEALTH_CHECK.get()
+        breaker = await self.limits.acquire(
+            call.operation,
+            self._deadline(call, attempts),
+            position=-math.inf if is_first else position_of(caller, attempts.started_at),
+            is_background=attempts.timeout_seconds is not None,
+        )
+        try:
+            # The timeout starts before the checks, because this process may be suspended after them.
+            until = self._deadline(call, attempts)
+            checked_at = self.clock.monotonic()
+            lease_seconds = await caller.renew_lease()
+            is_write = call.operation == "write"
+            until = min(until, checked_at + lease_seconds) if is_write else until
+            is_allowed = not is_write or await caller.may_write()
+            timeout = until - self.clock.monotonic()
+            if not is_allowed or timeout <= 0:
+                raise error_mapping.local_limit_error(self.side)
+            self.limits.check_backoff(call.operation)  # the system may have returned 429 in the meantime
+        except BaseException:
+            breaker.record_canceled()
+            self.limits.release()
+            raise
+        return breaker, timeout
+
+    def _no_response_error(self, error: NoResponse) -> MedmostError:
+        if error.obstacle is not None:
+            return error.obstacle.error(self.side)
+        if error.arrived:
+            return error_mapping.lost_response_error(self.side, str(error), is_timeout=error.is_timeout)
+        return error_mapping.unreachable_error(self.side, str(error))
 
     def _build_request(self, call: Call, token: str | None, timeout: float) -> HttpRequest:
         headers = {**self._headers, **call.headers}
@@ -259,7 +376,14 @@ class HttpClient:
         )
 
     def _record_result(
-        self, call: Call, breaker: Breaker, started: float, response: HttpResponse | None
+        self,
+        call: Call,
+        attempts: Attempts,
+        breaker: Breaker,
+        ticket: Ticket,
+        response: HttpResponse | None,
+        *,
+        is_probe: bool,
     ) -> None:
         now = self.clock.monotonic()
         healthy = response is not None and (
@@ -268,16 +392,23 @@ class HttpClient:
         if response is not None and self._api_missing:
             self._api_missing = response.status >= 300
             healthy = healthy and response.status not in GATEWAY_STATUSES
+        is_served = response is not None and healthy and response.status != 429
+        self._record_load(attempts, ticket, response, is_served=is_served, is_probe=is_probe)
+        is_overloaded = attempts.failure is Failure.OVERLOADED
         was_closed = breaker.state(now) == "closed"
-        breaker.record(healthy, now)
-        self.limits.record_result(call.operation, response is not None and healthy and response.status != 429)
+        # A request counts as one failure, however often it is repeated, and throttling is no outage.
+        if healthy or is_probe or not (attempts.is_repeat or is_overloaded):
+            breaker.record(healthy, now)
+        if is_served or not attempts.is_repeat:
+            self.limits.record_result(call.operation, is_served)
         if healthy and not was_closed:
             self.limits.recovered()
         # A single record can cause status 500, so the health check decides whether the system is down.
         is_failed_write = call.operation == "write" and response is not None and response.status == 500
-        if not is_failed_write:
+        if not is_failed_write and not is_overloaded:
             self.reachable = healthy
-        if response is not None and response.status < 300:
+        self._has_succeeded = response is not None and response.status < 300
+        if self._has_succeeded:
             self.last_ok = self.clock.now()
         # Check the level first, because even a discarded log entry costs as much as the rest of this method.
         if _log.isEnabledFor(logging.DEBUG):
@@ -289,8 +420,35 @@ class HttpClient:
                 method=call.method,
                 route=call.route,
                 status=response.status if response is not None else None,
-                ms=round((now - started) * 1000, 1),
+                ms=round((now - ticket.sent_at) * 1000, 1),
             )
+
+    def _record_load(
+        self,
+        attempts: Attempts,
+        ticket: Ticket,
+        response: HttpResponse | None,
+        *,
+        is_served: bool,
+        is_probe: bool,
+    ) -> None:
+        """Adapt the throttle to a response. The end of an outage restores the full rate and page sizes."""
+        throttle = self.limits.throttle
+        now = self.clock.monotonic()
+        if is_served:
+            if is_probe:
+                throttle.reset()
+            if self._is_hanging:
+                self.page_sizes.restore()
+            self._is_hanging = False
+            throttle.accept(ticket, now)
+        elif attempts.failure is Failure.RATE_LIMITED:
+            throttle.reject(ticket, now, may_be_outage=False)
+        elif attempts.failure is Failure.TIMEOUT:
+            self._is_hanging |= IN_HEALTH_CHECK.get()
+        elif response is not None and response.status == 503:
+            is_due_to_load = throttle.reject(ticket, now, may_be_outage=True)
+            attempts.failure = Failure.OVERLOADED if is_due_to_load else Failure.BRIEF
 
     def _check_environment(self, response: HttpResponse) -> None:
         """Raise `Fatal` if the system's environment is not the configured one (rule: same-environment)."""
@@ -302,15 +460,19 @@ class HttpClient:
                     self.side, reported[:20], self._expected_environment
                 )
 
-    def check_response(self, call: Call, response: SystemResponse) -> SystemResponse:
+    def check_response(
+        self, call: Call, response: SystemResponse, *, pause_seconds: float | None = None
+    ) -> SystemResponse:
         """Return the response if the caller can handle it. Otherwise, raise the corresponding error."""
         rules = self._response_rules if call.rules is msgspec.UNSET else call.rules
         failed = rules is not None and rules.failed(decode_json(response.body, response.record_depth))
         if response.status in call.ok and not failed:
             return response
-        raise self._error_for(call, response)
+        raise self._error_for(call, response, pause_seconds=pause_seconds)
 
-    def _error_for(self, call: Call, response: SystemResponse) -> MedmostError:
+    def _error_for(
+        self, call: Call, response: SystemResponse, *, pause_seconds: float | None
+    ) -> MedmostError:
         headers = response.headers
         now = self.clock.now()
         date = headers.get("Date")
@@ -330,13 +492,20 @@ class HttpClient:
         if isinstance(error, Refused) and body is None and response.body.lstrip().startswith(b'{"'):
             return error_mapping.retry_later_error(self.side, wait, error)
         if response.status == 429 and isinstance(error, Transient):
-            self.limits.back_off(call.operation, wait)
+            self.limits.back_off(call.operation, pause_seconds if wait is None else wait)
         elif call.operation != "auth":
             is_text = headers.get("Content-Type", "").startswith("text/plain")
             error.explanation = error_mapping.explanation(
                 status, remote_error, response.body if is_text else b""
             )
         return error
+
+
+def _failure_of(error: NoResponse, *, has_responded: bool) -> Failure:
+    """Classify a missing response. A system that has never been reached is down or has another address."""
+    if not error.arrived and not has_responded:
+        return Failure.OTHER
+    return Failure.TIMEOUT if error.is_timeout else Failure.BRIEF
 
 
 def _quote_path(path: str) -> str:

@@ -20,7 +20,3 @@ def set_temporarily(variable: ContextVar[T], value: T) -> Iterator[None]:
         # An abandoned task is finalized in the context that discards it, whose value must not change.
         with suppress(ValueError):
             variable.reset(token)
-
-
-KNOWN_FOR_SECONDS: ContextVar[float | None] = ContextVar("known_for_seconds", default=None)
-"""How long the reader of a whole list has stored records of it. Earlier deletions do not concern it."""

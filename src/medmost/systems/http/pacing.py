@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, AsyncExitStack, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import TypeVar
+from typing import Protocol, TypeVar
 
+from medmost.domain.errors import MedmostError
 from medmost.domain.traffic.rate_limits import SharedWindow
 from medmost.systems.clock import Clock
 from medmost.systems.http.context_vars import set_temporarily
@@ -18,30 +20,48 @@ MAX_QUEUED_FIRST_CALLS = 4
 """The number of new requests that may be ahead of a batch, or of a request that has already made a call."""
 
 
+class ClaimedDelivery(Protocol):
+    """The delivery, or the batch of deliveries, for which a caller writes."""
+
+    async def is_allowed(self) -> bool:
+        """Return whether a delayed write may still be sent (rule: checked-after-waiting)."""
+        ...
+
+    async def renew_lease(self) -> float:
+        """Extend the lease if that is due, and return its remaining seconds, or 0 if no write may start."""
+        ...
+
+
 @dataclass
 class Caller:
     """The work on whose behalf a task makes its calls: one delivery, one batch or the reading of a list.
 
     Attributes:
         is_history: Whether the calls wait for history's turns.
+        is_urgent: Whether this is a booking or a retraction.
+        has_called: Whether any request has been sent.
         is_batch: Whether a call writes several records.
         has_started: Whether giving up would waste earlier calls.
         has_turn: Whether the turn for the next call has already been taken.
         has_waited: Whether a rate limit has delayed any of the calls.
         has_written: Whether a write has succeeded. Later writes complete it, so they are not checked.
         was_queued: Returns whether the caller may have been queued behind others that have waited.
-        check_write: Returns whether a delayed write may still be sent.
+        delivery: The claim under which the caller writes, if any.
+        guards: The checks to pass again before a write is repeated.
         on_wait: Receives True when the caller starts to wait for the rate limit, and False when it stops.
     """
 
     is_history: bool = False
+    is_urgent: bool = False
+    has_called: bool = False
     is_batch: bool = False
     has_started: bool = False
     has_turn: bool = False
     has_waited: bool = False
     has_written: bool = False
     was_queued: Callable[[], bool] = lambda: False
-    check_write: Callable[[], Awaitable[bool]] | None = None
+    delivery: ClaimedDelivery | None = None
+    guards: list[Callable[[], Awaitable[object]]] = field(default_factory=list)
     on_wait: Callable[[bool], None] = lambda _: None
     _wait_count: int = field(default=0, init=False)
 
@@ -55,7 +75,26 @@ class Caller:
 
     async def may_write(self) -> bool:
         """Return whether a write may be sent. Call this after the last wait for a rate limit."""
-        return self.check_write is None or not self.needs_check or await self.check_write()
+        return self.delivery is None or not self.needs_check or await self.delivery.is_allowed()
+
+    async def renew_lease(self) -> float:
+        return math.inf if self.delivery is None else await self.delivery.renew_lease()
+
+    @contextmanager
+    def guarded_by(self, guard: Callable[[], Awaitable[object]]) -> Iterator[None]:
+        """Repeat a write in the block only if `guard` then returns a true value."""
+        self.guards.append(guard)
+        try:
+            yield
+        finally:
+            self.guards.remove(guard)
+
+    async def passes_guards(self) -> bool:
+        with calling_as(self):
+            try:
+                return all([await guard() for guard in reversed(self.guards)])
+            except MedmostError:
+                return False
 
     def set_waiting(self, waiting: bool) -> None:
         """Record the start or the end of a wait. The waits of concurrent calls may overlap."""

@@ -42,6 +42,10 @@ class NoResponse(Exception):
         self.arrived = arrived
         self.obstacle = obstacle
 
+    @property
+    def is_timeout(self) -> bool:
+        return "timeout" in str(self).lower()
+
 
 class ResponseTooLarge(NoResponse):
     """The response exceeds `MAX_RESPONSE_BYTES`. `size` is a lower bound on its size in bytes."""

@@ -314,7 +314,7 @@ async def test_migration_completes_the_last_90_days_before_it_needs_the_rest(
             return changes(kind, cursor)
 
         await app.database.write(link)
-        monkeypatch.setattr("medmost.sync.inbound.poll.OUTAGE_RETRY_DELAYS", ())
+        monkeypatch.setattr("medmost.systems.retries.LIST_DELAYS", ())
         with monkeypatch.context() as patch:
             patch.setattr(app.systems[Side.EMIAS], "changes", only_recent)
             first = await migrate(app, Migrate(compare=False, actor="test"), no_progress)
@@ -361,7 +361,7 @@ async def test_worker_takes_part_in_a_resumed_migration_and_in_an_audit(
                     raise Transient("MM-SYS-DOWN", "система недоступна", "the system is down")
                 yield page
 
-        monkeypatch.setattr("medmost.sync.inbound.poll.OUTAGE_RETRY_DELAYS", ())
+        monkeypatch.setattr("medmost.systems.retries.LIST_DELAYS", ())
         monkeypatch.setattr(app.systems[Side.EMIAS], "changes", fail_midway)
         first, read_first = await migrate_slots(app)
         assert first.errors == {"slot emias": "MM-SYS-DOWN"}

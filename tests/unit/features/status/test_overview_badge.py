@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 from medmost.features.status.presenters import build_overview
-from medmost.features.status.schemas import KindStatus, Status
+from medmost.features.status.schemas import StaleListStatus, Status
 from medmost.features.tasks.schemas import TaskCounts
 from support.responses import response
 
@@ -17,5 +17,5 @@ def test_only_a_role_with_open_tasks_is_asked_to_act() -> None:
 
     assert "action needed" in badge("operator")
     assert "action needed" not in badge("admin")
-    status.kinds = {"result": response(KindStatus, stage="full", stale=["emias"])}
+    status.stale_lists = [response(StaleListStatus, system="emias", kind="result", code="MM-UNVERIFIED")]
     assert badge("admin") == "Running with warnings"

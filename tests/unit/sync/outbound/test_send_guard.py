@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -229,7 +230,12 @@ def test_only_a_successful_write_exempts_the_next_one(status: int) -> None:
         return not api.calls
 
     async def scenario() -> None:
-        with calling_as(Caller(has_waited=True, check_write=is_first)):
+        with calling_as(
+            Caller(
+                has_waited=True,
+                delivery=SimpleNamespace(is_allowed=is_first, renew_lease=Caller().renew_lease),
+            )
+        ):
             for _ in range(2):
                 try:
                     await api.call(1)

@@ -22,7 +22,7 @@ from medmost.features.audit.compare import Classifier
 from medmost.store.controls import stages
 from medmost.sync.inbound.linked_patients import LinkedPatients
 from medmost.sync.matching.link_checks import report_death
-from medmost.sync.rereads import list_ranges, promises
+from medmost.sync.rereads import promises
 from medmost.sync.rereads.held_records import HeldRereads
 from medmost.sync.rereads.verification import Verification
 from medmost.systems.http.transport import HttpResponse
@@ -40,7 +40,8 @@ NUMBERS = (fhir.OTHER_POLICY, fhir.POLICY)
 
 @pytest.fixture(autouse=True)
 def _no_waits(monkeypatch):
-    monkeypatch.setattr(list_ranges, "MAX_RETRY_SECONDS", 0)
+    monkeypatch.setattr("medmost.systems.retries.MAX_DELAY_SECONDS", 0.0)
+    monkeypatch.setattr("medmost.systems.http.repeats.FIRST_DELAY_SECONDS", 0.0)
 
 
 class World:

@@ -23,13 +23,14 @@ from medmost.operations.progress import no_progress
 from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.store.records.passes import load_passes
-from medmost.sync.rereads import list_ranges, reloads
+from medmost.sync.rereads import reloads
 from medmost.sync.rereads import verification as verification_module
 from medmost.sync.rereads.promises import promises_for
 from medmost.sync.rereads.verification import Verification
 from medmost.sync.stops.safety_stops import RELOAD_ACCEPTED_AT
 from medmost.systems.adapter.definition.load import load_system, shipped
 from medmost.systems.http.limits import PURPOSE, VERIFY_SHARE, CallLimits
+from medmost.systems.http.repeats import MAX_FAILURES
 from support.console.server import app_of
 from support.memory import fhir_clinic as fhir
 from support.memory.app import mappings, memory_env
@@ -289,7 +290,7 @@ async def test_a_failed_confirmation_is_repeated_after_a_wait(tmp_path):
 
 
 async def test_a_pass_ends_when_a_maintenance_window_starts(tmp_path, monkeypatch):
-    monkeypatch.setattr(list_ranges, "RETRY_SECONDS", 0.0)
+    monkeypatch.setattr("medmost.systems.retries.MAX_DELAY_SECONDS", 0.0)
     async with synchronized(tmp_path, 1) as world:
         world.env.context.limits.windows = {Side.EMIAS: (Window(None, 0, 24 * 60),)}
         errors = await world.verification.run_for_command(["result"], in_service=False)
@@ -340,7 +341,7 @@ async def test_a_command_reports_the_kind_that_it_could_not_verify(tmp_path, mon
         world.clinic.calls.clear()
         errors = await world.verification.run_for_command(["result", "policy"], in_service=False)
         assert {kind: isinstance(error, MedmostError) for kind, error in errors.items()} == {"result": True}
-        assert world.clinic.calls.count(path) == 1
+        assert world.clinic.calls.count(path) == (1 if path == "/results" else MAX_FAILURES)
 
 
 async def test_a_failed_check_for_new_ids_is_repeated_after_a_wait(tmp_path, monkeypatch):

@@ -7,9 +7,8 @@ from datetime import timedelta
 import pytest
 
 from medmost.domain.record import Side
-from medmost.systems.adapter.record_headers import headers_only_for
 from medmost.systems.clock import MachineClock
-from medmost.systems.contract import Cursor, no_records
+from medmost.systems.contract import Cursor, no_records, reading
 from support.memory.fhir_clinic import (
     BOOKING,
     MAPPINGS,
@@ -27,7 +26,7 @@ from support.memory.fhir_clinic import (
 async def poll(clinic: Clinic, cursor: Cursor | None) -> tuple[Cursor | None, list[str], int]:
     """Run a cycle, and return its cursor, the IDs of its records and the number of requests."""
     clinic.server.requested_urls.clear()
-    with headers_only_for(no_records):
+    with reading(known=no_records):
         pages = [page async for page in clinic.system.changes("result", cursor)]
     refs = [record.ref for page in pages for record in page.observations]
     return pages[-1].cursor, refs, len(clinic.server.requested_urls)

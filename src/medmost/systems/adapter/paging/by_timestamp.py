@@ -44,18 +44,21 @@ class TimestampPaginator:
         lists = self._lists
         start_time = lists.clock.monotonic()
         size = lists.page_size
+        limit = partial(lists.limited, kind)
         fetch = self._fetch(kind)
         position, number, deletes = self._position(cursor)
         if position.started is None and position.border is not None:
-            first, size = await _first_page(fetch, position.border, size)
-            if clock_step := lists.remote_clock.backward_jump(kind, first.time):
+            wanted = limit(size)
+            first, fitting = await _first_page(fetch, position.border, wanted)
+            size = size if fitting == wanted else fitting
+            if clock_step := lists.remote_clock.backward_jump(kind, first.time, start_time):
                 position = ScanPosition(border=position.border - clock_step)
                 deletes = position.border
             else:
                 fetch = _primed(first, fetch)
         total: int | None = None
         async for records, after, page_total in walk(
-            fetch, position, size, until_end=until_end, side=lists.side
+            fetch, position, size, until_end=until_end, side=lists.side, limit=limit
         ):
             if after is None:  # an error follows, so the cursor stays
                 yield page_of(records, cursor or {})

@@ -23,6 +23,7 @@ from medmost.systems.adapter.record import Row
 from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.contract import Cursor, Page
 from medmost.systems.error_mapping import may_be_rejection
+from medmost.systems.http.page_sizes import PageTimeout
 
 FAILURES = 5
 """The number of consecutive failures on one page after which its token is considered invalid."""
@@ -50,6 +51,7 @@ class _Cycle:
     kind: str
     since: datetime | None
     scan: TokenScan
+    began: float  # on the monotonic clock
     started: datetime | None = None
     restarted: bool = False
     was_too_large: bool = False
@@ -78,7 +80,6 @@ class TokenPaginator:
 
     async def _cycle(self, kind: str, cursor: Cursor | None, *, until_end: bool) -> AsyncIterator[Page]:
         lists = self._lists
-        start_time = self._lists.clock.monotonic()
         cycle = self._start(kind, cursor)
         while True:
             page = await self._read(cycle)
@@ -93,9 +94,10 @@ class TokenPaginator:
             if is_last:
                 if not until_end:
                     records += await lists.deleted_since(kind, cycle.since)
-                    lists.remote_clock.finished(kind, started, start_time)
+                    lists.remote_clock.finished(kind, started, cycle.began)
                 yield page_of(records, self.position_at(started))
                 return
+            self._grow(cycle, page)
             yield page_of(records, self._cursor(cycle, started))
 
     def position_at(self, at: datetime) -> Cursor:
@@ -120,7 +122,7 @@ class TokenPaginator:
                 continue
             if cycle.started is not None or cycle.since is None:
                 return page
-            clock_step = self._lists.remote_clock.backward_jump(cycle.kind, page.time)
+            clock_step = self._lists.remote_clock.backward_jump(cycle.kind, page.time, cycle.began)
             if not clock_step:
                 return page
             cycle.since = cycle.since - clock_step
@@ -131,10 +133,8 @@ class TokenPaginator:
         """Prepare another attempt, or raise the error."""
         scan = cycle.scan
         if smaller := halved(scan.size, error):
-            scan.size = smaller
             cycle.was_too_large = True
-            if not self._resizable:
-                scan.restart(careful=scan.progress.careful)
+            self._shrink(scan, smaller)
         elif scan.token is None:
             # Some systems reject the fraction of a second in a record's own timestamp.
             border = scan.since if scan.since != cycle.since else None
@@ -147,8 +147,28 @@ class TokenPaginator:
         else:
             raise error
 
+    def _shrink(self, scan: TokenScan, size: int) -> None:
+        scan.size = size
+        if not self._resizable:
+            scan.restart(careful=scan.progress.careful)
+
+    def _grow(self, cycle: _Cycle, page: ListPage) -> None:
+        """Continue with larger pages after timeouts. A token can be a page number, so start a new scan."""
+        lists = self._lists
+        scan = cycle.scan
+        size = lists.limited(cycle.kind, lists.page_size)
+        # Only a declared order is certain. One that a few small pages show may be a coincidence.
+        can_resume = self._config.pages.stable and scan.is_sorted and "since" in self._placeholders
+        if size <= scan.size or cycle.was_too_large or not can_resume or scan.token is None or not page.rows:
+            return
+        border = lists.truncated(lists.timed(page.rows[-1:])[0][0])
+        if scan.since is None or border > scan.since:
+            cycle.scan = TokenScan(lists, border, size)
+
     def _always_fails(self, cycle: _Cycle, error: MedmostError) -> bool:
         """Count a failure on one page and return whether the limit is reached. Outages are not counted."""
+        if isinstance(error, PageTimeout):
+            return False
         if error.code not in ("MM-SYS-DOWN", "MM-SYS-PAGE") or not (
             isinstance(error, Transient) and error.arrived
         ):
@@ -270,4 +290,6 @@ class TokenPaginator:
         if since is not None and started is None and saved.token is None:
             since -= lists.overlap
         scan = TokenScan(lists, border or since, saved.size or lists.page_size, saved.token, saved.progress)
-        return _Cycle(kind, since, scan, started)
+        if (size := lists.limited(kind, scan.size)) < scan.size:
+            self._shrink(scan, size)
+        return _Cycle(kind, since, scan, lists.clock.monotonic(), started)

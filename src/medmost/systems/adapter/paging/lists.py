@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import nullcontext, suppress
 from datetime import datetime, timedelta
 from email.utils import parsedate_to_datetime
 from typing import Any
@@ -11,7 +12,7 @@ from typing import Any
 import msgspec
 import structlog
 
-from medmost.domain.errors import Transient
+from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.placeholders import UNREADABLE, placeholder
 from medmost.domain.record import Doc, ListedVersions, Observation, Side, epoch_ms
 from medmost.systems.adapter.calls import RequestBuilder
@@ -22,20 +23,22 @@ from medmost.systems.adapter.paging.guards import incomplete_list_error
 from medmost.systems.adapter.paging.links import next_link
 from medmost.systems.adapter.paging.tombstones import TombstoneReader
 from medmost.systems.adapter.paths import has_path, path_reader, sign_reader
-from medmost.systems.adapter.record import RecordForm, Row
-from medmost.systems.adapter.record_headers import KNOWN, RecordHeaderReader, decoded
+from medmost.systems.adapter.record import ListedRecord, RecordForm, Row, SkippedRow
+from medmost.systems.adapter.record_headers import RecordHeaderReader, decoded
 from medmost.systems.adapter.references import ReferenceExpander
+from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.clock_skew import RemoteClock
-from medmost.systems.contract import Cursor, KnownRecords, Page
+from medmost.systems.contract import Cursor, KnownRecords, Page, read_options
 from medmost.systems.error_mapping import invalid_response_error
+from medmost.systems.http.gateway import IN_HEALTH_CHECK
 from medmost.systems.isolation import RecentReads, SkipLog
 from medmost.systems.settings import SystemSettings
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
 log = structlog.get_logger()
-TimedRow = tuple[datetime, str, int, Observation | None]
+TimedRow = tuple[datetime, str, int, ListedRecord]
 """A row with a known modification time."""
 ReadRecord = Callable[[str, str, float], Awaitable[Observation | None]]
 """A function that reads a record by kind and ID before a deadline."""
@@ -72,6 +75,8 @@ class PageReader:
         self.remote_clock = remote_clock
         size = system.list.pages.size
         self.page_size = size if isinstance(size, int) else settings.page_size
+        has_size = "size" in names_in_body(system.list.ask) and not isinstance(size, int)
+        self._is_resizable = has_size and system.list.pages.by != "whole"
         self.overlap = timedelta(seconds=settings.overlap)
         self.tombstones = (
             None
@@ -95,6 +100,10 @@ class PageReader:
         self.constant_totals: set[str] = set()  # the kinds whose declared total ignores the filter
         self.warnings: dict[str, Message] = {}  # by kind
 
+    def limited(self, kind: str, size: int) -> int:
+        """Return a page size, or a smaller one if the kind's pages have timed out."""
+        return self._requests.page_sizes.limit(kind, size)
+
     def end(self) -> float:
         """Return the deadline for a page that is requested now."""
         return self.clock.monotonic() + self._seconds
@@ -108,10 +117,19 @@ class PageReader:
         has_total = values.get("since") is None or kind not in self.constant_totals
         if config.since is not None and values.get("since") is None:
             values = {**values, "since": self.form.write(BEGINNING)}
-        response = await requests.search(
-            kind, until, at=config.at, method=config.method, parameters=parameters, values=values, link=link
-        )
-        known = KNOWN.get()
+        is_sized = self._is_resizable and not IN_HEALTH_CHECK.get()
+        with requests.page_sizes.requesting(kind, values["size"]) if is_sized else nullcontext():
+            response = await requests.search(
+                kind,
+                until,
+                at=config.at,
+                method=config.method,
+                parameters=parameters,
+                values=values,
+                link=link,
+            )
+        received_at = self.clock.monotonic()
+        known = read_options().known
         page = None if known is None else self._header_reader.page(response)
         listed = None
         if known is not None and page is not None:
@@ -131,7 +149,7 @@ class PageReader:
             server_time = self._server_time(body, response.headers.get("Date"))
         except (TypeError, ValueError):
             raise self._missing_time_error() from None
-        self.remote_clock.observe(server_time)
+        self.remote_clock.observe(server_time, self.clock.monotonic() - received_at)
         totals = (self.number(path, body) for path in config.pages.total_paths if has_total)
         likely_total = next((total for total in totals if total is not None), None)
         total = likely_total if config.pages.total is not None else None
@@ -145,10 +163,13 @@ class PageReader:
         valid = list(filter(self._is_identified, rows))
         # Only the clinic has verification passes, which try a skipped row again.
         may_skip = len(valid) < len(rows) and self.side is Side.EMIAS
-        if not may_skip or not (valid or await self._lists_any(kind, values, until)):
+        if not may_skip or not (valid or await self._lists_any(kind, values)):
             return _rows_of(await read(kind, rows, until))
         self._skips.add(kind, len(rows) - len(valid))
         records = iter(_rows_of(await read(kind, valid, until)))
+        without_version = [row for row in rows if self._record.ref_of(row) and not self._is_identified(row)]
+        with suppress(MedmostError):  # the references show whose records are missing
+            await self._expanded(without_version, until)
         stamps = [self._record.stamp(row) for row in rows]
         stamp = next(filter(None, stamps), None) or self._record.parse_time(values.get("since")) or BEGINNING
         listed = []
@@ -159,9 +180,9 @@ class PageReader:
             elif isinstance(row, dict) and (ref := self._record.ref_of(row)):
                 doc = placeholder(row, UNREADABLE)
                 record = Observation(side=self.side, kind=kind, ref=ref, version=0, doc=doc, stamp=own_stamp)
-                listed.append((stamp, ref, 0, record))
+                listed.append((stamp, ref, 0, SkippedRow(record)))
             else:
-                listed.append((stamp, hashlib.sha256(repr(row).encode()).hexdigest(), 0, None))
+                listed.append((stamp, hashlib.sha256(repr(row).encode()).hexdigest(), 0, SkippedRow()))
         return listed
 
     def _is_identified(self, row: Any) -> bool:
@@ -169,25 +190,32 @@ class PageReader:
         needs_version = self.definition.rows == "whole"
         return form.ref_of(row) is not None and not (needs_version and form.version_in(row) is None)
 
-    async def _lists_any(self, kind: str, values: Mapping[str, Any], until: float) -> bool:
+    async def _lists_any(self, kind: str, values: Mapping[str, Any]) -> bool:
         """Return whether the first page of the full list has a valid row."""
         requests = self._requests
         config = self.definition
         first = config.pages.first
         since = None if config.since is None else self.form.write(BEGINNING)
-        start = {"since": since, "size": self.page_size, "page": first, "offset": first, "token": None}
+        size = self.limited(kind, self.page_size)
+        start = {"since": since, "size": size, "page": first, "offset": first, "token": None}
         response = await requests.search(
-            kind, until, at=config.at, method=config.method, parameters=config.ask, values={**values, **start}
+            kind,
+            self.end(),
+            at=config.at,
+            method=config.method,
+            parameters=config.ask,
+            values={**values, **start},
         )
         rows = requests.rows(kind, requests.page_of(response), config.items, config.record)
         return any(map(self._is_identified, rows))
 
     async def _observations(self, kind: str, rows: list[Any], until: float) -> list[Observation]:
+        return [self._record.observation(kind, row) for row in await self._expanded(rows, until)]
+
+    async def _expanded(self, rows: list[Any], until: float) -> list[Any]:
         if isinstance(self._references, NamedRecords):
-            rows = await self._references.expand(rows, until, is_list=True)
-        elif self._references.enabled:
-            rows = await self._references.expand(rows, until)
-        return [self._record.observation(kind, row) for row in rows]
+            return await self._references.expand(rows, until, is_list=True)
+        return await self._references.expand(rows, until) if self._references.enabled else rows
 
     async def _read_new(
         self, kind: str, records: list[msgspec.Raw], headers: list[Any], known: KnownRecords, until: float
@@ -354,10 +382,12 @@ class PageReader:
         )
 
 
-def page_of(records: Sequence[Observation | None], cursor: Cursor, total: int | None = None) -> Page:
-    """Return a page that contains the decoded records and a count of the skipped ones."""
-    decoded_records = tuple(observation for observation in records if observation is not None)
-    return Page(decoded_records, cursor, total, len(records) - len(decoded_records))
+def page_of(records: Sequence[ListedRecord], cursor: Cursor, total: int | None = None) -> Page:
+    """Return a page that contains the decoded records, and counts the unchanged and the skipped ones."""
+    observations = (record.placeholder if isinstance(record, SkippedRow) else record for record in records)
+    unchanged = sum(record is None for record in records)
+    skipped = sum(isinstance(record, SkippedRow) for record in records)
+    return Page(tuple(filter(None, observations)), cursor, total, unchanged, skipped=skipped)
 
 
 def _rows_of(records: list[Observation]) -> list[Row]:

@@ -70,7 +70,13 @@ Fetch = Callable[[datetime | None, int, int], Awaitable[ListResponse]]
 
 
 async def walk(
-    fetch: Fetch, position: ScanPosition, size: int, *, until_end: bool, side: Side = Side.GOSUSLUGI
+    fetch: Fetch,
+    position: ScanPosition,
+    size: int,
+    *,
+    until_end: bool,
+    side: Side = Side.GOSUSLUGI,
+    limit: Callable[[int], int] = lambda size: size,
 ) -> AsyncIterator[tuple[list[Any], ScanPosition | None, int | None]]:
     """Yield pages of records, each with the position that follows it. The last position is `done`.
 
@@ -80,7 +86,8 @@ async def walk(
     start time, so that it terminates even on a busy list. Later changes belong to the next cycle.
 
     If the system rejects a page that no longer exists, the current timestamp is read again from its start,
-    once. If a page is too large, the size is halved, and it grows again as the scan advances.
+    once. If a page is too large, the size is halved, and it grows again as the scan advances. `limit`
+    reduces the size of each request after timeouts.
     """
     full_size = size
     pages_read = 0
@@ -90,7 +97,7 @@ async def walk(
     listing: ListResponse | None = None
     while True:
         # Page numbers are relative to this size.
-        page_size = min(position.size or size, size) if position.page else size
+        page_size = limit(min(position.size or size, size) if position.page else size)
         try:
             listing = await _page_at(fetch, position, page_size, listing)
             position_valid = not position.page or await _is_position_valid(fetch, position, listing.size)
@@ -98,7 +105,8 @@ async def walk(
             if is_doubtful and await _is_capped(fetch, position, listing):
                 size = full_size = len(listing.rows)
                 listing = msgspec.structs.replace(listing, size=size, more=True)
-            is_size_known = is_size_known or not position.page
+            # A full page of a reduced size does not show that the server accepts a larger one.
+            is_size_known = is_size_known or (not position.page and listing.size >= full_size)
         except MedmostError as error:
             if smaller := halved(page_size, error):
                 size = smaller

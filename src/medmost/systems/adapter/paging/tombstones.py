@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from contextlib import nullcontext
 from datetime import datetime
 from typing import Any
 
@@ -49,7 +50,7 @@ class TombstoneReader:
         The request always has a lower bound. Without one, HAPI FHIR uses a total that is up to a minute old
         and omits the next page link when it reaches that total.
         """
-        values = {"since": self._form.time.write(since or BEGINNING), "size": self._size}
+        values = {"since": self._form.time.write(since or BEGINNING)}
         return await self._read(kind, self._config.at, values, deadline)
 
     async def of_record(self, kind: str, ref: str, until: float) -> Observation | None:
@@ -57,7 +58,7 @@ class TombstoneReader:
         at = self._config.at
         if at.endswith("/_history"):  # FHIR has a history for each record
             at = at.replace("{records}", "{records}/{id}")
-        values = {"since": self._form.time.write(BEGINNING), "size": self._size}
+        values = {"since": self._form.time.write(BEGINNING)}
         tombstones = await self._read(kind, at, values, lambda: until, ref)
         return next((tombstone for tombstone in tombstones if tombstone.ref == ref), None)
 
@@ -71,6 +72,10 @@ class TombstoneReader:
     ) -> list[Observation]:
         config = self._config
         requests = self._requests
+        name = f"{kind} tombstones"
+        # Without pages, the size limits the entire result.
+        is_resizable = "size" in names_in_body(config.ask) and (self._by_number or config.next is not None)
+        values = {**values, "size": requests.page_sizes.limit(name, self._size)}
         newest: dict[str, Observation] = {}
         path: str | None = None
         paths: set[str] = set()
@@ -79,17 +84,18 @@ class TombstoneReader:
         empty_pages = EmptyPages(requests.side)
         while True:
             values = {**values, "page": page + self._first, "offset": read + self._first}
-            response = await requests.search(
-                kind,
-                deadline(),
-                at=at,
-                defined_by="tombstones",
-                method=config.method,
-                parameters=config.ask,
-                values=values,
-                link=path,
-                ref=ref,
-            )
+            with requests.page_sizes.requesting(name, values["size"]) if is_resizable else nullcontext():
+                response = await requests.search(
+                    kind,
+                    deadline(),
+                    at=at,
+                    defined_by="tombstones",
+                    method=config.method,
+                    parameters=config.ask,
+                    values=values,
+                    link=path,
+                    ref=ref,
+                )
             body = requests.page_of(response)
             rows = requests.rows(kind, body, config.items, None)
             for row in rows:

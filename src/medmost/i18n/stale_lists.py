@@ -1,0 +1,16 @@
+"""The description of a stale list, which the status, the overview and the notification share."""
+
+from __future__ import annotations
+
+from medmost.i18n.names import Lang, duration
+from medmost.translation import gettext as _
+
+
+def describe_delay(age_seconds: float, last_error: str | None, lang: Lang) -> str:
+    """Return a sentence about the age of a list and its last error."""
+    age = duration(age_seconds, lang)
+    if not last_error:
+        return _("Last read to the end {age} ago; no request has failed since.").format(age=age).text(lang)
+    return (
+        _("Last read to the end {age} ago; last error: {code}.").format(age=age, code=last_error).text(lang)
+    )

@@ -1,0 +1,141 @@
+"""Decide whether and when a failed request is sent again (rule: repeat-the-request)."""
+
+from __future__ import annotations
+
+from contextlib import AbstractContextManager
+from contextvars import ContextVar
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import Final, Literal
+
+from medmost.domain.errors import Transient
+from medmost.systems.http.calls import Call
+from medmost.systems.http.context_vars import set_temporarily
+from medmost.systems.http.limits import PURPOSE, TASK_DEADLINE
+from medmost.systems.http.pacing import current_caller
+
+FIRST_DELAY_SECONDS: Final = 0.05
+MAX_DELAY_SECONDS: Final = 10.0
+MAX_FAILURES = 7
+"""The attempts after errors that load does not explain. Their delays add up to three seconds."""
+MAX_TIMEOUTS: Final = 2
+MAX_REJECTIONS = 24
+MAX_WAIT_SECONDS = 150.0
+"""The longest total delay of one request. It outlasts two windows of a per-minute rate limit."""
+MAX_OUTAGE_WAIT_SECONDS: Final = 4.0
+"""The same if the system may be down, so that `Retry-After` does not delay the report of an outage."""
+MAX_REMEMBERED: Final = 10_000
+_WAITING: ContextVar[Literal["user", "webhook"] | None] = ContextVar("waiting", default=None)
+
+
+def without_repeats(waiting: Literal["user", "webhook"] = "user") -> AbstractContextManager[None]:
+    """Send the block's requests once and within their original deadline, because their caller is waiting."""
+    return set_temporarily(_WAITING, waiting)
+
+
+def is_awaited(call: Call) -> bool:
+    return _WAITING.get() is not None or goes_first(call)
+
+
+def goes_first(call: Call) -> bool:
+    """Return whether a request passes the queue of a throttled system. Webhooks are too many for that."""
+    return _WAITING.get() == "user" or PURPOSE.get() == "interactive" or call.operation == "auth"
+
+
+class Failure(Enum):
+    """The cause of a failed attempt."""
+
+    OTHER = auto()  # left to the caller, such as status 500, an open circuit breaker or a missing token
+    OWN_LIMIT = auto()  # not sent, because of medmost's own limits
+    PAUSED = auto()  # not sent, because another request got status 429
+    RATE_LIMITED = auto()  # status 429
+    OVERLOADED = auto()  # status 503 that load explains
+    BRIEF = auto()  # status 502, another 503, or a broken connection
+    TIMEOUT = auto()
+
+
+@dataclass
+class Attempts:
+    """The attempts at one request. `timeout_seconds` is None if the request must not be repeated."""
+
+    started_at: float
+    timeout_seconds: float | None
+    failure: Failure = Failure.OTHER
+    is_repeat: bool = False
+    is_counted: bool = False  # see `Ticket.is_counted`
+    errors: int = 0
+    timeouts: int = 0
+    rejections: int = 0
+    waited_seconds: float = 0.0
+
+
+class Repeats:
+    """The policy for one system.
+
+    If a request uses up its attempts, repeats stop for that request, for its route and for the system, each
+    until its next success. An outage or a failing record therefore costs the delays only once.
+    """
+
+    def __init__(self) -> None:
+        self._exhausted: set[int] = set()
+
+    def record_success(self, call: Call) -> None:
+        if self._exhausted:
+            self._exhausted -= _scopes(call)
+
+    def delay(
+        self, call: Call, attempts: Attempts, error: Transient, *, now: float, has_just_responded: bool
+    ) -> float | None:
+        """Count a failed attempt, and return the seconds until the next one, or None to give up."""
+        failure = attempts.failure
+        if attempts.timeout_seconds is None or not _is_repeatable(call, failure):
+            return None
+        was_sent = failure not in (Failure.OWN_LIMIT, Failure.PAUSED)
+        is_error = failure in (Failure.BRIEF, Failure.TIMEOUT)
+        if was_sent and not attempts.is_repeat and not self._exhausted.isdisjoint(_scopes(call)):
+            return None
+        attempts.is_repeat |= was_sent
+        attempts.errors += is_error
+        attempts.timeouts += failure is Failure.TIMEOUT
+        attempts.rejections += not is_error and failure is not Failure.PAUSED
+        seconds = max(_backoff(attempts, is_error=is_error), error.retry_after or 0.0)
+        attempts.waited_seconds += seconds
+        is_delivery = current_caller().delivery is not None
+        must_return_to_outbox = is_delivery and attempts.waited_seconds > attempts.timeout_seconds
+        if must_return_to_outbox or now + seconds >= TASK_DEADLINE.get():
+            return None
+        may_be_down = is_error and not has_just_responded
+        has_attempts = attempts.errors < MAX_FAILURES and attempts.rejections < MAX_REJECTIONS
+        has_time = attempts.waited_seconds <= MAX_WAIT_SECONDS
+        delays_report = may_be_down and (error.retry_after or 0.0) * attempts.errors > MAX_OUTAGE_WAIT_SECONDS
+        if has_attempts and has_time and attempts.timeouts < MAX_TIMEOUTS and not delays_report:
+            return seconds
+        if attempts.is_repeat:
+            if len(self._exhausted) > MAX_REMEMBERED:
+                self._exhausted.clear()
+            self._exhausted |= _scopes(call)
+        return None
+
+
+def _is_repeatable(call: Call, failure: Failure) -> bool:
+    """Return whether a request may be sent again. Only status 429 proves that a write had no effect."""
+    is_delivery = current_caller().delivery is not None
+    if call.operation == "write":
+        return is_delivery and failure in (Failure.RATE_LIMITED, Failure.PAUSED)
+    if failure is Failure.TIMEOUT:  # a page gets smaller instead, and a delivery must free its slot
+        return not (call.is_page or is_delivery)
+    if failure is Failure.OWN_LIMIT:
+        return not is_delivery
+    return failure is not Failure.OTHER
+
+
+def _backoff(attempts: Attempts, *, is_error: bool) -> float:
+    if attempts.failure is Failure.PAUSED:
+        return FIRST_DELAY_SECONDS
+    count = attempts.errors if is_error else attempts.rejections
+    return min(FIRST_DELAY_SECONDS * 2.0 ** (count - 1), MAX_DELAY_SECONDS)
+
+
+def _scopes(call: Call) -> set[int]:
+    """Return the keys of a request's operation class, of its route and of the request itself."""
+    return {hash(call.operation), hash((call.method, call.route)), hash((call.method, call.path, call.body))}

@@ -1,0 +1,117 @@
+"""Retry a job's reads from any `System` for as long as the job makes progress (rule: repeat-the-request).
+
+The built-in connectors repeat a failed request themselves (`http.repeats`). This layer covers custom classes,
+the errors that a connector reports at once, and a short outage.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Final, TypeVar
+
+from medmost.domain.errors import MedmostError, Transient
+from medmost.systems.contract import Cursor, Page, System, reading
+from medmost.systems.http.page_sizes import PageTimeout
+
+T = TypeVar("T")
+LIST_DELAYS: tuple[float, ...] = (0.5, 0.5, 1.0, 2.0, 3.0)
+RECORD_DELAYS: tuple[float, ...] = (0.25, 0.25, 0.5, 1.5)
+"""The seconds between attempts without progress. A failing record delays the others, so it gets less time."""
+MIN_ATTEMPTS: Final = 3
+MAX_DELAY_SECONDS = 60.0
+"""The longest wait for `Retry-After`. A per-minute rate limit resets within this time."""
+MAX_SMALLER_PAGES: Final = 12
+
+
+class Retries:
+    """The failures of one job since its last progress."""
+
+    def __init__(self, system: System, delays: tuple[float, ...] | None = None) -> None:
+        self._system = system
+        self._delays = LIST_DELAYS if delays is None else delays
+        self._failed_at: list[float] = []
+        self._smaller_pages = 0
+
+    def record_progress(self) -> None:
+        self._failed_at.clear()
+        self._smaller_pages = 0
+
+    async def wait(self, error: MedmostError | None) -> bool:
+        """Wait until the next attempt, or return False if the job must give up."""
+        if not isinstance(error, Transient):
+            return False
+        if await self._may_try_smaller_page(error):
+            return True
+        self._failed_at.append(asyncio.get_running_loop().time())
+        attempts = len(self._failed_at)
+        is_out_of_time = self._failed_at[-1] - self._failed_at[0] > sum(self._delays)
+        has_timed_out = is_out_of_time and attempts >= MIN_ATTEMPTS and error.retry_after is None
+        if attempts > len(self._delays) or has_timed_out:
+            return False
+        await asyncio.sleep(min(error.retry_after or self._delays[attempts - 1], MAX_DELAY_SECONDS))
+        return True
+
+    async def _may_try_smaller_page(self, error: Transient) -> bool:
+        """Return whether a page has timed out although the system responds."""
+        if not isinstance(error, PageTimeout) or self._smaller_pages >= MAX_SMALLER_PAGES:
+            return False
+        self._smaller_pages += 1
+        return (await self._system.probe()).trouble is None
+
+
+async def with_retries(system: System, read: Callable[[], Awaitable[T]]) -> T:
+    """Return the result of a read or a search, which is retried after transient errors."""
+    retries = Retries(system, RECORD_DELAYS)
+    while True:
+        try:
+            return await read()
+        except Transient as error:
+            if not await retries.wait(error):
+                raise
+
+
+def read_changes(system: System, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
+    """Yield the pages of `System.changes`. After a transient error, continue after the last page."""
+    return _resuming(system, lambda position: system.changes(kind, position), cursor)
+
+
+def read_everything(system: System, kind: str) -> AsyncIterator[Page]:
+    """Do the same for `System.everything`. A connector that cannot resume it starts again."""
+
+    async def pages_after(position: Cursor | None) -> AsyncIterator[Page]:
+        with reading(resume_at=position):
+            pages = aiter(system.everything(kind))
+            page = await anext(pages, None)
+        while page is not None:
+            yield page
+            page = await anext(pages, None)
+
+    return _resuming(system, pages_after, None)
+
+
+async def _resuming(
+    system: System, pages_after: Callable[[Cursor | None], AsyncIterator[Page]], position: Cursor | None
+) -> AsyncIterator[Page]:
+    retries = Retries(system)
+    passed: set[str] = set()
+    while True:
+        try:
+            async for page in pages_after(position):
+                if (end := _end_of(page)) and end not in passed:
+                    passed.add(end)
+                    retries.record_progress()
+                position = page.cursor or None
+                yield page
+        except Transient as error:
+            if not await retries.wait(error):
+                raise
+        else:
+            return
+
+
+def _end_of(page: Page) -> str:
+    """Identify the point that a page has reached, so that reading it again is no progress."""
+    if page.observations:
+        return page.observations[-1].ref
+    return repr(page.cursor) if page.scanned else ""

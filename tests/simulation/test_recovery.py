@@ -1,0 +1,227 @@
+"""Priorities, reports and the return to full speed behind a gateway, in virtual time."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter
+from datetime import datetime
+
+import orjson
+import pytest
+from msgspec import convert
+from msgspec.structs import replace
+
+from medmost.domain.values.maintenance_windows import MOSCOW
+from medmost.features.status.schemas import Status
+from medmost.features.status.warnings import concerns
+from simulation.lasting_gateway import Condition, page_size
+from simulation.lasting_installation import PATIENTS, installation
+
+RESTRICTED = [{"system": "http://terminology.hl7.org/CodeSystem/v3-Confidentiality", "code": "R"}]
+
+
+def lists_results(request):
+    return ("/results?" in request.url or "/DiagnosticReport?" in request.url) and page_size(request)
+
+
+def with_results(site, count):
+    names = [site.add_result() for _ in range(count)]
+    site.loop.jump(7200)
+    assert site.command("sync")[0] == 0
+    return names
+
+
+def test_stale_list_is_reported_with_its_age_and_error_until_it_is_read(tmp_path):
+    with installation(tmp_path, "emias") as site:
+        gateway = site.gateways["emias"]
+        gateway.apply(Condition(error_share=0.2))  # failed health checks must not hide the list
+        gateway.rule = lambda request: 500 if lists_results(request) else None
+        name = site.add_result()
+
+        async def scenario():
+            await site.until(lambda: site.notifications, 1500)
+            gateway.apply(Condition())
+            await asyncio.sleep(10)
+            stale = await site.operate("status")
+            gateway.rule = lambda _: None
+            await site.until_copied([name], 1000)
+            await asyncio.sleep(5)
+            return stale, await site.operate("status")
+
+        (code, status), (later_code, later) = site.run(scenario, as_service=True)
+    (entry,) = status["stale_lists"]
+    assert (code, status["healthy"], entry["kind"], entry["last_error"]) == (
+        1,
+        False,
+        "result",
+        "MM-SYS-DOWN",
+    )
+    assert 1290 < entry["age_seconds"] < 1520
+    (concern,) = (item for item in concerns(convert(status, Status), [], "en", {}) if item.what == "stale")
+    for text in (site.notifications[0].body, concern.parts[0].name):
+        assert "Last read to the end 2" in text
+        assert "last error: MM-SYS-DOWN" in text
+    assert (later_code, later["stale_lists"]) == (0, [])
+
+
+def test_list_is_not_stale_without_a_running_service(tmp_path):
+    with installation(tmp_path, "emias") as site:
+        site.gateways["emias"].rule = lambda request: 500 if lists_results(request) else None
+        site.run(lambda: site.until(lambda: site.notifications, 1500), as_service=True)
+        assert site.command("status")[0] == 0
+
+
+def test_idle_system_is_checked_once_a_minute(tmp_path):
+    with installation(tmp_path, "emias") as site:
+        gateway = site.gateways["emias"]
+
+        async def scenario():
+            await asyncio.sleep(10)
+            gateway.requests.clear()
+            await asyncio.sleep(180)
+            assert len(gateway.requests) == 3
+            gateway.rule = lambda _: 502
+            await site.until(lambda: not site.app.engine.reachable["emias"], 62)
+
+        site.run(scenario, as_service=True)
+
+
+def test_declared_maintenance_raises_no_alert(tmp_path):
+    with installation(tmp_path, "file") as site:
+        start, end = (datetime.fromtimestamp(time.time() + seconds, MOSCOW) for seconds in (120, 1320))
+        site.configure_clinic(f'maintenance = ["daily {start:%H:%M}-{end:%H:%M}"]')
+        site.run(lambda: asyncio.sleep(1500), as_service=True)
+        assert site.notifications == []
+
+
+@pytest.mark.parametrize("clinic", ["emias", "fhir"])
+def test_sync_shrinks_its_pages_without_a_service(tmp_path, clinic):
+    with installation(tmp_path, clinic) as site:
+        site.gateways["emias"].apply(Condition(max_rows=10))
+        names = [site.add_result() for _ in range(25)]
+        assert site.command("sync")[0] == 0
+        assert site.copies() == Counter(names)
+
+
+def test_every_job_reports_an_unreadable_row(tmp_path):
+    with installation(tmp_path, "file") as site:
+        names = [site.add_result() for _ in range(3)]
+        gateway = site.gateways["emias"]
+
+        async def without_one_timestamp(request):
+            response = await site.clinic.transport(request)
+            body = orjson.loads(response.body or b"{}")
+            for row in body.get("items", [body]):
+                if row.get("title") == names[1]:
+                    row["updatedAt"] = None
+            return replace(response, body=orjson.dumps(body))
+
+        gateway._upstream = without_one_timestamp
+        assert site.command("sync")[1]["skipped"] == {"result": 1}
+        code, migration = site.command("migrate")
+        counts = migration["status"]["kinds"]["result"]
+        assert (code, migration["skipped"], counts["level"], counts["no_consent"]) == (1, {"result": 1}, 2, 0)
+        code, audit = site.command("audit")
+        counts = audit["kinds"]["result"]
+        assert (code, counts["skipped"], counts["level"], counts["no_consent"]) == (1, 1, 2, 0)
+        site.loop.jump(7200)
+        site.command("sync")
+        site.loop.jump(2 * 86400)  # now only verification lists the row
+
+        async def verify():
+            await asyncio.sleep(90)
+            return (await site.operate("status"))[1]["stale_lists"]
+
+        stale = site.run(verify, as_service=True)
+        assert [(entry["kind"], entry["last_error"]) for entry in stale] == [("result", "MM-ROWS-SKIPPED")]
+
+
+@pytest.mark.parametrize("clinic", ["file", "fhir"])
+def test_pass_resumes_after_a_restart_and_loses_no_finding(tmp_path, clinic):
+    with installation(tmp_path, clinic) as site:
+        names = with_results(site, 60)
+        site.configure_clinic("page_size = 4")
+        site.clinic.rename_silently(names[1], "early")
+        site.clinic.rename_silently(names[-1], "late")
+        site.loop.jump(1900)
+        gateway = site.gateways["emias"]
+        gateway.apply(Condition(list_seconds=20))
+        site.run(lambda: asyncio.sleep(270), as_service=True)
+        assert site.copies() == Counter(names)
+
+        gateway.apply(Condition())
+        site.run(lambda: site.until_copied(["early", "late"], 120), as_service=True)
+        assert len(list(filter(lists_results, gateway.requests))) < 15
+
+
+@pytest.mark.parametrize("change", ["restriction", "patient"])
+def test_wrong_copy_is_withdrawn_before_the_pass_ends(tmp_path, change):
+    with installation(tmp_path, "fhir" if change == "restriction" else "file") as site:
+        names = with_results(site, 40)
+        site.configure_clinic("page_size = 2")
+        if change == "restriction":
+            site.clinic.server.records["DiagnosticReport"][names[0]]["meta"]["security"] = RESTRICTED
+        else:
+            site.clinic.change_silently(names[0], policyNumber=PATIENTS[5])
+        site.clinic.rename_silently(names[1], "batched")
+        shown = set(site.portal.live_refs("results"))
+        site.loop.jump(1900)
+        site.gateways["emias"].apply(Condition(list_seconds=40))
+        site.run(
+            lambda: site.until(lambda: shown - set(site.portal.live_refs("results")), 500), as_service=True
+        )
+        assert "batched" not in site.copies()
+
+
+def test_slow_booking_keeps_its_lease_and_is_written_once(tmp_path):
+    with installation(tmp_path, "fhir") as site:
+        name = site.add_booking()
+        gateway = site.gateways["emias"]
+        gateway.apply(Condition(seconds=15))
+        leases = []
+
+        async def scenario():
+            query = "SELECT lease_until, attempts FROM delivery WHERE state = 'in_flight'"
+            while name not in site.copies():
+                rows = await site.app.database.read(lambda tx: tx.execute(query).fetchall())
+                leases.extend((until - time.time(), attempts) for until, attempts in rows)
+                await asyncio.sleep(1)
+
+        site.run(scenario, as_service=True)
+        assert len(leases) > 65
+        assert all(seconds > 15 and attempts == 1 for seconds, attempts in leases)
+        assert site.copies() == {name: 1}
+
+
+def test_throttled_write_is_not_repeated_after_a_withdrawal(tmp_path):
+    with installation(tmp_path, "emias") as site:
+        site.add_result()
+        gateway = site.gateways["gosuslugi"]
+        gateway.rule = lambda request: 429 if "Наименование".encode() in (request.body or b"") else None
+
+        async def scenario():
+            await site.until(lambda: gateway.statuses[429] > 2, 10)
+            assert (await site.operate("link.revoke", id=1))[0] == 0
+            gateway.rule = lambda _: None
+            await asyncio.sleep(60)
+
+        site.run(scenario, as_service=True)
+        assert not site.portal.records_in("results")
+
+
+def test_booking_that_is_deleted_during_its_slow_lookups_is_not_written(tmp_path):
+    with installation(tmp_path, "fhir") as site:
+        site.add_booking()
+        site.gateways["emias"].apply(Condition(seconds=15))
+
+        async def scenario():
+            await site.until(
+                lambda: any("Appointment/_search" in r.url for r in site.gateways["emias"].requests), 600
+            )
+            site.portal.user_delete("visits", *site.portal.live_refs("visits"))
+            await site.app.engine.pollers["gosuslugi"].poll_once("visit")
+            await asyncio.sleep(200)
+
+        site.run(scenario, as_service=True)
+        assert site.clinic.server.written == []

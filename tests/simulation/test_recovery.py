@@ -6,6 +6,8 @@ import asyncio
 import time
 from collections import Counter
 from datetime import datetime
+from urllib.parse import parse_qsl
+from uuid import UUID
 
 import orjson
 import pytest
@@ -15,8 +17,10 @@ from msgspec.structs import replace
 from medmost.domain.values.maintenance_windows import MOSCOW
 from medmost.features.status.schemas import Status
 from medmost.features.status.warnings import concerns
+from medmost.systems.http.transport import HttpResponse
+from simulation import documents
 from simulation.lasting_gateway import Condition, page_size
-from simulation.lasting_installation import PATIENTS, installation
+from simulation.lasting_installation import DOCTOR, PATIENTS, installation
 
 RESTRICTED = [{"system": "http://terminology.hl7.org/CodeSystem/v3-Confidentiality", "code": "R"}]
 
@@ -225,3 +229,65 @@ def test_booking_that_is_deleted_during_its_slow_lookups_is_not_written(tmp_path
 
         site.run(scenario, as_service=True)
         assert site.clinic.server.written == []
+
+
+@pytest.mark.parametrize("clinic", ["emias", "file", "fhir"])
+def test_slow_response_is_not_taken_for_a_clock_change(tmp_path, clinic):
+    with installation(tmp_path, clinic) as site:
+        gateway = site.gateways["emias"]
+
+        async def requests_of_cycle(seconds):
+            gateway.apply(Condition(seconds=seconds))
+            await site.app.engine.pollers["emias"].poll_once("result")
+            return len(list(filter(lists_results, gateway.requests)))
+
+        async def scenario():
+            return [await requests_of_cycle(seconds) for seconds in (0.05, 0.05, 8, 8)]
+
+        assert site.run(scenario)[1:] == [1, 1, 1]
+
+
+def test_result_with_an_order_arrives_from_a_server_that_accepts_only_uuids(tmp_path):
+    def only_uuids(request):
+        query = parse_qsl(request.url.partition("?")[2]) + parse_qsl((request.body or b"").decode())
+        has_other_id = any(name == "_id" and len(value) != len(order) for name, value in query)
+        return 400 if "/ServiceRequest" in request.url and has_other_id else None
+
+    order = str(UUID(int=1, version=4))
+    with installation(tmp_path, "fhir") as site:
+        site.gateways["emias"].rule = only_uuids
+        name = site.add_result()
+        subject = {"reference": f"Patient/{PATIENTS[0]}"}
+        site.clinic.server.put({"resourceType": "ServiceRequest", "id": order, "subject": subject})
+        site.clinic.change_silently(name, basedOn=[{"reference": f"ServiceRequest/{order}"}])
+        assert (site.command("sync")[0], site.copies()) == (0, Counter([name]))
+        assert 400 not in site.gateways["emias"].statuses
+
+
+def test_appointment_that_polling_missed_arrives_with_the_upcoming_ones(tmp_path):
+    with installation(tmp_path, "file") as site:
+        gateway = site.gateways["emias"]
+        clinic = site.clinic.system
+        site.add_booking()
+        assert site.command("sync")[0] == 0
+
+        async def in_maintenance(request):
+            if "/visits/" in request.url:
+                return HttpResponse(500, {}, b"")
+            response = await site.clinic.transport(request)
+            if "/visits?" not in request.url:
+                return response
+            return HttpResponse(200, {}, orjson.dumps(orjson.loads(response.body) | {"items": []}))
+
+        async def scenario():
+            await asyncio.sleep(60)
+            values = {"comment": "missed", "room": "1", "doctor_name": "Врач"}
+            slot = (5, 9, 0, DOCTOR)
+            clinic.user_create("visits", documents.new_document("emias", "visits", PATIENTS[1], slot, values))
+            gateway._upstream = in_maintenance
+            await asyncio.sleep(1500)
+            gateway._upstream = site.clinic.transport
+            assert len(site.portal.live_refs("visits")) == 1
+            await site.until(lambda: len(site.portal.live_refs("visits")) == 2, 1200)
+
+        site.run(scenario, as_service=True)

@@ -83,7 +83,8 @@ def test_portal_shows_only_the_clinics_appointments(directory: Path) -> None:
         random_plan(3), actions=150, patients=5, collections=("policies", "visits"), fault_level=0.3
     )
     result = run_plan(
-        replace(plan, forced_faults=(*forced, "unlinked", "history removed"), forced_rate=3.0), directory
+        replace(plan, forced_faults=(*forced, "unlinked", *3 * ["history removed"]), forced_rate=3.0),
+        directory,
     )
     assert not result.problems
     assert all(result.faults[name] for name in forced)

@@ -350,11 +350,15 @@ class Engine:
     async def _poll_on_schedule(
         self, side: Side, kind: str, leadership: Leadership, on_page: ProgressCallback
     ) -> None:
+        started_at = self.context.clock.now()
         result = await self._poll_kind(side, kind, leadership, on_page)
+        seconds = self.context.clock.now() - started_at
         overloaded = self.systems[side].health().overloaded
         if result.new:
             self.schedule.record_progress(side, kind)
-        self.schedule.reschedule(side, kind, result.error, overloaded, reachable=self.reachable[side])
+        self.schedule.reschedule(
+            side, kind, result.error, overloaded, reachable=self.reachable[side], cycle_seconds=seconds
+        )
 
     def poll_now(self, side: Side, kinds: list[str] | None = None) -> None:
         self.schedule.make_due(side, kinds)

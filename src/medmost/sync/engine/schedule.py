@@ -25,6 +25,7 @@ from medmost.store.history.stale_lists import STALE, StaleList
 from medmost.store.records import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.systems.http.page_sizes import PageTimeout
 
 RETRY_SECONDS = 5.0
 """The initial retry delay for a failed list. It is short because the next attempt usually succeeds.
@@ -90,7 +91,14 @@ class PollSchedule:
         return min(times, default=math.inf) - self.context.clock.now()
 
     def reschedule(
-        self, side: Side, kind: str, error: MedmostError | None, overloaded: bool, *, reachable: bool = True
+        self,
+        side: Side,
+        kind: str,
+        error: MedmostError | None,
+        overloaded: bool,
+        *,
+        reachable: bool = True,
+        cycle_seconds: float = 0.0,
     ) -> None:
         """Schedule the next poll of a kind after a successful or failed polling cycle.
 
@@ -112,10 +120,15 @@ class PollSchedule:
             retry_after,
             self.poll_interval.max_seconds,
         )
+        # The repeats within a throttled cycle count toward the maximum interval.
+        remaining = self.poll_interval.max_seconds - cycle_seconds
+        delay = min(delay, max(remaining, self.poll_interval.min_seconds, retry_after or 0.0))
         if error is None or not reachable:
             self._failures.pop((side, kind), None)
         elif error.code not in RATE_LIMIT_CODES:
-            failures = self._failures[side, kind] = self._failures.get((side, kind), 0) + 1
+            failures = self._failures.get((side, kind), 0) + 1
+            if not isinstance(error, PageTimeout):  # otherwise, the next attempt asks for less
+                self._failures[side, kind] = failures
             retry_delay = (
                 RETRY_SECONDS if error.code in ACCESS else RETRY_SECONDS * 2.0 ** min(failures - 1, 10)
             )

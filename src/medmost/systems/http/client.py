@@ -43,6 +43,8 @@ TOKEN_PLACEHOLDER = f"session-{secrets.token_hex(16)}"
 BACKGROUND_TIMEOUT_SECONDS = 60.0
 THROTTLED_PAUSE_SECONDS = 0.1
 """The pause after status 429 while other requests succeed. The throttle then finds the right rate."""
+MAX_WINDOW_SECONDS = 65.0
+"""If no request is accepted for this long, the cause is not a per-minute limit."""
 REPEAT_PAUSE_SECONDS = 1.0
 """The pause after a repeated request. It does not grow, because the system may reject only that one."""
 ENVIRONMENT_HEADER = "X-Environment"
@@ -207,7 +209,8 @@ class HttpClient:
         """Return how long status 429 without `Retry-After` pauses other requests, or None for a backoff."""
         if attempts.timeout_seconds is not None and self._has_just_responded():
             return THROTTLED_PAUSE_SECONDS
-        return REPEAT_PAUSE_SECONDS if attempts.is_repeat else None
+        is_quota_used_up = self.clock.monotonic() - self.limits.throttle.accepted_at > MAX_WINDOW_SECONDS
+        return REPEAT_PAUSE_SECONDS if attempts.is_repeat and not is_quota_used_up else None
 
     def _has_just_responded(self) -> bool:
         return self.clock.monotonic() - self.limits.throttle.accepted_at < OVERLOAD_SECONDS

@@ -7,6 +7,7 @@ cycle therefore continues with another scan: from the last timestamp of a sorted
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -27,6 +28,8 @@ from medmost.systems.http.page_sizes import PageTimeout
 
 FAILURES = 5
 """The number of consecutive failures on one page after which its token is considered invalid."""
+TIMEOUTS = 3
+"""The timeouts after which a later page gets smaller. One is not enough, because the list may restart."""
 
 
 class _TokenCursor(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -55,6 +58,7 @@ class _Cycle:
     started: datetime | None = None
     restarted: bool = False
     was_too_large: bool = False
+    has_page_numbers: bool = False
     yielded: set[int] = field(default_factory=set)
     found_more: bool = False  # the current scan has returned a row that existed when the cycle started
 
@@ -70,6 +74,7 @@ class TokenPaginator:
         self._resizable = self._config.pages.by != "link" and "size" in names_in_body(self._config.next)
         # Kind -> the last page token that failed, and its number of consecutive failures.
         self._failures: dict[str, tuple[str, int]] = {}
+        self._timeouts: dict[str, Counter[str]] = defaultdict(Counter)  # by kind and token
 
     def pages(self, kind: str, cursor: Cursor | None, *, until_end: bool = False) -> AsyncIterator[Page]:
         """Yield the pages of one polling cycle. Raise Transient MM-SYS-PAGE if the list is incomplete.
@@ -82,6 +87,7 @@ class TokenPaginator:
         lists = self._lists
         cycle = self._start(kind, cursor)
         while True:
+            token = cycle.scan.token
             page = await self._read(cycle)
             started = cycle.started = cycle.started or page.time
             records = [row[3] for row in self._new_rows(cycle, page, started)]
@@ -92,13 +98,15 @@ class TokenPaginator:
                 yield page_of(records, self._cursor(cycle, started))
                 raise
             if is_last:
+                self._timeouts.pop(kind, None)
                 if not until_end:
                     records += await lists.deleted_since(kind, cycle.since)
                     lists.remote_clock.finished(kind, started, cycle.began)
                 yield page_of(records, self.position_at(started))
                 return
-            self._grow(cycle, page)
             yield page_of(records, self._cursor(cycle, started))
+            if self._config.pages.stable:
+                await self._grow(cycle, token, page)
 
     def position_at(self, at: datetime) -> Cursor:
         return {"since": self._lists.form.text(at)}
@@ -141,6 +149,9 @@ class TokenPaginator:
             if border is None or not border.microsecond or not may_be_rejection(error):
                 raise error
             scan.since = border.replace(microsecond=0)
+        elif isinstance(error, PageTimeout):
+            self._timeouts[cycle.kind][scan.token] += 1
+            raise error
         elif (may_be_rejection(error) or self._always_fails(cycle, error)) and not cycle.restarted:
             cycle.restarted = True
             scan.restart(careful=True)
@@ -152,23 +163,32 @@ class TokenPaginator:
         if not self._resizable:
             scan.restart(careful=scan.progress.careful)
 
-    def _grow(self, cycle: _Cycle, page: ListPage) -> None:
-        """Continue with larger pages after timeouts. A token can be a page number, so start a new scan."""
+    async def _grow(self, cycle: _Cycle, token: str | None, page: ListPage) -> None:
+        """Continue with larger pages after timeouts, if the page of `token` starts at the same row then.
+
+        Otherwise, the token is a page number, and a larger size would skip rows.
+        """
         lists = self._lists
         scan = cycle.scan
         size = lists.limited(cycle.kind, lists.page_size)
-        # Only a declared order is certain. One that a few small pages show may be a coincidence.
-        can_resume = self._config.pages.stable and scan.is_sorted and "since" in self._placeholders
-        if size <= scan.size or cycle.was_too_large or not can_resume or scan.token is None or not page.rows:
+        can_resize = self._resizable and not (cycle.was_too_large or cycle.has_page_numbers)
+        if size <= scan.size or not can_resize or None in (token, scan.token) or not page.rows:
             return
-        border = lists.truncated(lists.timed(page.rows[-1:])[0][0])
-        if scan.since is None or border > scan.since:
-            cycle.scan = TokenScan(lists, border, size)
+        try:
+            larger = await self._page(cycle.kind, TokenScan(lists, scan.since, size), token)
+        except PageTimeout:
+            return
+        except MedmostError as error:
+            if not (may_be_rejection(error) or halved(size, error)):
+                raise
+            cycle.was_too_large = True
+            return
+        cycle.has_page_numbers = not larger.rows or row_key(larger.rows[0]) != row_key(page.rows[0])
+        if not cycle.has_page_numbers:
+            scan.size = size
 
     def _always_fails(self, cycle: _Cycle, error: MedmostError) -> bool:
         """Count a failure on one page and return whether the limit is reached. Outages are not counted."""
-        if isinstance(error, PageTimeout):
-            return False
         if error.code not in ("MM-SYS-DOWN", "MM-SYS-PAGE") or not (
             isinstance(error, Transient) and error.arrived
         ):
@@ -290,6 +310,7 @@ class TokenPaginator:
         if since is not None and started is None and saved.token is None:
             since -= lists.overlap
         scan = TokenScan(lists, border or since, saved.size or lists.page_size, saved.token, saved.progress)
-        if (size := lists.limited(kind, scan.size)) < scan.size:
+        may_shrink = scan.token is None or self._timeouts[kind][scan.token] >= TIMEOUTS
+        if may_shrink and (size := lists.limited(kind, scan.size)) < scan.size:
             self._shrink(scan, size)
         return _Cycle(kind, since, scan, lists.clock.monotonic(), started)

@@ -39,8 +39,8 @@ def read(directory, style, times_out):
                 return await site.clinic.transport(request)
             query = dict(parse_qsl(request.url.partition("?")[2]))
             size = int(query["size"])
-            sizes.append(size)
-            if times_out(len(sizes), size):
+            sizes.extend([size] if size > 1 else [])
+            if size > 1 and times_out(len(sizes), size):
                 return HttpResponse(504, {}, b"")
             page = int(query.get("page", 0))
             start = int(query.get("offset", page * size))
@@ -60,7 +60,7 @@ def read(directory, style, times_out):
 
 
 @pytest.mark.parametrize("style", STYLES)
-def test_scattered_timeouts_cost_one_request_each(tmp_path, style):
+def test_scattered_timeouts_keep_the_position_and_the_size(tmp_path, style):
     assert read(tmp_path, style, lambda number, _: number % 6 == 0) == (ROWS, [48] * (21 + 4))
 
 

@@ -69,11 +69,18 @@ def test_stale_list_is_reported_with_its_age_and_error_until_it_is_read(tmp_path
     assert (later_code, later["stale_lists"]) == (0, [])
 
 
-def test_list_is_not_stale_without_a_running_service(tmp_path):
+def test_list_is_stale_only_while_a_service_runs_and_also_after_its_restart(tmp_path):
     with installation(tmp_path, "emias") as site:
         site.gateways["emias"].rule = lambda request: 500 if lists_results(request) else None
         site.run(lambda: site.until(lambda: site.notifications, 1500), as_service=True)
         assert site.command("status")[0] == 0
+
+        async def after_restart():
+            await asyncio.sleep(90)
+            return (await site.operate("status"))[0]
+
+        assert site.run(after_restart, as_service=True) == 1
+        assert {note.code for note in site.notifications} == {"MM-NTF-STALE"}
 
 
 def test_idle_system_is_checked_once_a_minute(tmp_path):
@@ -291,3 +298,41 @@ def test_appointment_that_polling_missed_arrives_with_the_upcoming_ones(tmp_path
             await site.until(lambda: len(site.portal.live_refs("visits")) == 2, 1200)
 
         site.run(scenario, as_service=True)
+
+
+@pytest.mark.parametrize("clinic", ["emias", "fhir"])
+def test_sync_does_not_try_every_size_of_a_list_that_always_times_out(tmp_path, clinic):
+    with installation(tmp_path, clinic) as site:
+        gateway = site.gateways["emias"]
+        gateway.apply(Condition())
+        gateway.rule = lambda request: 504 if lists_results(request) else None
+        name = site.add_booking()
+        site.command("sync")
+        assert (site.copies(), gateway.statuses[504]) == (Counter([name]), 2)
+
+
+def test_throttled_write_follows_its_guard_read_closely(tmp_path):
+    read_at = {}
+    gaps = []
+
+    async def recording(request):
+        if request.method == "PUT":
+            gaps.append(site.loop.now - read_at[request.url])
+        read_at[request.url] = site.loop.now
+        return await site.clinic.transport(request)
+
+    with installation(tmp_path, "file") as site:
+        file = tmp_path / "systems/silent.yaml"
+        file.write_text(file.read_text().replace("change:\n", "change:\n  guard: read\n"))
+        names = [site.add_booking() for _ in range(30)]
+        assert site.command("sync")[0] == 0
+        site.loop.jump(100)
+        for ref in site.portal.live_refs("visits"):
+            visit = site.portal.doc("visits", ref)
+            changes = {member: f"{value}x" for member, value in visit.items() if value in names}
+            site.portal.user_update("visits", ref, visit | changes)
+        site.gateways["emias"]._upstream = recording
+        site.gateways["emias"].apply(Condition(per_second=1, burst=20))
+        site.run(lambda: site.until_copied([f"{name}x" for name in names], 900), as_service=True)
+    assert len(gaps) == 30
+    assert max(gaps) < 4

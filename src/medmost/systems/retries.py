@@ -27,8 +27,7 @@ MAX_SMALLER_PAGES: Final = 12
 class Retries:
     """The failures of one job since its last progress."""
 
-    def __init__(self, system: System, delays: tuple[float, ...] | None = None) -> None:
-        self._system = system
+    def __init__(self, delays: tuple[float, ...] | None = None) -> None:
         self._delays = LIST_DELAYS if delays is None else delays
         self._failed_at: list[float] = []
         self._smaller_pages = 0
@@ -53,16 +52,17 @@ class Retries:
         return True
 
     async def _may_try_smaller_page(self, error: Transient) -> bool:
-        """Return whether a page has timed out although the system responds."""
+        """Return whether a page has timed out although its list responds."""
         if not isinstance(error, PageTimeout) or self._smaller_pages >= MAX_SMALLER_PAGES:
             return False
-        self._smaller_pages += 1
-        return (await self._system.probe()).trouble is None
+        may_help = await error.may_depend_on_size()
+        self._smaller_pages += 1 if may_help else MAX_SMALLER_PAGES
+        return may_help
 
 
-async def with_retries(system: System, read: Callable[[], Awaitable[T]]) -> T:
+async def with_retries(read: Callable[[], Awaitable[T]]) -> T:
     """Return the result of a read or a search, which is retried after transient errors."""
-    retries = Retries(system, RECORD_DELAYS)
+    retries = Retries(RECORD_DELAYS)
     while True:
         try:
             return await read()
@@ -73,7 +73,7 @@ async def with_retries(system: System, read: Callable[[], Awaitable[T]]) -> T:
 
 def read_changes(system: System, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
     """Yield the pages of `System.changes`. After a transient error, continue after the last page."""
-    return _resuming(system, lambda position: system.changes(kind, position), cursor)
+    return _resuming(lambda position: system.changes(kind, position), cursor)
 
 
 def read_everything(system: System, kind: str) -> AsyncIterator[Page]:
@@ -87,13 +87,13 @@ def read_everything(system: System, kind: str) -> AsyncIterator[Page]:
             yield page
             page = await anext(pages, None)
 
-    return _resuming(system, pages_after, None)
+    return _resuming(pages_after, None)
 
 
 async def _resuming(
-    system: System, pages_after: Callable[[Cursor | None], AsyncIterator[Page]], position: Cursor | None
+    pages_after: Callable[[Cursor | None], AsyncIterator[Page]], position: Cursor | None
 ) -> AsyncIterator[Page]:
-    retries = Retries(system)
+    retries = Retries()
     passed: set[str] = set()
     while True:
         try:

@@ -294,7 +294,7 @@ class Confirmer:
         natural = parent.write(side, {parent.kind.key[0]: parent_key}, None)
         async with self._semaphore:
             system = self._systems[side]
-            matches = await with_retries(system, partial(system.find, parent.kind.name, natural=natural))
+            matches = await with_retries(partial(system.find, parent.kind.name, natural=natural))
         return _CheckResult(
             what="orphan" if all(match.gone for match in matches) else "gone",
             refs=candidate.refs,
@@ -336,7 +336,7 @@ class Confirmer:
         natural = mapping.write(side, {name: fields.get(name) for name in mapping.kind.key}, None)
         async with self._semaphore:
             system = self._systems[side]
-            matches = await with_retries(system, partial(system.find, kind_name, natural=natural))
+            matches = await with_retries(partial(system.find, kind_name, natural=natural))
         live = [self._context.map_observation(record) for record in matches if not record.gone]
         # The search may also return records with a different key.
         exact = [record for record in live if mapping.kind.key_of(_fields(record)) == key]

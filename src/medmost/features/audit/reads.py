@@ -20,7 +20,7 @@ async def read_record(
 ) -> Observation | None:
     """Return a record, or a placeholder if the clinic fails to return it but returns others of its kind."""
     try:
-        return await with_retries(system, partial(system.read, kind, ref))
+        return await with_retries(partial(system.read, kind, ref))
     except MedmostError as error:
         if system.side is not Side.EMIAS or not may_concern_one_record(error):
             raise

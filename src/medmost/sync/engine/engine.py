@@ -247,6 +247,8 @@ class Engine:
                 total.add(result)
                 if not isinstance(result.error, PageTimeout) or not self.reachable[side]:
                     break
+                if not await result.error.may_depend_on_size():
+                    break
                 timeouts = 0 if result.new else timeouts + 1
             return total
 

@@ -120,8 +120,8 @@ class PollSchedule:
             retry_after,
             self.poll_interval.max_seconds,
         )
-        # The repeats within a throttled cycle count toward the maximum interval.
-        remaining = self.poll_interval.max_seconds - cycle_seconds
+        # The repeats within a throttled cycle count toward its longer interval.
+        remaining = (delay if is_overloaded else self.poll_interval.max_seconds) - cycle_seconds
         delay = min(delay, max(remaining, self.poll_interval.min_seconds, retry_after or 0.0))
         if error is None or not reachable:
             self._failures.pop((side, kind), None)
@@ -216,6 +216,9 @@ class Freshness:
         passes, stages = await self.database.read(
             lambda tx: (cursors.cycle_finish_times(tx), kind_stages.stages(tx))
         )
+        if not self._has_checked:
+            stored = await self.database.read(stale_lists.load)
+            self.stale |= {(Side(entry.system), entry.kind) for entry in stored if entry.code == STALE}
         now = self.context.clock.now()
         events: list[tuple[str, Side, str]] = []
         read_at: dict[tuple[str, str], float] = {}
@@ -226,8 +229,9 @@ class Freshness:
                     if (side, kind) in self.stale and (at := passes.get((side.value, kind))):
                         read_at[side.value, kind] = at  # the outage may end before the next check
                     continue
-                age = now - max(passes.get((side.value, kind)) or 0.0, available_since)
                 was_stale = (side, kind) in self.stale
+                # A restart or an outage excuses a late list, but only reading it makes a stale one fresh.
+                age = now - max(passes.get((side.value, kind)) or 0.0, 0.0 if was_stale else available_since)
                 is_stale = age > self.limit
                 # The first check also clears alerts that a previous process raised.
                 if is_stale != was_stale or not (self._has_checked or is_stale):

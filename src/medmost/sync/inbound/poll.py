@@ -128,7 +128,7 @@ class Poller:
         loop.
         """
         total = PollResult()
-        retries = Retries(self.system)
+        retries = Retries()
         reached = {""}
         while True:
             previously_read = total.read

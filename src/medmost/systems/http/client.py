@@ -43,6 +43,8 @@ TOKEN_PLACEHOLDER = f"session-{secrets.token_hex(16)}"
 BACKGROUND_TIMEOUT_SECONDS = 60.0
 THROTTLED_PAUSE_SECONDS = 0.1
 """The pause after status 429 while other requests succeed. The throttle then finds the right rate."""
+GUARD_SECONDS = 3.0
+"""A write that the throttle has delayed for longer passes its guard read once more."""
 MAX_WINDOW_SECONDS = 65.0
 """If no request is accepted for this long, the cause is not a per-minute limit."""
 REPEAT_PAUSE_SECONDS = 1.0
@@ -319,19 +321,26 @@ class HttpClient:
             await self.limits.wait_for_turn(immediately=IN_HEALTH_CHECK.get())
             attempts.timeout_seconds = max(attempts.timeout_seconds, BACKGROUND_TIMEOUT_SECONDS)
         await caller.renew_lease()
+        is_write = call.operation == "write"
+        queued_at = self.clock.monotonic()
         is_first = goes_first(call) or IN_HEALTH_CHECK.get()
         breaker = await self.limits.acquire(
             call.operation,
             self._deadline(call, attempts),
-            position=-math.inf if is_first else position_of(caller, attempts.started_at),
+            position=-math.inf if is_first else position_of(caller, attempts.started_at, is_write=is_write),
             is_background=attempts.timeout_seconds is not None,
         )
         try:
             # The timeout starts before the checks, because this process may be suspended after them.
             until = self._deadline(call, attempts)
             checked_at = self.clock.monotonic()
+            was_delayed = checked_at - queued_at > GUARD_SECONDS and self.limits.throttle.is_limited(
+                checked_at
+            )
+            if is_write and caller.guards and was_delayed and not attempts.was_guarded_again:
+                attempts.was_guarded_again = True
+                raise error_mapping.rate_limit_error(self.side, None)
             lease_seconds = await caller.renew_lease()
-            is_write = call.operation == "write"
             until = min(until, checked_at + lease_seconds) if is_write else until
             is_allowed = not is_write or await caller.may_write()
             timeout = until - self.clock.monotonic()

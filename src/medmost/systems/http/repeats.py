@@ -62,6 +62,7 @@ class Attempts:
     timeout_seconds: float | None
     failure: Failure = Failure.OTHER
     is_repeat: bool = False
+    was_guarded_again: bool = False
     is_counted: bool = False  # see `Ticket.is_counted`
     errors: int = 0
     timeouts: int = 0

@@ -18,13 +18,14 @@ HEAD_START_SECONDS: Final = 30.0
 RECHECK_SECONDS: Final = 1.0
 
 
-def position_of(caller: Caller, since: float) -> float:
+def position_of(caller: Caller, since: float, *, is_write: bool = False) -> float:
     """Return the position of a request that has waited since a time. The lowest goes first.
 
-    A delivery that has started goes first, because its search or guard read would otherwise be wasted.
+    A delivery that has started goes first, because its search or guard read would otherwise be wasted. Its
+    write goes before all reads, because an edit after the guard read would be overwritten.
     """
     if caller.delivery is not None and caller.has_called:
-        return since - 4 * HEAD_START_SECONDS
+        return -math.inf if is_write else since - 4 * HEAD_START_SECONDS
     if caller.is_urgent:
         return since - 3 * HEAD_START_SECONDS
     return since if caller.is_history else since - HEAD_START_SECONDS

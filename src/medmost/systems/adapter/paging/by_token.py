@@ -7,7 +7,6 @@ cycle therefore continues with another scan: from the last timestamp of a sorted
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -28,8 +27,6 @@ from medmost.systems.http.page_sizes import PageTimeout
 
 FAILURES = 5
 """The number of consecutive failures on one page after which its token is considered invalid."""
-TIMEOUTS = 3
-"""The timeouts after which a later page gets smaller. One is not enough, because the list may restart."""
 
 
 class _TokenCursor(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -74,7 +71,6 @@ class TokenPaginator:
         self._resizable = self._config.pages.by != "link" and "size" in names_in_body(self._config.next)
         # Kind -> the last page token that failed, and its number of consecutive failures.
         self._failures: dict[str, tuple[str, int]] = {}
-        self._timeouts: dict[str, Counter[str]] = defaultdict(Counter)  # by kind and token
 
     def pages(self, kind: str, cursor: Cursor | None, *, until_end: bool = False) -> AsyncIterator[Page]:
         """Yield the pages of one polling cycle. Raise Transient MM-SYS-PAGE if the list is incomplete.
@@ -98,7 +94,6 @@ class TokenPaginator:
                 yield page_of(records, self._cursor(cycle, started))
                 raise
             if is_last:
-                self._timeouts.pop(kind, None)
                 if not until_end:
                     records += await lists.deleted_since(kind, cycle.since)
                     lists.remote_clock.finished(kind, started, cycle.began)
@@ -150,7 +145,6 @@ class TokenPaginator:
                 raise error
             scan.since = border.replace(microsecond=0)
         elif isinstance(error, PageTimeout):
-            self._timeouts[cycle.kind][scan.token] += 1
             raise error
         elif (may_be_rejection(error) or self._always_fails(cycle, error)) and not cycle.restarted:
             cycle.restarted = True
@@ -310,7 +304,6 @@ class TokenPaginator:
         if since is not None and started is None and saved.token is None:
             since -= lists.overlap
         scan = TokenScan(lists, border or since, saved.size or lists.page_size, saved.token, saved.progress)
-        may_shrink = scan.token is None or self._timeouts[kind][scan.token] >= TIMEOUTS
-        if may_shrink and (size := lists.limited(kind, scan.size)) < scan.size:
+        if (size := lists.limited(kind, scan.size, has_position=scan.token is not None)) < scan.size:
             self._shrink(scan, size)
         return _Cycle(kind, since, scan, lists.clock.monotonic(), started)

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from datetime import datetime, timedelta
 from email.utils import parsedate_to_datetime
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -100,9 +101,9 @@ class PageReader:
         self.constant_totals: set[str] = set()  # the kinds whose declared total ignores the filter
         self.warnings: dict[str, Message] = {}  # by kind
 
-    def limited(self, kind: str, size: int) -> int:
+    def limited(self, kind: str, size: int, has_position: bool = False) -> int:
         """Return a page size, or a smaller one if the kind's pages have timed out."""
-        return self._requests.page_sizes.limit(kind, size)
+        return self._requests.page_sizes.limit(kind, size, has_position=has_position)
 
     def end(self) -> float:
         """Return the deadline for a page that is requested now."""
@@ -118,16 +119,10 @@ class PageReader:
         if config.since is not None and values.get("since") is None:
             values = {**values, "since": self.form.write(BEGINNING)}
         is_sized = self._is_resizable and not IN_HEALTH_CHECK.get()
-        with requests.page_sizes.requesting(kind, values["size"]) if is_sized else nullcontext():
-            response = await requests.search(
-                kind,
-                until,
-                at=config.at,
-                method=config.method,
-                parameters=parameters,
-                values=values,
-                link=link,
-            )
+        search = partial(requests.search, kind, at=config.at, method=config.method)
+        one_row = partial(search, parameters=config.ask, values={**values, "size": 1})
+        with requests.page_sizes.requesting(kind, values["size"], one_row) if is_sized else nullcontext():
+            response = await search(until, parameters=parameters, values=values, link=link)
         received_at = self.clock.monotonic()
         known = read_options().known
         page = None if known is None else self._header_reader.page(response)

@@ -76,7 +76,7 @@ async def walk(
     *,
     until_end: bool,
     side: Side = Side.GOSUSLUGI,
-    limit: Callable[[int], int] = lambda size: size,
+    limit: Callable[[int, bool], int] = lambda size, _has_position: size,
 ) -> AsyncIterator[tuple[list[Any], ScanPosition | None, int | None]]:
     """Yield pages of records, each with the position that follows it. The last position is `done`.
 
@@ -97,7 +97,7 @@ async def walk(
     listing: ListResponse | None = None
     while True:
         # Page numbers are relative to this size.
-        page_size = limit(min(position.size or size, size) if position.page else size)
+        page_size = limit(min(position.size or size, size) if position.page else size, position.page > 0)
         try:
             listing = await _page_at(fetch, position, page_size, listing)
             position_valid = not position.page or await _is_position_valid(fetch, position, listing.size)

@@ -147,7 +147,7 @@ async def test_results_and_bookings_pass_the_limits_of_nginx(
         gateway = entry_of("limiting_gateway")
         monkeypatch.delenv("MEDMOST_HAPI_URL")
         async with (
-            simulator_process(tmp_path, people=3, seed=77) as systems,
+            simulator_process(tmp_path, people=10, seed=77) as systems,
             aiohttp.ClientSession(headers={"Cache-Control": "no-cache"}, raise_for_status=True) as session,
         ):
             (

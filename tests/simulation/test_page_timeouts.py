@@ -1,4 +1,4 @@
-"""A list with page tokens loses no row and no position when its pages time out."""
+"""A list loses no row and no position when its pages time out."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ import pytest
 from medmost.domain.record import Side
 from medmost.systems.http.transport import HttpResponse
 from medmost.systems.retries import read_everything
-from simulation.lasting_installation import installation
+from simulation.lasting_installation import PATIENTS, installation
 from simulation.system_model import iso
+from support.memory import fhir_clinic
 
 ROWS = 1000
 STYLES = {
@@ -21,6 +22,11 @@ STYLES = {
     "page": 'next: {size: "{size}", page: "{token}"}\n  pages: {by: token, at: page, stable: true}',
     "offset": 'next: {size: "{size}", offset: "{token}"}\n  pages: {by: token, at: offset, stable: true}',
 }
+
+
+async def listed_refs(site, kind):
+    pages = read_everything(site.app.engine.systems[Side.EMIAS], kind)
+    return {record.ref async for page in pages for record in page.observations}
 
 
 def read(directory, style, times_out):
@@ -51,12 +57,8 @@ def read(directory, style, times_out):
                 body |= {"link": link, "page": str(page + 1), "offset": str(start + size)}
             return HttpResponse(200, {}, orjson.dumps(body))
 
-        async def refs():
-            pages = read_everything(site.app.engine.systems[Side.EMIAS], "result")
-            return {record.ref async for page in pages for record in page.observations}
-
         site.gateways["emias"]._upstream = serve
-        return len(site.run(refs)), sizes
+        return len(site.run(lambda: listed_refs(site, "result"))), sizes
 
 
 @pytest.mark.parametrize("style", STYLES)
@@ -73,3 +75,14 @@ def test_pages_grow_again_only_if_that_skips_no_row(tmp_path, style, last_size):
 @pytest.mark.parametrize("style", STYLES)
 def test_pages_shrink_in_the_middle_of_a_list(tmp_path, style):
     assert read(tmp_path, style, lambda number, size: number > 5 and size > 12)[0] == ROWS
+
+
+def test_fhir_list_with_one_timestamp_survives_scattered_timeouts(tmp_path):
+    with installation(tmp_path, "fhir") as site:
+        for number in range(100):
+            identifier = [fhir_clinic.policy(f"77564108342{number:05d}")]
+            site.clinic.server.put(fhir_clinic.patient(f"p{number}", identifier=identifier))
+        site.configure_clinic("page_size = 8")
+        gateway = site.gateways["emias"]
+        gateway.rule = lambda _: 504 if len(gateway.requests) % 7 == 0 else None
+        assert len(site.run(lambda: listed_refs(site, "policy"))) == 100 + len(PATIENTS)

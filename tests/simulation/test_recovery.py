@@ -308,7 +308,9 @@ def test_sync_does_not_try_every_size_of_a_list_that_always_times_out(tmp_path, 
         gateway.rule = lambda request: 504 if lists_results(request) else None
         name = site.add_booking()
         site.command("sync")
-        assert (site.copies(), gateway.statuses[504]) == (Counter([name]), 2)
+        assert site.copies() == Counter([name])
+        first, *later = filter(None, map(lists_results, gateway.requests))
+        assert (first > 1, set(later)) == (True, {1})
 
 
 def test_throttled_write_follows_its_guard_read_closely(tmp_path):

@@ -36,9 +36,9 @@ KINDS = {
     "result": "DiagnosticReport",
     "vaccination": "Immunization",
 }
+LIMITED_CLINIC = "1.2.643.5.1.13.13.12.2.77.99025"
 TAGGED_SYSTEM = """\
 extends: fhir-r4
-system: tagged
 list:
   ask: {_lastUpdated: "ge{since}", _sort: _lastUpdated, _count: "{size}", _tag: "urn:test|limited"}
 """
@@ -125,6 +125,8 @@ def laboratory(policy: str) -> Iterator[dict[str, Any]]:
     """Yield a patient with 25 reports of 16 values, which need eight concurrent searches."""
     subject = {"subject": fhir_clinic.ref("Patient/limited")}
     yield fhir_clinic.patient("limited", identifier=[fhir_clinic.policy(policy)])
+    clinic = {"identifier": [{"system": fhir_clinic.CLINICS, "value": LIMITED_CLINIC}], "name": "ГП 99"}
+    yield {"resourceType": "Organization", "id": "limited"} | clinic
     for number in range(25):
         ids = [f"limited-{number}-{index}" for index in range(16)]
         yield from (fhir_clinic.observation(id_, valueString="4,1", **subject) for id_ in ids)
@@ -158,19 +160,21 @@ async def test_results_and_bookings_pass_the_limits_of_nginx(
             replace_emias(systems, "tagged", gateway["url"])
             (systems.folder / "systems").mkdir()
             (systems.folder / "systems/tagged.yaml").write_text(TAGGED_SYSTEM)
-            await command(systems, "sync", "--kind", "policy")
             (tmp_path / "links.csv").write_text(
                 f"oid,policy_number,consent\n1000000077,{policy},бланк № 17\n"
             )
             imported = await command(systems, "link", "import", str(tmp_path / "links.csv"))
             assert imported.code == 0, str(imported)
+            await command(systems, "sync")
             for hour in range(9, 15):
                 slot = (5, hour, 0, documents.DOCTORS[0])
                 values = {"comment": "осмотр", "room": "1", "doctor_name": "Врач"}
                 booking = documents.new_document("gosuslugi", "visits", policy, slot, values)
                 for name in ("Начало приёма", "Окончание приёма"):
                     booking[name] = booking[name].replace("2026", str(datetime.now(UTC).year + 1))
-                await systems.as_user("gosuslugi", "POST", "visits", booking)
+                await systems.as_user(
+                    "gosuslugi", "POST", "visits", booking | {"OID организации": LIMITED_CLINIC}
+                )
 
             async def copies() -> Counter[str]:
                 results = (await systems.export("gosuslugi", "results")).values()

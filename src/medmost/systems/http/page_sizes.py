@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from medmost.domain.errors import MedmostError
+from medmost.domain.errors import MedmostError, Transient
 from medmost.systems.clock import Clock
 from medmost.systems.error_mapping import TimedOut
 from medmost.systems.http.repeats import without_repeats
@@ -18,7 +18,7 @@ HOLD_SECONDS: Final = 300.0
 """How long a size stays after the next larger one has timed out twice. Once can be a coincidence."""
 TIMEOUTS_BEFORE_RESTART: Final = 3
 """The consecutive timeouts that justify a smaller page at a position that depends on the page size."""
-ONE_ROW_SECONDS: Final = 10.0
+ONE_ROW_SECONDS: Final = 30.0
 ReadOneRow = Callable[[float], Awaitable[object]]
 """A request for one row of a list, given its deadline."""
 
@@ -85,7 +85,8 @@ class PageSizes:
             with without_repeats():
                 await one_row(self._clock.monotonic() + ONE_ROW_SECONDS)
         except MedmostError as error:
-            return not isinstance(error, TimedOut)
+            is_down = isinstance(error, Transient) and not error.arrived and error.code != "MM-SYS-LIMIT"
+            return not (is_down or isinstance(error, TimedOut))
         return True
 
     def _halve(self, name: str, size: int) -> bool:

@@ -14,9 +14,11 @@ import pytest
 from msgspec import convert
 from msgspec.structs import replace
 
+from medmost.domain.record import Side
 from medmost.domain.values.maintenance_windows import MOSCOW
 from medmost.features.status.schemas import Status
 from medmost.features.status.warnings import concerns
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.http.transport import HttpResponse
 from simulation import documents
 from simulation.lasting_gateway import Condition, page_size
@@ -155,6 +157,10 @@ def test_pass_resumes_after_a_restart_and_loses_no_finding(tmp_path, clinic):
         site.configure_clinic("page_size = 4")
         site.clinic.rename_silently(names[1], "early")
         site.clinic.rename_silently(names[-1], "late")
+        if clinic == "file":  # the list omits this record without a trace
+            system = site.clinic.system
+            refs = {system.doc("results", ref)["title"]: ref for ref in system.live_refs("results")}
+            system.user_delete("results", refs[names[2]])
         site.loop.jump(1900)
         gateway = site.gateways["emias"]
         gateway.apply(Condition(list_seconds=20))
@@ -164,6 +170,8 @@ def test_pass_resumes_after_a_restart_and_loses_no_finding(tmp_path, clinic):
         gateway.apply(Condition())
         site.run(lambda: site.until_copied(["early", "late"], 120), as_service=True)
         assert len(list(filter(lists_results, gateway.requests))) < 15
+        if clinic == "file":
+            assert any(request.url.endswith(f"/results/{refs[names[2]]}") for request in gateway.requests)
 
 
 @pytest.mark.parametrize("change", ["restriction", "patient"])
@@ -203,6 +211,35 @@ def test_slow_booking_keeps_its_lease_and_is_written_once(tmp_path):
         assert len(leases) > 65
         assert all(seconds > 15 and attempts == 1 for seconds, attempts in leases)
         assert site.copies() == {name: 1}
+
+
+def test_renewal_moves_the_deadline_of_the_write_and_only_under_its_token(tmp_path):
+    def deadlines(tx):
+        pair, until = tx.execute(
+            "SELECT pair, lease_until FROM delivery WHERE state = 'in_flight'"
+        ).fetchone()
+        work = WorkingSet(tx, site.app.context)
+        work.load([pair])
+        return until, work.rows[pair].pair.side(Side.EMIAS).sent.until
+
+    async def scenario():
+        database = site.app.database
+        await site.app.engine.pollers["gosuslugi"].poll_once("visit")
+        site.gateways["emias"].apply(Condition(seconds=17))
+        sending = asyncio.create_task(site.app.engine.run_until_idle())
+        await asyncio.sleep(1)
+        claimed = await database.read(deadlines)
+        await asyncio.sleep(40)
+        renewed = await database.read(deadlines)
+        assert claimed[0] < renewed[0] == renewed[1]
+        await database.write(lambda tx: tx.execute("UPDATE delivery SET token = token + 1"))
+        await asyncio.sleep(45)
+        assert (await database.read(deadlines), site.copies()) == (renewed, {})
+        sending.cancel()
+
+    with installation(tmp_path, "fhir") as site:
+        site.add_booking()
+        site.run(scenario)
 
 
 def test_throttled_write_is_not_repeated_after_a_withdrawal(tmp_path):
@@ -305,12 +342,12 @@ def test_sync_does_not_try_every_size_of_a_list_that_always_times_out(tmp_path, 
     with installation(tmp_path, clinic) as site:
         gateway = site.gateways["emias"]
         gateway.apply(Condition())
-        gateway.rule = lambda request: 504 if lists_results(request) else None
+        copies = []
+        gateway.rule = lambda request: copies.append(site.copies()) or 504 if lists_results(request) else None
         name = site.add_booking()
         site.command("sync")
-        assert site.copies() == Counter([name])
-        first, *later = filter(None, map(lists_results, gateway.requests))
-        assert (first > 1, set(later)) == (True, {1})
+        assert copies[-1] == Counter([name])
+        assert set(filter(None, map(lists_results, gateway.requests))) == {1000, 1}
 
 
 def test_throttled_write_follows_its_guard_read_closely(tmp_path):

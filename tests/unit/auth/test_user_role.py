@@ -11,7 +11,6 @@ from typer.testing import CliRunner
 
 from medmost.features.users import cli as users
 from medmost.features.users.schemas import AddUser
-from medmost.terminal import execute as performing
 
 
 @pytest.fixture
@@ -23,7 +22,7 @@ def captured_request(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
         fields.update(structs.asdict(request))
         return 0, {}
 
-    monkeypatch.setattr(performing, "perform", perform)
+    monkeypatch.setattr(users, "perform", perform)
     return fields
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from medmost.domain.errors import Stale, Transient
 from medmost.domain.record import Side
+from medmost.systems.adapter.bulk import _Batch
 from medmost.systems.error_mapping import RemoteError, TimedOut
 from medmost.systems.http.calls import Call
 from medmost.systems.http.client import HttpClient
@@ -170,6 +171,16 @@ def test_throttled_write_is_checked_again(client, obstacle):
     with caller.guarded_by(guard) if obstacle == "guard" else nullcontext():
         assert not client.run(client.call("write", caller=caller))
     assert len(client.gateway.requests) == 1
+
+
+@pytest.mark.parametrize("passes", [True, False])
+def test_batch_is_repeated_only_if_every_write_passes_its_guard(client, passes):
+    batch = _Batch("visit", is_history=False)
+    batch.add(Caller(delivery=Delivery()), {}, 20)
+    batch.add(Caller(delivery=Delivery(), guards=[lambda: asyncio.sleep(0, passes)]), {}, 20)
+    client.fail(429)
+    assert client.run(client.call("write", caller=batch.caller)) == passes
+    assert len(client.gateway.requests) == 1 + passes
 
 
 @pytest.mark.parametrize(("lease_seconds", "timeouts"), [(0, []), (12, [12]), (60, [20])])

@@ -17,6 +17,7 @@ from medmost.store.database import timed_read
 from medmost.store.records import deliveries
 from medmost.sync.inbound.poll import PollResult
 from medmost.sync.remapping.end_dates import apply_end_dates
+from medmost.systems.http.page_sizes import PageTimeout
 
 
 async def show_status(app: App, _: ShowStatus) -> Status:
@@ -29,6 +30,18 @@ async def show_status(app: App, _: ShowStatus) -> Status:
 async def sync_now(app: App, request: SyncNow, progress: Progress) -> SyncResult:
     """Poll both systems immediately, then deliver until the engine is idle."""
     poll_results = await app.engine.poll_once(resolve_kinds(app, request.kind), progress)
+    timed_out = {key: result for key, result in poll_results.items() if isinstance(result.error, PageTimeout)}
+    await _after_polling(app, poll_results)
+    if timed_out:
+        await until_delivered(app)  # the other lists' changes must not wait for more timeouts
+        for (side, kind), result in timed_out.items():
+            await app.engine.poll_smaller_pages(side, kind, result)
+        await _after_polling(app, timed_out)
+    return await deliver_all(app, poll_results, progress)
+
+
+async def _after_polling(app: App, poll_results: dict[tuple[Side, str], PollResult]) -> None:
+    """Verify the lists that were read, and run the checks that a service runs periodically."""
     polled = [
         kind for (side, kind), result in poll_results.items() if side is Side.EMIAS and not result.error
     ]
@@ -39,7 +52,6 @@ async def sync_now(app: App, request: SyncNow, progress: Progress) -> SyncResult
     await link_waiting(app)
     await apply_end_dates(app.context, app.database)
     await TrialMonitor(app.engine, app.config.gate).check()
-    return await deliver_all(app, poll_results, progress)
 
 
 async def until_delivered(app: App) -> None:

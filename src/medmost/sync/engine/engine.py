@@ -239,18 +239,7 @@ class Engine:
                 on_page(read, total)
                 progress(f"{kind} {side}", read, total)
 
-            # A command's smaller page size ends with its process, so it cannot be left to the next cycle.
-            total = PollResult()
-            timeouts = 0
-            while timeouts < MAX_SMALLER_PAGES:
-                result = await self._poll_kind(side, kind, None, report)
-                total.add(result)
-                if not isinstance(result.error, PageTimeout) or not self.reachable[side]:
-                    break
-                if not await result.error.may_depend_on_size():
-                    break
-                timeouts = 0 if result.new else timeouts + 1
-            return total
+            return await self._poll_kind(side, kind, None, report)
 
         async def poll_side(side: Side) -> dict[tuple[Side, str], PollResult]:
             async with ListReaders[PollResult]() as lists:
@@ -265,6 +254,17 @@ class Engine:
             results |= result
         await self.read_single_records()
         return results
+
+    async def poll_smaller_pages(self, side: Side, kind: str, total: PollResult) -> None:
+        """Continue a command's poll that timed out, because the smaller page size ends with its process."""
+        timeouts = 0
+        while isinstance(total.error, PageTimeout) and timeouts < MAX_SMALLER_PAGES:
+            if not (self.reachable[side] and await total.error.may_depend_on_size()):
+                break
+            result = await self._poll_kind(side, kind)
+            total.add(result)
+            timeouts = 0 if result.new else timeouts + 1
+        await self.read_single_records()
 
     async def read_single_records(self) -> None:
         """Run the pending single-record reads on both sides, such as for slots taken by a delivered visit."""

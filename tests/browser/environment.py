@@ -121,7 +121,7 @@ class BrowserEnv:
         await until(all_due, "changes to deliver", WITHIN)
         with closing(sqlite3.connect(self.systems.folder / "state.db", timeout=10)) as state, state:
             state.execute("UPDATE delivery SET first_at = first_at - ?", (THREE_DAYS,))
-        busy = {"effect": "status", "code": 429, "retry_after": 1, "count": len(citizens)}
+        busy = {"effect": "status", "code": 429, "retry_after": 3}  # until the attempt gives up
         base_path = "/api/exchange/v1/policies/"  # the writes are sent in one batch or separately
         calls = ({"method": "POST", "path": f"{base_path}batch"}, {"method": "PUT", "path": f"{base_path}*"})
         await self.systems.faults("gosuslugi", *(busy | call for call in calls))

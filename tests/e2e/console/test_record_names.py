@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator
+from datetime import UTC, datetime
 
 import pytest
 import pytest_asyncio
@@ -35,18 +36,16 @@ async def test_patient_name_is_visible_only_to_authorized_roles(env: ConsoleEnv)
         assert "Чижова" not in await fetch_page(env, "viewer", path), path
 
 
-@pytest.mark.asyncio(loop_scope="module")
-async def test_label_contains_patient_or_subject(env: ConsoleEnv) -> None:
-    rows = await env.backend.database.read(
-        lambda tx: tx.execute("SELECT kind, MIN(id) FROM pair WHERE state = 'level' GROUP BY kind").fetchall()
-    )
-    ids = dict(rows)
-    _, labels = await env.operate("pairs.name", pairs=list(ids.values()))
-    by_pair = {label["pair"]: label for label in labels}
-    assert re.fullmatch(r"[А-ЯЁ][\w-]+( [А-ЯЁ]\.){1,2}", by_pair[ids["policy"]]["person"])
-    assert len(by_pair[ids["schedule"]]["about"]) == 2
-    assert by_pair[ids["slot"]]["person"] == ""
-    async with env.browser("operator") as client:
-        assert (await client.request("POST", "/api/v1/pairs/names", {"pairs": [ids["policy"]]}))[1] == [
-            by_pair[ids["policy"]]
-        ]
+async def test_label_contains_patient_or_subject(tmp_path) -> None:
+    query = "SELECT kind, MIN(id) FROM pair WHERE state = 'level' GROUP BY kind"
+    async with console_env(tmp_path, people=12, today=datetime.now(UTC).date()) as env:
+        ids = dict(await env.backend.database.read(lambda tx: tx.execute(query).fetchall()))
+        _, labels = await env.operate("pairs.name", pairs=list(ids.values()))
+        by_pair = {label["pair"]: label for label in labels}
+        assert re.fullmatch(r"[А-ЯЁ][\w-]+( [А-ЯЁ]\.){1,2}", by_pair[ids["policy"]]["person"])
+        assert len(by_pair[ids["schedule"]]["about"]) == 2
+        assert by_pair[ids["slot"]]["person"] == ""
+        async with env.browser("operator") as client:
+            assert (await client.request("POST", "/api/v1/pairs/names", {"pairs": [ids["policy"]]}))[1] == [
+                by_pair[ids["policy"]]
+            ]

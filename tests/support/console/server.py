@@ -165,6 +165,7 @@ async def console_env(
     *,
     people: int = 0,
     seed: int = 5,
+    today: date = date(2026, 12, 17),
     second_factor: tuple[Any, ...] = (),
     max_cards: int = 0,
     undo_seconds: int = 0,
@@ -176,6 +177,7 @@ async def console_env(
 
     Args:
         people: The number of citizens to generate in both systems, including conflicts and invalid records.
+        today: The day for which the records are generated. Their slots are in the following two weeks.
         second_factor: The roles that require a second factor.
         max_cards: The number of records that a user can open per hour without giving a reason.
         undo_seconds: How long a decision can be undone.
@@ -185,7 +187,7 @@ async def console_env(
     """
     async with memory_env(folder, systems=systems, database=database) as env:
         if people:
-            env.populate(people, seed, date(2026, 12, 17))
+            env.populate(people, seed, today)
             await env.synchronize()
         if systems is None:
             await env.database.write(add_accounts)

@@ -10,7 +10,7 @@ import pytest
 
 from medmost.domain.consent import AgeLimits, Suspension, age, age_suspension, has_expired, has_term
 from medmost.domain.consent_dates import latest_date
-from medmost.domain.consent_papers import paper_consented_at, paper_key, signing_day
+from medmost.domain.consent_papers import paper_consented_at, paper_key, papers_of, same_paper, signing_day
 from medmost.domain.consent_periods import read_period
 from medmost.domain.identity import compare_with_consenter, completed, shares_snils_with_consenter
 from support.people import ALENA, OTHER_SNILS, variant
@@ -186,3 +186,11 @@ def test_spellings_of_one_paper_have_one_key() -> None:
     assert paper_key({"text": "№ 17 от 01.03.2026"}, with_dates=False) == paper_key({"number": 17}) == "17"
     assert paper_key({"text": "А-17"}) != paper_key({"text": "Б-17"})
     assert paper_key({"text": "Да, подписано"}) == ""
+
+
+def test_renewed_consent_lists_its_earlier_papers():
+    first = {"text": "бланк № 17 от 01.03.2025"}
+    second = {"text": "бланк № 17 от 01.03.2026"}
+    papers = papers_of(second | {"previous": first})
+    assert [same_paper(paper, first) for paper in papers] == [False, True]
+    assert same_paper(papers[0], second)

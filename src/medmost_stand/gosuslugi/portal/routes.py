@@ -29,7 +29,6 @@ def cabinet_routes(cabinet: Cabinet, auth: PortalAuth, screens: PageRenderer) ->
         ),
         Route("GET", LOGGED_OUT, auth.logged_out, "После выхода", "open", answers=PAGE, response_type=HTML),
         action(f"{HOME}/logout", auth.logout, lambda _: HOME, "Выход"),
-        page("/", cabinet.policies, "Главная"),
         page(HOME, cabinet.policies, "Мои полисы"),
         action(f"{HOME}/policies/{{id}}/contacts", cabinet.contacts, lambda _: HOME, "Телефон и почта"),
         page(health, cabinet.health, "Моё здоровье"),

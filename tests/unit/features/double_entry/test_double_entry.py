@@ -9,6 +9,7 @@ from medmost.domain.record import Side
 from medmost.domain.rollout.double_entry import (
     changed_fields,
     differing,
+    direction_label,
     non_empty,
     organization,
     shared_fields,
@@ -88,3 +89,8 @@ def test_trailing_zeros_do_not_change_an_amount() -> None:
     assert differing(kind, ["value"], {"value": "<5"}, {"value": "5"}) == ["value"]
     assert differing(kind, ["value"], {"value": "не обнаружено"}, {"value": "0"}) == ["value"]
     assert differing(kind, ["code"], {"code": "5.0"}, {"code": "5"}) == ["code"]
+
+
+def test_direction_is_described_in_words():
+    assert direction_label("update e->g").en == "changed in EMIAS"
+    assert direction_label("unknown").en == "unknown"

@@ -420,7 +420,7 @@ def test_list_read_by_an_audit_does_not_hide_a_clock_jump_from_polling() -> None
     set_back = now - timedelta(hours=1)
     with request_purpose("audit"):
         clock.finished("slot", set_back, local.monotonic())
-    assert clock.backward_jump("slot", set_back) >= timedelta(hours=1)
+    assert clock.backward_jump("slot", set_back, local.monotonic()) >= timedelta(hours=1)
 
 
 def test_negative_limit_of_the_run_list_is_a_usage_error() -> None:

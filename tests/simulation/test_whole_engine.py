@@ -80,7 +80,7 @@ def test_reassigned_record_reaches_correct_patient(seed: int, directory: Path) -
 def test_portal_shows_only_the_clinics_appointments(directory: Path) -> None:
     forced = ("schedule shortened", "history removed", "deleted while edited", "moved", "unlinked")
     plan = replace(
-        random_plan(3), actions=150, patients=5, collections=("policies", "visits"), fault_level=0.3
+        random_plan(5), actions=150, patients=5, collections=("policies", "visits"), fault_level=0.3
     )
     result = run_plan(
         replace(plan, forced_faults=(*forced, "unlinked", *3 * ["history removed"]), forced_rate=3.0),

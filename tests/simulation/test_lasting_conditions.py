@@ -68,6 +68,10 @@ def test_every_job_completes(tmp_path, condition, connector):
         status = site.run(serve, as_service=True)
         assert site.copies() == Counter(names)
         assert not any(status["deliveries"].values())
-        assert not [note.code for note in site.notifications]
+        notifications = [(note.code, note.kind) for note in site.notifications]
+        # At one request in two seconds, the FHIR backlog can make a list late, which must be reported.
+        may_be_late = (condition, connector) == ("two slow connections", "fhir")
+        was_late = notifications == [("MM-NTF-STALE", "visit"), ("MM-NTF-FRESH", "visit")]
+        assert not notifications or (may_be_late and was_late)
         code, audit = site.command("audit")
         assert (code, audit["kinds"]["result"]["level"]) == (0, 111)

@@ -111,6 +111,12 @@ _DISPOSAL: Final = re.compile(r"\b(?:уничтож|удал|(?:после|пр�
 _STORAGE_LENGTH: Final = re.compile(
     rf"(?P<minimum>(?:не менее|минимум) )?(?P<length>{DURATION})|\b(?:до|по) (?:{_DAY}|(?:конца )?20\d\d)"
 )
+_FROM_END_OF_CARE: Final = re.compile(
+    r"^ (?:со?|от|после) (?:даты |дня |момента )?"
+    r"(?:последн|окончани|завершени|прекращени|выписк|выбыти|откреплени|закрыти)\w+"
+)
+"""The unknown start of a storage period. Counting from the signing instead gives the earliest end."""
+_FROM_DEATH: Final = re.compile(r" (?:со?|после) (?:даты |дня |момента )?смерти")
 _STORED_THING: Final = re.compile(r"\b(?:карт|документ|данн|истори|дел|сведени|информаци)")
 _BARE_STORAGE: Final = re.compile(rf"(?:срок|период) хранения(?: составляет)?\W+{DURATION}")
 _NAME: Final = r"(?!Соглас|Да\b|Есть|Бланк|Подпис|Срок|На\b|До\b|Действ|Бума[гж]|Получ)[А-ЯЁ][а-яё]+"
@@ -190,9 +196,12 @@ _UNREAD_TERM: Final = re.compile(
     r"|\bдо (?:\d\d? )?(?:янв|фев|марта|апр|мая|ию[нл]я|авг|сент|окт|нояб|дек)"
     r"|\bпо \d\d?[./]\d\d[./]\d|\b(?:на \d\d?|до \d\d(?:-ти)?)$|\bдо \d\d ?\d\d ?\d{4}|\bна (?:квартал|сутки)"
     r"|\b(?:на|в течени[еи]) (?:[^\s|_]+(?<!\d{4})(?<!,) ){1,3}(?:лет|года|месяц\w*|дней|недел\w+)\b"
-    r"|\bна (?:\d[-–—/\d ]+)?(?:\w+(?:ый|ий) |этот |весь |уч\. ?){1,3}(?:\d[-–—/\d ]+)?"
+)
+_NAMED_PERIOD: Final = re.compile(
+    r"\bна (?:\d[-–—/\d ]+)?(?:\w+(?:ый|ий) |этот |весь |уч\. ?){1,3}(?:\d[-–—/\d ]+)?"
     r"(?:год|месяц|квартал|семестр)\b(?! рожд)|\bна 20\d\d[-–—/]\d+ ?(?:год|гг?\b)"
 )
+"""A period such as «на учебный год». Its unknown end does not matter if the consent renews itself."""
 _EXTENSION: Final = re.compile(r"\b(?:продлен[оа]?|пролонгирован[оа]?)\b")
 
 
@@ -262,9 +271,12 @@ def _without_storage(text: str) -> str:
     if not terms and tie.re is _FOR_STORAGE_PERIOD:
         things = set(_STORED_THING.findall(tie[0] + tail.partition(",")[0]))
         terms = [period.span() for period in periods if _is_storage_of(period, things)]
-    return _STORAGE.sub(
-        lambda period: "хранения _" + (_as_terms(period[0]) if period.span() in terms else ""), text
-    )
+    for period in reversed(list(_STORAGE.finditer(text))):
+        rest = text[period.end() :]
+        if period.span() in terms and not _FROM_DEATH.match(rest):
+            rest = _as_terms(period[0]) + _FROM_END_OF_CARE.sub(" _", rest)
+        text = f"{text[: period.start()]}хранения _{rest}"
+    return text
 
 
 def _is_about_consent(tie: re.Match[str]) -> bool:
@@ -341,6 +353,7 @@ class _Reader:
             self._is_unreadable |= re.search(r"[\d?]", self._rest) is not None
         if not (extended or last_days):
             self._is_unreadable |= _UNREAD_TERM.search(self._rest) is not None
+            self._is_unreadable |= not renews_itself and _NAMED_PERIOD.search(self._rest) is not None
             self._is_unreadable |= has_end and _EXTENSION.search(self._rest) is not None
         is_replaced = bool(extended) or renews_itself
         return Period(

@@ -197,10 +197,14 @@ def _renew_in_advance(
     for row in rows:
         link = links_of_rows(tx, context, [row]).get(row.row_number)
         if has_renewed(link, row):
-            if request.again:
-                outcome.present += 1
-            else:
+            if not request.again:
                 outcome.rejected[row.row_number] = rejection(*TAKEN)
+                continue
+            screened = screen(tx, context, [row], again=True)  # the row's term may have been corrected
+            outcome.rejected |= screened.rejected
+            outcome.present += not screened.rejected
+            if screened.redated and not request.dry_run:
+                _save_renewed(tx, app, screened.redated, request.actor)
             continue
         foreseen = total.latest.get(row.link_request.policy_number)
         if error := advance_error(tx, context, row, row.starts_on or today(app), foreseen):

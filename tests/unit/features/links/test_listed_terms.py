@@ -501,3 +501,16 @@ async def test_early_paper_does_not_wait_for_emias(clinic: Clinic) -> None:
     result = await import_links(clinic.app, ImportLinks([row], wait=True), lambda *_: None)
     assert "could not be verified" in result.refused[0].en
     assert result.unchecked == []
+
+
+@pytest.mark.parametrize("text", ["да", "№ 2"])
+@pytest.mark.parametrize(("listed", "stored"), [("30.06.2027", "2027-06-30"), ("31.12.2028", "2027-12-31")])
+async def test_corrected_early_renewal_can_only_shorten_the_term(
+    clinic: Clinic, file: Path, text: str, listed: str, stored: str
+) -> None:
+    current = f"{MOTHER};{THIS_YEAR}"
+    renewal = f"{MOTHER};{text};{NEXT_YEAR}"
+    await run_import(clinic, file, DATED, current, renewal)
+    result = await run_import(clinic, file, DATED, current, renewal.replace("31.12.2027", listed))
+    assert bool(result.refused) == (listed == "31.12.2028")
+    assert (await clinic.stored()).consent["last_day"] == stored

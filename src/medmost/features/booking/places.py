@@ -17,30 +17,53 @@ from medmost.sync.pairs.directory import ORGANIZATION
 from medmost.systems.contract import System
 
 _NOT_THE_BUILDING: Final = re.compile(
-    r"\b\d{6}\b|\b(?:каб|кабинет|пом|помещение|офис|этаж|эт|подъезд)[. №]+\d+\w?"
-    r"|\b\d+(?:-?й)? (?:этаж|подъезд)"
+    # The postal code, the country, a city's district, a phone number or a note.
+    r"\b(?:\d{6}|россия|российская федерация|рф|[цсюзв]{1,2}ао)\b"
+    r"|(?<=,)[^,\d]*\b(?:округ|вн\.? ?тер)\b[^,\d]*(?=,)"
+    r"|\bтел(?:ефон)?\b[-.:+()\d ]+|\((?!корп|стр|лит)[^)]*\)"
+    # A place inside the building.
+    r"|\b(?:каб|кабинет|ком|комн|комната|пом|помещ|помещение|оф|офис|этаж|эт|подъезд)[. №]+[\divx][\w/-]*"
+    r"|\b\d+(?:-?й)? (?:этаж|эт|подъезд)\b(?![. №]+\d+ ?(?:,|$|каб|ком|пом|оф))"
+    # Optional words and endings.
     r"|\b(?:г|гор|город)\b\.?(?= ?[а-я]{3})|\b(?:д|дом|зд|здание)[. №]*(?=\d)|(?<=\d)-[аоыи]?[яй]\b"
+    r"|\bлит(?:ера?)?\b\.?|[«»\"]"
 )
 _ABBREVIATIONS: Final = {
-    "ул": "улица", "пр": "проспект", "пр-т": "проспект", "пр-кт": "проспект", "просп": "проспект",
+    "ул": "улица", "пр": "пр.", "пр-т": "проспект", "пр-кт": "проспект", "просп": "проспект",
     "пер": "переулок", "ш": "шоссе", "б-р": "бульвар", "бул": "бульвар", "наб": "набережная", "пл": "площадь",
     "пр-д": "проезд", "к": "корпус", "корп": "корпус", "стр": "строение", "с": "строение", "обл": "область",
     "мкр": "микрорайон", "р-н": "район",
 }  # fmt: skip
-_HOUSE_NUMBER: Final = re.compile(r"(\d+)(?:[- ]?([а-ж])\b)?")
+_STREET_TYPES: Final = frozenset(
+    {"улица", "проспект", "пр.", "переулок", "шоссе", "бульвар", "набережная", "площадь", "проезд"}
+)
+_HOUSE_NUMBER: Final = re.compile(r"(\d+)(?:[-, ]*([а-ж])\b(?!\. ?\w|-))?")
+_TO_CYRILLIC: Final = str.maketrans("abcek", "авсек")
 
 
 def is_same_address(first: str, second: str) -> bool:
-    """Return whether two addresses name one building. Either may omit words, such as the city."""
+    """Return whether two addresses can name one building.
+
+    Either may omit words, such as the city or the type of street. An address without a number is unknown.
+    """
     numbers, words = _address_parts(first)
     other_numbers, other_words = _address_parts(second)
-    shorter, longer = sorted((words, other_words), key=len)
-    has_same_words = all(any(_is_same_word(word, other) for other in longer) for word in shorter)
-    return numbers == other_numbers and has_same_words
+    if not (numbers and other_numbers):
+        return True
+    has_same_type = _are_compatible(words & _STREET_TYPES, other_words & _STREET_TYPES)
+    has_same_names = _are_compatible(words - _STREET_TYPES, other_words - _STREET_TYPES)
+    return numbers == other_numbers and has_same_type and has_same_names
+
+
+def _are_compatible(first: set[str], second: set[str]) -> bool:
+    """Return whether the longer set has every word of the shorter one."""
+    shorter, longer = sorted((first, second), key=len)
+    return all(any(_is_same_word(word, other) for other in longer) for word in shorter)
 
 
 def _address_parts(address: str) -> tuple[list[tuple[str, str]], set[str]]:
-    plain = _NOT_THE_BUILDING.sub(" ", " ".join(address.casefold().replace("ё", "е").split()))
+    folded = address.casefold().replace("ё", "е").translate(_TO_CYRILLIC)
+    plain = _NOT_THE_BUILDING.sub(" ", " ".join(folded.split()))
     words = re.findall(r"[^\W\d]+(?:-[^\W\d]{1,2}\b)?\.?", _HOUSE_NUMBER.sub(" ", plain))
     return _HOUSE_NUMBER.findall(plain), {_ABBREVIATIONS.get(word.rstrip("."), word) for word in words}
 
@@ -86,7 +109,7 @@ class Places:
         previous_address = await self._address(await self._organization(previous_oid))
         organization = await self._organization(oid)
         address = await self._address(organization)
-        if not (previous_address and address) or is_same_address(previous_address, address):
+        if is_same_address(previous_address, address):
             return None
         return f"{organization.get('short_name') or organization.get('full_name')}, {address}"
 

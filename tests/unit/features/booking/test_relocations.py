@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from unittest.mock import AsyncMock
+
 import pytest
 
 from medmost.dispatch import run
+from medmost.domain.errors import Transient
 from medmost.features.booking.places import is_same_address
 from medmost.features.conflicts.schemas import ListConflictPage, ResolveConflict
 from medmost.features.tasks.causes import advice_for
 from medmost.features.tasks.schemas import ListTasks
+from medmost.translation import verbatim
 from support.console.server import app_of
 from support.fakes.fer_hub import ANNA, BORIS, CLINIC, OTHER_CLINIC, at, booking_env, record
 from support.memory.app import ManualClock
@@ -61,6 +65,16 @@ async def test_new_time_is_reported_with_a_place_that_was_not_polled_yet(booked)
     assert status == "cancelled"
     assert comment.startswith("Приём перенесён на 20.11.2026")
     assert comment.endswith(THERE)
+
+
+async def test_move_is_reported_after_a_failed_search_for_its_place(booked, monkeypatch):
+    env, hub = booked
+    open_branch(env, THERE)
+    monkeypatch.setattr(env.emias, "find", AsyncMock(side_effect=Transient("MM-SYS-DOWN", verbatim("down"))))
+    assert await edit_visit(env, hub, lpuOid=OTHER_CLINIC) == []
+    await env.engine.poll_once(["organization"])
+    env.context.clock.at += 600
+    assert await edit_visit(env, hub) == [MOVED]
 
 
 async def test_unknown_previous_address_is_not_taken_for_a_move(booked):
@@ -117,3 +131,29 @@ async def test_task_of_a_reassigned_booking_points_to_its_conflict(booked, tmp_p
 )
 def test_spelling_does_not_make_another_address(address, is_same):
     assert is_same_address(HERE, address) == is_same_address(address, HERE) == is_same
+
+
+@pytest.mark.parametrize(
+    "detail",
+    ["этаж 2", ", 2 эт.", ", эт. 1, ком. 3", ", помещ. 1/1", "каб. 12-14", "(вход 2)", "тел. 8 (495) 123-45"],
+)
+def test_details_after_the_house_number_are_ignored(detail):
+    assert is_same_address("Москва, ул. Ленина, 5", f"ул. Ленина, 5 {detail}")
+    assert not is_same_address("Москва, ул. Ленина, 5", f"ул. Ленина, 7 {detail}")
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "is_same"),
+    [
+        ("Россия, Москва, Ленина, 5", "Российская Федерация, ул. Ленина, 5", True),
+        ("Москва, ЦАО, Арбат, 5", "Москва, вн.тер.г. муниципальный округ Якиманка, Арбат, 5", True),
+        ("Научный пр., 5\N{LATIN CAPITAL LETTER A}", "Научный проезд, 5 «А»", True),
+        ("Ленина, 5А", "Ленина, 5, лит. А", True),
+        ("Ленина, 5", "не указан", True),
+        ("Ленина, 5, лит. А", "Ленина, 5, лит. Б", False),
+        ("Ленина, 5 (корпус 1)", "Ленина, 5 (корпус 2)", False),
+        ("Научный проспект, 5", "Научный проезд, 5", False),
+    ],
+)
+def test_addresses_in_different_styles_are_compared(first, second, is_same):
+    assert is_same_address(first, second) == is_same_address(second, first) == is_same

@@ -25,6 +25,7 @@ class Condition:
     per_second: float = 0
     burst: int = 1
     per_minute: int = 0  # in fixed windows
+    has_retry_after: bool = False  # a rejection names the end of the minute
     limit_status: int = 429
     max_rows: int = 0  # a longer list gets status 504
 
@@ -91,7 +92,10 @@ class Gateway:
         await asyncio.sleep(seconds)
         if status is None:
             raise NoResponse("reset", arrived=True)
-        return HttpResponse(status, Headers({"Content-Type": "text/html"}), b"<html></html>")
+        headers = {"Content-Type": "text/html"}
+        if self.condition.has_retry_after:
+            headers["Retry-After"] = str(60 - int(asyncio.get_running_loop().time() % 60))
+        return HttpResponse(status, Headers(headers), b"<html></html>")
 
     async def close(self):
         return

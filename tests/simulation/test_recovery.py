@@ -375,3 +375,12 @@ def test_throttled_write_follows_its_guard_read_closely(tmp_path):
         site.run(lambda: site.until_copied([f"{name}x" for name in names], 900), as_service=True)
     assert len(gaps) == 30
     assert max(gaps) < 4
+
+
+@pytest.mark.parametrize("has_retry_after", [False, True])
+def test_lookups_of_a_backlog_do_not_use_up_every_window(tmp_path, has_retry_after):
+    with installation(tmp_path, "fhir") as site:
+        names = [site.add_booking() for _ in range(30)]
+        site.gateways["emias"].apply(Condition(per_minute=60, has_retry_after=has_retry_after))
+        site.run(lambda: site.until_copied(names, 600), as_service=True)
+        assert site.copies() == Counter(names)

@@ -188,6 +188,11 @@ class HttpClient:
         await caller.renew_lease()
         is_throttled = attempts.failure not in (Failure.BRIEF, Failure.TIMEOUT)
         with caller.waiting() if is_throttled else nullcontext():
+            step = attempts.timeout_seconds if caller.delivery is not None else None
+            while step and seconds > step:
+                await self.clock.sleep(step)
+                await caller.renew_lease()
+                seconds -= step
             await self.clock.sleep(seconds)
         return call.operation != "write" or await caller.passes_guards()
 
@@ -203,6 +208,7 @@ class HttpClient:
             response = await self._attributed(call, attempts, response, *self._attribution)
         self.check_response(call, response, pause_seconds=self._pause_seconds(attempts))
         self._repeats.record_success(call)
+        current_caller().response_count += call.operation != "auth"
         if call.operation == "write" and response.status < 300:
             current_caller().has_written = True
         return response

@@ -22,6 +22,8 @@ MAX_TIMEOUTS: Final = 2
 MAX_REJECTIONS = 24
 MAX_WAIT_SECONDS = 150.0
 """The longest total delay of one request. It outlasts two windows of a per-minute rate limit."""
+MAX_YIELD_SECONDS: Final = 1800.0
+"""The same for a read while throttled deliveries, which go first, keep using up the rate limit."""
 MAX_OUTAGE_WAIT_SECONDS: Final = 4.0
 """The same if the system may be down, so that `Retry-After` does not delay the report of an outage."""
 MAX_REMEMBERED: Final = 10_000
@@ -54,6 +56,9 @@ class Failure(Enum):
     TIMEOUT = auto()
 
 
+_RATE_LIMITED: Final = (Failure.RATE_LIMITED, Failure.PAUSED)
+
+
 @dataclass
 class Attempts:
     """The attempts at one request. `timeout_seconds` is None if the request must not be repeated."""
@@ -67,6 +72,7 @@ class Attempts:
     errors: int = 0
     timeouts: int = 0
     rejections: int = 0
+    throttled_writes: int = 0  # the system's count at the last attempt
     waited_seconds: float = 0.0
 
 
@@ -79,8 +85,10 @@ class Repeats:
 
     def __init__(self) -> None:
         self._exhausted: set[int] = set()
+        self._throttled_writes = 0
 
     def record_success(self, call: Call) -> None:
+        self._throttled_writes += call.operation == "write" and current_caller().has_waited
         if self._exhausted:
             self._exhausted -= _scopes(call)
 
@@ -95,14 +103,15 @@ class Repeats:
         is_error = failure in (Failure.BRIEF, Failure.TIMEOUT)
         if was_sent and not attempts.is_repeat and not self._exhausted.isdisjoint(_scopes(call)):
             return None
+        self._excuse_wait(attempts, now)
         attempts.is_repeat |= was_sent
         attempts.errors += is_error
         attempts.timeouts += failure is Failure.TIMEOUT
         attempts.rejections += not is_error and failure is not Failure.PAUSED
         seconds = max(_backoff(attempts, is_error=is_error), error.retry_after or 0.0)
         attempts.waited_seconds += seconds
-        is_delivery = current_caller().delivery is not None
-        must_return_to_outbox = is_delivery and attempts.waited_seconds > attempts.timeout_seconds
+        has_waited_long = attempts.waited_seconds > attempts.timeout_seconds
+        must_return_to_outbox = has_waited_long and _yields_to_outbox(call, failure)
         if must_return_to_outbox or now + seconds >= TASK_DEADLINE.get():
             return None
         may_be_down = is_error and not has_just_responded
@@ -117,12 +126,33 @@ class Repeats:
             self._exhausted |= _scopes(call)
         return None
 
+    def _excuse_wait(self, attempts: Attempts, now: float) -> None:
+        """Restart a read's counts if deliveries have used the rate limit since its last attempt."""
+        was_overtaken = attempts.throttled_writes != self._throttled_writes
+        attempts.throttled_writes = self._throttled_writes
+        is_waiting_read = current_caller().delivery is None and attempts.failure in _RATE_LIMITED
+        if was_overtaken and is_waiting_read and now - attempts.started_at < MAX_YIELD_SECONDS:
+            attempts.rejections = 0
+            attempts.waited_seconds = 0.0
+
+
+def _yields_to_outbox(call: Call, failure: Failure) -> bool:
+    """Return whether a long wait ends the attempt at a delivery.
+
+    One that has started a chain of lookups outlasts a rate limit. Otherwise, the first lookups of a backlog
+    would use up every window.
+    """
+    caller = current_caller()
+    lookups = caller.response_count + (call.operation != "write")
+    keeps_lookups = lookups > 1 and failure in _RATE_LIMITED
+    return caller.delivery is not None and not keeps_lookups
+
 
 def _is_repeatable(call: Call, failure: Failure) -> bool:
     """Return whether a request may be sent again. Only status 429 proves that a write had no effect."""
     is_delivery = current_caller().delivery is not None
     if call.operation == "write":
-        return is_delivery and failure in (Failure.RATE_LIMITED, Failure.PAUSED)
+        return is_delivery and failure in _RATE_LIMITED
     if failure is Failure.TIMEOUT:  # a page gets smaller instead, and a delivery must free its slot
         return not (call.is_page or is_delivery)
     if failure is Failure.OWN_LIMIT:

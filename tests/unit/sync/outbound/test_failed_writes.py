@@ -86,3 +86,21 @@ def test_text_is_not_stored_if_the_consent_ends_during_the_write(tmp_path: Path)
         bench.results.append(Outcome(request=request, result=SendResult.WAIT, error=error))
         bench.commit_results()
         assert bench.row.pair.failures == {"gosuslugi": "exception"}
+
+
+def test_text_is_not_stored_for_a_retraction(tmp_path: Path) -> None:
+    with closing(Bench(tmp_path, Behavior())) as bench:
+        clinic = bench.systems[Side.EMIAS]
+        doc = bench.users.document("result", Side.EMIAS, bench.users.new_fields("result", PATIENTS[0]))
+        ref = clinic.put("result", doc)
+        bench.poll_both("result")
+        bench.synchronize()
+        clinic.put("result", doc | {"confidentialityCode": "V"}, ref)
+        bench.poll_both("result")
+        request = bench.start_delivery(Side.GOSUSLUGI).request
+        assert bench.row.pair.gosuslugi.sent.for_retraction
+        assert bench.row.pair.emias.current is not None
+        error = explained(Transient("MM-SYS-DOWN", "500", "500"), "exception", TEXT)
+        bench.results.append(Outcome(request=request, result=SendResult.WAIT, error=error))
+        bench.commit_results()
+        assert bench.row.pair.failures == {"gosuslugi": "exception"}

@@ -128,6 +128,8 @@ class Outcome:
             return {effect.side for effect in edits} == set(BOTH) or any(map(_removes, edits))
         if effects[0].collection != "policies":
             return True  # `storage_invariants` checks the causes of these holds
+        if state == "ambiguous" and _was_invalid_and_renamed(effects):
+            return True
         return has_duplicate or bool(related & self.log.substituted_records) or self._is_unclear(effects)
 
     def _was_rejected(self, effects: list[Effect]) -> bool:
@@ -164,3 +166,14 @@ def _removes(effect: Effect) -> bool:
         doc and patient_of(effect.side, effect.collection, doc) for doc in (effect.before, effect.after)
     )
     return effect.op != "create" and before != after
+
+
+def _was_invalid_and_renamed(policy: list[Effect]) -> bool:
+    """Return whether staff made medmost's new card invalid with their first edit, and then renamed it.
+
+    The response to a repeated create is then invalid, so the card is compared as on a first match.
+    """
+    card = [effect for effect in policy if effect.side == "emias" and effect.after]
+    if len(card) < 2 or card[0].by != "medmost" or not is_invalid(card[1]):
+        return False
+    return card[-1].after["lastName"] != card[0].after["lastName"]

@@ -14,6 +14,7 @@ import pytest
 from msgspec import convert
 from msgspec.structs import replace
 
+from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.domain.values.maintenance_windows import MOSCOW
 from medmost.features.status.schemas import Status
@@ -384,3 +385,34 @@ def test_lookups_of_a_backlog_do_not_use_up_every_window(tmp_path, has_retry_aft
         site.gateways["emias"].apply(Condition(per_minute=60, has_retry_after=has_retry_after))
         site.run(lambda: site.until_copied(names, 600), as_service=True)
         assert site.copies() == Counter(names)
+
+
+def test_lookups_of_a_backlog_do_not_use_up_the_configured_limit(tmp_path):
+    with installation(tmp_path, "fhir") as site:
+        site.configure_clinic("per_minute = 55")
+        names = [site.add_booking() for _ in range(30)]
+        site.gateways["emias"].apply(Condition(per_minute=60))
+        site.run(lambda: site.until_copied(names, 900), as_service=True)
+        assert site.copies() == Counter(names)
+        assert site.gateways["emias"].statuses[429] == 0
+
+
+def test_record_that_is_always_throttled_delays_no_finding_of_the_list(tmp_path):
+    with installation(tmp_path, "file") as site:
+        names = with_results(site, 5)
+        ref = next(iter(site.clinic.system.live_refs("results")))
+        site.clinic.system.user_delete("results", ref)
+        site.gateways["emias"].rule = lambda request: 429 if request.url.endswith(f"/{ref}") else None
+        site.clinic.rename_silently(names[-1], "renamed")
+        site.loop.jump(1900)
+        assert site.run(lambda: site.until_copied(["renamed"], 200), as_service=True) < 10
+
+
+@pytest.mark.parametrize("status", [502, 503, 504])
+def test_migration_that_starts_in_an_outage_ends_soon(tmp_path, status):
+    with installation(tmp_path, "file") as site:
+        site.gateways["emias"].rule = lambda _: status
+        started_at = site.loop.now
+        with pytest.raises(Transient):
+            site.command("migrate")
+        assert site.loop.now - started_at < 30

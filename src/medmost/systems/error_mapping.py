@@ -39,6 +39,10 @@ class GatewayError(Transient):
     """A rejection that cannot be attributed to the system. The request had no effect."""
 
 
+class BadGateway(Transient):
+    """Status 502."""
+
+
 class ServiceUnavailable(Transient):
     """Status 503, which describes the state of the system and not the request."""
 
@@ -67,7 +71,7 @@ def error_for_status(
         return rate_limit_error(side, retry_after)
     # Some systems use status 500 even for version conflicts, so a recognized error code takes precedence.
     if status in (408, 425) or (status >= 500 and remote_error.means is None):
-        error_class = {503: ServiceUnavailable, 504: TimedOut}.get(status, Transient)
+        error_class = {502: BadGateway, 503: ServiceUnavailable, 504: TimedOut}.get(status, Transient)
         return error_class(
             "MM-SYS-DOWN",
             _("{reason} failed with status {status}").format(reason=message, status=status),

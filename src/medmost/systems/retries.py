@@ -12,6 +12,7 @@ from typing import Final, TypeVar
 
 from medmost.domain.errors import MedmostError, Transient
 from medmost.systems.contract import Cursor, Page, System, reading
+from medmost.systems.error_mapping import BadGateway, ServiceUnavailable
 from medmost.systems.http.page_sizes import PageTimeout
 
 T = TypeVar("T")
@@ -22,6 +23,7 @@ MIN_ATTEMPTS: Final = 3
 MAX_DELAY_SECONDS = 60.0
 """The longest wait for `Retry-After`. A per-minute rate limit resets within this time."""
 MAX_SMALLER_PAGES: Final = 12
+_THROTTLED: Final = ("MM-SYS-LIMIT", "MM-SYS-BUSY")
 
 
 class Retries:
@@ -31,8 +33,10 @@ class Retries:
         self._delays = LIST_DELAYS if delays is None else delays
         self._failed_at: list[float] = []
         self._smaller_pages = 0
+        self._has_progressed = False
 
     def record_progress(self) -> None:
+        self._has_progressed = True
         self._failed_at.clear()
         self._smaller_pages = 0
 
@@ -44,12 +48,23 @@ class Retries:
             return True
         self._failed_at.append(asyncio.get_running_loop().time())
         attempts = len(self._failed_at)
-        is_out_of_time = self._failed_at[-1] - self._failed_at[0] > sum(self._delays)
+        delays = self._delays_after(error)
+        is_out_of_time = self._failed_at[-1] - self._failed_at[0] > sum(delays)
         has_timed_out = is_out_of_time and attempts >= MIN_ATTEMPTS and error.retry_after is None
-        if attempts > len(self._delays) or has_timed_out:
+        if attempts > len(delays) or has_timed_out:
             return False
-        await asyncio.sleep(min(error.retry_after or self._delays[attempts - 1], MAX_DELAY_SECONDS))
+        await asyncio.sleep(min(error.retry_after or delays[attempts - 1], MAX_DELAY_SECONDS))
         return True
+
+    def _delays_after(self, error: Transient) -> tuple[float, ...]:
+        """Return fewer delays with the same total if a job starts in an outage, which it must report soon."""
+        delays = self._delays
+        is_size_ruled_out = isinstance(error, PageTimeout)
+        is_down = isinstance(error, BadGateway | ServiceUnavailable) or not error.arrived or is_size_ruled_out
+        starts_in_outage = is_down and error.retry_after is None and not self._has_progressed
+        if not starts_in_outage or len(delays) <= MIN_ATTEMPTS or error.code in _THROTTLED:
+            return delays
+        return sum(delays[:MIN_ATTEMPTS]), sum(delays[MIN_ATTEMPTS:])
 
     async def _may_try_smaller_page(self, error: Transient) -> bool:
         """Return whether a page has timed out although its list responds."""
@@ -57,6 +72,8 @@ class Retries:
             return False
         may_help = await error.may_depend_on_size()
         self._smaller_pages += 1 if may_help else MAX_SMALLER_PAGES
+        if not may_help and not self._has_progressed:  # the request for one row was an attempt too
+            self._failed_at.append(asyncio.get_running_loop().time())
         return may_help
 
 

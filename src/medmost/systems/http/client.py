@@ -30,7 +30,15 @@ from medmost.systems.http.gateway import GATEWAY_STATUSES, IN_HEALTH_CHECK, ApiC
 from medmost.systems.http.limits import PURPOSE, TASK_DEADLINE, CallLimits
 from medmost.systems.http.pacing import current_caller
 from medmost.systems.http.page_sizes import PageSizes
-from medmost.systems.http.repeats import Attempts, Failure, Repeats, goes_first, is_awaited
+from medmost.systems.http.repeats import (
+    MAX_YIELD_SECONDS,
+    Attempts,
+    Failure,
+    Repeats,
+    goes_first,
+    is_awaited,
+    keeps_lookups,
+)
 from medmost.systems.http.throttle_queue import position_of
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, ResponseTooLarge, Transport
@@ -329,6 +337,10 @@ class HttpClient:
         await caller.renew_lease()
         is_write = call.operation == "write"
         queued_at = self.clock.monotonic()
+        has_missed_window = False
+        if attempts.timeout_seconds is not None and keeps_lookups(call) and not attempts.was_guarded_again:
+            latest = min(queued_at + MAX_YIELD_SECONDS, TASK_DEADLINE.get())
+            has_missed_window = await self.limits.wait_for_next_window(latest)
         is_first = goes_first(call) or IN_HEALTH_CHECK.get()
         breaker = await self.limits.acquire(
             call.operation,
@@ -340,9 +352,8 @@ class HttpClient:
             # The timeout starts before the checks, because this process may be suspended after them.
             until = self._deadline(call, attempts)
             checked_at = self.clock.monotonic()
-            was_delayed = checked_at - queued_at > GUARD_SECONDS and self.limits.throttle.is_limited(
-                checked_at
-            )
+            is_throttled = has_missed_window or self.limits.throttle.is_limited(checked_at)
+            was_delayed = is_throttled and checked_at - queued_at > GUARD_SECONDS
             if is_write and caller.guards and was_delayed and not attempts.was_guarded_again:
                 attempts.was_guarded_again = True
                 raise error_mapping.rate_limit_error(self.side, None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -72,7 +73,7 @@ class Attempts:
     errors: int = 0
     timeouts: int = 0
     rejections: int = 0
-    throttled_writes: int = 0  # the system's count at the last attempt
+    delivery_responses: int = 0  # the system's count at the last attempt
     waited_seconds: float = 0.0
 
 
@@ -85,10 +86,14 @@ class Repeats:
 
     def __init__(self) -> None:
         self._exhausted: set[int] = set()
-        self._throttled_writes = 0
+        self._delivery_responses = 0  # those that a rate limit has delayed
+        self._rejected_since = math.inf  # the first status 429 since the last success
 
     def record_success(self, call: Call) -> None:
-        self._throttled_writes += call.operation == "write" and current_caller().has_waited
+        caller = current_caller()
+        self._delivery_responses += caller.delivery is not None and caller.has_waited
+        if call.operation != "auth":
+            self._rejected_since = math.inf
         if self._exhausted:
             self._exhausted -= _scopes(call)
 
@@ -99,6 +104,10 @@ class Repeats:
         failure = attempts.failure
         if attempts.timeout_seconds is None or not _is_repeatable(call, failure):
             return None
+        if failure is Failure.RATE_LIMITED:
+            self._rejected_since = min(self._rejected_since, now)
+            if now - self._rejected_since > MAX_WAIT_SECONDS:  # a quota is used up
+                return None
         was_sent = failure not in (Failure.OWN_LIMIT, Failure.PAUSED)
         is_error = failure in (Failure.BRIEF, Failure.TIMEOUT)
         if was_sent and not attempts.is_repeat and not self._exhausted.isdisjoint(_scopes(call)):
@@ -128,24 +137,28 @@ class Repeats:
 
     def _excuse_wait(self, attempts: Attempts, now: float) -> None:
         """Restart a read's counts if deliveries have used the rate limit since its last attempt."""
-        was_overtaken = attempts.throttled_writes != self._throttled_writes
-        attempts.throttled_writes = self._throttled_writes
-        is_waiting_read = current_caller().delivery is None and attempts.failure in _RATE_LIMITED
+        was_overtaken = attempts.delivery_responses != self._delivery_responses
+        attempts.delivery_responses = self._delivery_responses
+        is_limited = attempts.failure in (*_RATE_LIMITED, Failure.OWN_LIMIT)
+        is_waiting_read = current_caller().delivery is None and is_limited
         if was_overtaken and is_waiting_read and now - attempts.started_at < MAX_YIELD_SECONDS:
             attempts.rejections = 0
             attempts.waited_seconds = 0.0
 
 
-def _yields_to_outbox(call: Call, failure: Failure) -> bool:
-    """Return whether a long wait ends the attempt at a delivery.
+def keeps_lookups(call: Call) -> bool:
+    """Return whether a delivery has started a chain of lookups, and so waits for a rate limit's next window.
 
-    One that has started a chain of lookups outlasts a rate limit. Otherwise, the first lookups of a backlog
-    would use up every window.
+    Otherwise, the first lookups of a backlog would use up every window.
     """
     caller = current_caller()
     lookups = caller.response_count + (call.operation != "write")
-    keeps_lookups = lookups > 1 and failure in _RATE_LIMITED
-    return caller.delivery is not None and not keeps_lookups
+    return caller.delivery is not None and lookups > 1
+
+
+def _yields_to_outbox(call: Call, failure: Failure) -> bool:
+    """Return whether a long wait ends the attempt at a delivery."""
+    return current_caller().delivery is not None and not (failure in _RATE_LIMITED and keeps_lookups(call))
 
 
 def _is_repeatable(call: Call, failure: Failure) -> bool:

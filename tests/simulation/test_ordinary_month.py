@@ -63,6 +63,7 @@ class OrdinaryMonth(SilentSimulation):
         self.per_minute = 60_000
         self.deleted_count = 0
         self.cleared_count = 0
+        self.restricted = []
         for system in self.systems.values():
             system.rules = replace(system.rules, max_page_size=500)
 
@@ -105,6 +106,19 @@ class OrdinaryMonth(SilentSimulation):
         if step == OPEN_STEPS // 2:  # a doctor has moved out of a room
             for _ in range(4):
                 self._clear_field("visits")
+        if step == 1:
+            self.restricted += [self._enter_restricted_result() for _ in range(4)]
+        if step == OPEN_STEPS // 3:  # a doctor has spoken to three patients
+            save = self.clinic.user_update if len(self.restricted) % 2 else self.clinic.update_silently
+            for ref in [self.restricted.pop() for _ in range(3)]:
+                save("results", ref, self.clinic.doc("results", ref) | {"confidentialityCode": None})
+
+    def _enter_restricted_result(self):
+        ref = self._enter_result()
+        self.clinic.user_update(
+            "results", ref, self.clinic.doc("results", ref) | {"confidentialityCode": "R"}
+        )
+        return ref
 
     def _choose(self, collection, member):
         """Return an upcoming visit or a recent result that has a member and has not just changed."""

@@ -80,6 +80,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     inferred: bool = False  # a tombstone whose only evidence is that a read did not find the record
     # The version without the orders from which a result inherits restrictions, as release 0.5.0 stored it.
     own_version: int | None = None
+    orders: tuple[str, ...] = ()  # the IDs of those orders, the most distant one last
 
     @property
     def modified_ms(self) -> int | None:
@@ -443,6 +444,9 @@ class Pair(msgspec.Struct, kw_only=True):
     # The held fields that may have changed at the clinic, because its record has changed during the hold.
     unread_fields: tuple[str, ...] = ()
     retained: tuple[Retained, ...] = ()
+    remapped_sides: tuple[
+        Side, ...
+    ] = ()  # they are read again, because a new mapping rejects their documents
 
     @property
     def is_policy(self) -> bool:

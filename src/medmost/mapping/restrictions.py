@@ -50,6 +50,11 @@ def can_withhold(rule: KindRule) -> bool:
     return rule.source is Side.EMIAS or (rule.source is None and rule.kind == "visit")
 
 
+def label_fields(rule: KindRule) -> set[str]:
+    """Return the names of the fields whose own values can withhold a record."""
+    return {field.name for field in rule.fields if field.withhold and can_withhold(rule)}
+
+
 def with_restrictions(read: Callable[[Doc], Reading], rule: KindRule) -> Callable[[Doc], Reading]:
     """Wrap a reader so that it marks a record as restricted if a field has one of its `withhold` values.
 

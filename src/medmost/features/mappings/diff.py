@@ -7,7 +7,7 @@ from collections.abc import Mapping as Mapped
 from dataclasses import replace
 
 from medmost.domain.merge import MergeResult
-from medmost.domain.record import BOTH
+from medmost.domain.record import BOTH, Pair
 from medmost.features.mappings.schemas import ChangedRecord, KindDifference
 from medmost.logging import mask
 from medmost.mapping.compiler import KindMapping
@@ -88,6 +88,18 @@ def _outcomes_of(row: PairRow, old_work: WorkingSet, new_work: WorkingSet) -> li
             names = [name for name, value in state.current.items() if value != now.get(name)]
             effects += [f"value {side.value} {name}" for name in names]
     return effects + _plans(planned, plan_pair(new_work, row).merged)
+
+
+def read_outcomes(pair: Pair, changed_fields: set[str]) -> list[str]:
+    """Return the effects on a pair whose documents the active mapping could not read."""
+    effects = []
+    for side in BOTH:
+        state = pair.side(side)
+        if state.is_unread and not state.has_doc:
+            effects.append(f"reread {side.value}")
+        names = (problem.field.partition("[")[0] for problem in state.problems if state.baseline)
+        effects += [f"unreadable {side.value} {name}" for name in names if name in changed_fields]
+    return effects
 
 
 def _plans(old: MergeResult, new: MergeResult) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
@@ -11,9 +12,10 @@ from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
+from medmost.domain.states import PairState
 from medmost.features.common.service import resolve_kinds
 from medmost.features.mappings.amendments_service import accept_changes, proposed_mappings
-from medmost.features.mappings.diff import count_effects, rule_differences
+from medmost.features.mappings.diff import BATCH, count_effects, read_outcomes, rule_differences
 from medmost.features.mappings.diff_text import describe_changes, describe_outcome
 from medmost.features.mappings.schemas import (
     Applied,
@@ -34,7 +36,8 @@ from medmost.mapping.version import changes
 from medmost.operations.progress import Progress
 from medmost.operations.results import Tried
 from medmost.store.controls import mapping_versions
-from medmost.store.records import deliveries, pair_queries
+from medmost.store.records import deliveries, pair_queries, pairs
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
@@ -119,18 +122,29 @@ def _awaiting_approval(tx: Transaction, app: App) -> list[KindDifference]:
     return differences
 
 
+def _in_batches(tx: Transaction, app: App, ids: list[int]) -> Iterator[tuple[WorkingSet, PairRow]]:
+    for start in range(0, len(ids), BATCH):
+        work = WorkingSet(tx, app.context)
+        yield from ((work, row) for row in work.open_pairs(ids[start : start + BATCH]))
+
+
 def _add_planned_writes(tx: Transaction, app: App, found: KindDifference) -> KindDifference:
     """Add the pending writes to `found`. Stored records were remapped with the new version at startup."""
-    work = WorkingSet(tx, app.context)
     totals: dict[str, int] = {}
     ids = {id_ for side in Side for id_ in deliveries.pair_ids(tx, side.value, [found.kind])}
+    after = 0
+    states = [PairState.BEHIND, PairState.INVALID]
+    while batch := pairs.ids_in_states(tx, [found.kind], states, BATCH, after=after):
+        ids.update(batch)
+        after = batch[-1]
     found.pairs = sum(pair_queries.count_open(tx, found.kind).values())
-    for row in work.open_pairs(ids):
+    for work, row in _in_batches(tx, app, sorted(ids)):
         outcomes = [
             f"carry {side.value} {name}" if plan.op == "put" else f"{plan.op} {side.value}"
             for side, plan in plan_pair(work, row).merged.writes.items()
             for name in (plan.fields if plan.op == "put" else ("",))
         ]
+        outcomes += read_outcomes(row.pair, {rule.field.partition("[")[0] for rule in found.rules})
         found.changed += bool(outcomes)
         for item in dict.fromkeys(outcomes):
             totals[item] = totals.get(item, 0) + 1

@@ -119,10 +119,14 @@ NOTIFICATIONS: Final = {
         NotificationText(
             "{since}: {drift} ({code}). Data type: {kind}.\n"
             "This field is no longer synchronized and keeps its last known value. Other fields are "
-            "not affected.\n"
+            "not affected. New records may be waiting: see “Tasks” in the web console.\n"
             "What to do: `medmost mapping drift` shows the field, and with --patch proposes a "
             "mapping."
         ),
+    ),
+    "resumed": (
+        NotificationText("{place}the safety stop or field hold has ended, {kind}"),
+        NotificationText("{code} was in force from {since} to {until} ({length}). No action is needed."),
     ),
     "fresh": (
         NotificationText("{system}: {kind} are up to date again"),

@@ -57,7 +57,7 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
         role = Role(request.role or Role.VIEWER)
         return {
             "tasks": latest.counts.open_by_role[role],
-            "drift": open_items["drift"],
+            "drift": open_items["drift"] + open_items["labels"],
             "links": open_items["link"],
             "notices": sum(not incident["acknowledged"] for incident in open_incidents),
             "conflicts": conflicts.count(tx, "open", kinds),

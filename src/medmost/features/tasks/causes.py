@@ -132,6 +132,19 @@ CAUSES: Final = {
         severity=CRITICAL,
         command="failed-deliveries retry",
     ),
+    "labels": Cause(
+        Label("new records are waiting, because labels cannot be read"),
+        "",
+        Label(
+            "The clinic system no longer returns a field that restricts records. Ask the clinic to restore "
+            "it, or correct the mapping. If the field was removed intentionally, end the hold: the waiting "
+            "records and those that lost a restriction are then published."
+        ),
+        Party.SHIFT_LEAD,
+        CRITICAL,
+        command="mapping drift",
+        page="/drift",
+    ),
     "drift": Cause(
         Label("field held"),
         "",

@@ -33,6 +33,7 @@ class _Source(NamedTuple):
     pair: str = "pair"
 
 
+_HOLDS: Final = "drift WHERE ended_at IS NULL AND risk = 'breaking'"
 _SOURCES: Final = {
     "conflict": _Source("conflict WHERE state = 'open'", "opened_at", "field"),
     "dead": _Source("delivery WHERE state = 'dead'", "first_at", "side"),
@@ -62,9 +63,8 @@ _SOURCES: Final = {
     # A user may be limited to one clinic's double entry, so these tasks list no records.
     "entry": _Source("comparison WHERE verdict IN ('undecided', 'asked')", "opened_at", pair=_NO_PAIR),
     "brake": _Source("brake WHERE released_at IS NULL", "opened_at", "code", pair=_NO_PAIR),
-    "drift": _Source(
-        "drift WHERE ended_at IS NULL AND risk = 'breaking'", "found_at", "field", pair=_NO_PAIR
-    ),
+    "drift": _Source(f"{_HOLDS} AND hides_labels = 0", "found_at", "field", pair=_NO_PAIR),
+    "labels": _Source(f"{_HOLDS} AND hides_labels = 1", "found_at", "field", pair=_NO_PAIR),
 }
 _TABLES: Final = {
     cause: f"(SELECT '{cause}' AS cause, {source.kind} AS kind, {source.detail} AS detail, "

@@ -83,7 +83,7 @@ def _problem_title(app: App, problem: Problem, lang: Lang) -> str:
         if problem.detail.endswith((" date", " time")):
             return Label("“{field}” is invalid").text(lang).format(field=field)
         return Label("{problem} in “{field}”").text(lang).format(problem=reason, field=field)
-    if problem.cause in ("conflict", "drift"):
+    if problem.cause in ("conflict", "drift", "labels"):
         return (
             Label("{problem} in “{field}”")
             .text(lang)
@@ -105,7 +105,7 @@ def _detail(app: App, problem: Problem, lang: Lang) -> str:
         return problem.detail
     if problem.cause == "link":
         return Message.of(Suspension(problem.detail)).text(lang)
-    if problem.cause in ("conflict", "drift"):
+    if problem.cause in ("conflict", "drift", "labels"):
         return field_title(app, problem.kind, problem.detail)[lang]
     side, __, error = problem.detail.partition(" ")
     if " " in error:

@@ -2054,6 +2054,13 @@ notifications:
       ru:
         - Данные снова актуальны.
         - Действий не требуется.
+    MM-NTF-RESUMED:
+      en:
+        - A safety stop or a field hold has ended.
+        - No action is required.
+      ru:
+        - Защитная остановка или задержка поля снята.
+        - Действий не требуется.
     MM-NTF-PAGE:
       en:
         - A system returns invalid responses.

@@ -7,6 +7,7 @@ how often they did so before. It does no I/O.
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable
 
 import msgspec
 
@@ -26,6 +27,7 @@ class FieldUpdate(msgspec.Struct, array_like=True):
 
     at: float
     lost: bool
+    edit: int = 0  # identifies a loss without a new version, which every later read shows again
 
 
 class ClearedCounts(msgspec.Struct):
@@ -52,10 +54,22 @@ class ClearedCounts(msgspec.Struct):
             self.lost += self.recent.pop(0).lost
         self.recent += [FieldUpdate(now, index < lost_of_part) for index in range(part)]
 
-    def by_system(self) -> bool:
+    def add_unannounced(self, edits: Iterable[int], now: float) -> None:
+        """Record the losses without a new version, each only once."""
+        counted = {update.edit for update in self.recent if now - update.at < WINDOW_SECONDS}
+        if new := sorted(set(edits) - counted)[: WINDOW_CHANGES - len(counted - {0})]:
+            self.add(len(new), len(new), now)
+            self.recent[-len(new) :] = [FieldUpdate(now, True, edit) for edit in new]
+
+    def forget_unannounced(self) -> None:
+        """Drop the losses that a hold explains, so that they do not become the usual rate."""
+        self.recent = [update for update in self.recent if not update.edit]
+
+    def by_system(self, *, with_unannounced: bool = True) -> bool:
         """Return whether the window contains too many losses to attribute to users."""
-        lost = sum(change.lost for change in self.recent)
-        total = len(self.recent)
+        updates = [update for update in self.recent if with_unannounced or not update.edit]
+        lost = sum(update.lost for update in updates)
+        total = len(updates)
         if lost < MIN_CLEARED:
             return False
         base_rate = (self.lost + LOST_AT_FIRST) / (self.changed + CHANGED_AT_FIRST)

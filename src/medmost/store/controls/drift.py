@@ -9,10 +9,13 @@ from collections.abc import Iterable
 
 import msgspec
 
+from medmost.domain.record import FieldKey
 from medmost.operations.results import UnknownCode
 from medmost.store.rows import put, select_rows
 from medmost.store.transaction import Transaction
 
+RETURNED = "returned"
+"""In place of a user's name, this means that a guard has ended because its cause has."""
 MAX_CODE_LENGTH = 64
 DETECTION_DELAY_SECONDS = 3600.0
 """The number of seconds for which a field may have been missing before the drift was detected.
@@ -40,6 +43,7 @@ class DriftRow(msgspec.Struct, frozen=True, kw_only=True):
     found_at: float
     ended_at: float | None = None
     ended_by: str | None = None
+    hides_labels: int = 0  # 1 if new records wait (rule: unreadable-labels)
 
 
 def load_profile(tx: Transaction, system: str, kind: str) -> bytes | None:
@@ -75,6 +79,25 @@ def is_field_held(tx: Transaction, system: str, kind: str, field: str) -> bool:
         "= ? AND field = ?"
     )
     return tx.execute(query, (system, kind, field)).fetchone() is not None
+
+
+def set_hides_labels(tx: Transaction, key: FieldKey, *, hides: bool) -> bool:
+    """Record whether the hold of a field makes new records wait. Return whether that has changed."""
+    query = (
+        "UPDATE drift SET hides_labels = ? WHERE ended_at IS NULL AND risk = 'breaking' "
+        "AND system = ? AND kind = ? AND field = ? AND hides_labels != ?"
+    )
+    return tx.execute(query, (int(hides), key.side.value, key.kind, key.field, int(hides))).rowcount > 0
+
+
+def accepted_at(tx: Transaction, key: FieldKey) -> float | None:
+    """Return when staff ended the last hold of a lost field, or None if it has ended otherwise."""
+    query = (
+        "SELECT ended_at, ended_by, what FROM drift WHERE risk = 'breaking' AND system = ? AND kind = ? "
+        "AND field = ? ORDER BY id DESC LIMIT 1"
+    )
+    ended_at, ended_by, what = tx.execute(query, (key.side.value, *key[1:])).fetchone() or (None, None, None)
+    return ended_at if what == "lost" and ended_by not in (RETURNED, "mapping") else None
 
 
 def end(tx: Transaction, ids: Iterable[int], by: str, at: float) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from medmost.domain.record import FieldKey, Side
-from medmost.domain.states import Missing
+from medmost.domain.states import ABSENT, Missing
 from medmost.store.rows import put
 from medmost.store.transaction import Transaction, query_in
 
@@ -20,6 +20,7 @@ class MissingValue(NamedTuple):
     status: str
     is_unedited: int  # 1 if the record lost the value without a new version
     due_at: float = 0.0  # the earliest time of the next read
+    edit: int = 0  # see `LostValue.edit`
 
 
 def _values(key: FieldKey) -> tuple[str, str, str]:
@@ -35,6 +36,12 @@ def delete(tx: Transaction, pair: int, side: Side, field: str) -> None:
     tx.execute(
         "DELETE FROM missing_value WHERE pair = ? AND side = ? AND field = ?", (pair, side.value, field)
     )
+
+
+def delete_unannounced(tx: Transaction, key: FieldKey) -> None:
+    """Forget the losses of a held field that came without a new version. Their pairs have the values."""
+    query = f"DELETE FROM missing_value WHERE edit != 0 AND {_OF_FIELD}"
+    query_in(tx, query, _values(key), [str(Missing.HELD), str(Missing.MAY_BE_BACK)])
 
 
 def fields(tx: Transaction, side: Side, statuses: Sequence[Missing]) -> dict[FieldKey, str]:
@@ -65,6 +72,12 @@ def advance(tx: Transaction, key: FieldKey, old: Sequence[Missing], new: Missing
     """Change the status of a field's values. With `path`, change only the values that were there."""
     query = f"UPDATE missing_value SET status = ? WHERE ? IN ('', path) AND {_OF_FIELD}"
     query_in(tx, query, (str(new), path, *_values(key)), [*map(str, old)])
+
+
+def clear_announced(tx: Transaction, key: FieldKey, path: str) -> None:
+    """Accept the suspected losses at a path that came with a new version."""
+    query = f"UPDATE missing_value SET status = ? WHERE edit = 0 AND path = ? AND {_OF_FIELD}"
+    query_in(tx, query, (str(Missing.CLEARED), path, *_values(key)), [*map(str, ABSENT)])
 
 
 def postpone(tx: Transaction, key: FieldKey, statuses: Sequence[Missing], due_at: float) -> None:

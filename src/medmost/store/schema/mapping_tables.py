@@ -43,6 +43,7 @@ drift = Table(
     Column("found_at", Float, nullable=False),
     Column("ended_at", Float),
     Column("ended_by", String),
+    Column("hides_labels", INT64, nullable=False, server_default="0"),
 )
 
 unknown_code = Table(

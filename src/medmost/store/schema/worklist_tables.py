@@ -130,5 +130,6 @@ missing_value = Table(
     Column("status", String, nullable=False),
     Column("is_unedited", INT64, nullable=False),
     Column("due_at", Float, nullable=False),
+    Column("edit", INT64, nullable=False, server_default="0"),
     Index("missing_value_status", "side", "status", "kind", "field", "pair"),
 )

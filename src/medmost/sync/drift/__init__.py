@@ -5,5 +5,6 @@
 - `returned_fields`: the evidence that a held field is back.
 - `missing_values`: distinguish a field that a user cleared from one that the system no longer returns.
 - `held_fields`, `held_releases`: hold a field, and merge the affected records again after its release.
+- `labels`: make new records wait while their labels cannot be read.
 - `schema_check`: prevent an update that is based on a document with an outdated schema.
 """

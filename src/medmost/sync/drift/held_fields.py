@@ -13,7 +13,7 @@ import msgspec
 
 from medmost.domain.merge import PlannedWrite
 from medmost.domain.reasons import Reason
-from medmost.domain.record import FieldKey, Fields, Sent, Side
+from medmost.domain.record import FieldKey, Fields, Pair, Sent, Side
 from medmost.domain.states import Missing, PairState
 from medmost.domain.summaries import can_mislead
 from medmost.mapping.drift.classify import SchemaChange, What
@@ -24,11 +24,13 @@ from medmost.store.records import missing_values, pairs, rechecks
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.drift import held_releases
+from medmost.sync.drift import held_releases, labels
+from medmost.sync.drift.learned_schemas import load_profile
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.schema_profiles import SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 
 
 def record_finding(work: UnitOfWork, side_kind: SideKind, found: SchemaChange) -> None:
@@ -75,6 +77,10 @@ def hold_field(work: UnitOfWork, key: FieldKey, path: str, new_path: str = "") -
     record_finding(
         work, key[:2], SchemaChange(what=what, risk="breaking", field=key.field, at=path, to=new_path)
     )
+    if new_path and labels.is_label(work.context, key):
+        labels.set_unreadable(work, key, is_unreadable=True)
+    if (rate := load_profile(work, key[:2]).schema.emptyings.get(key.field)) is not None:
+        rate.forget_unannounced()
     milder = {(*key[:2], "new", new_path.removesuffix("[]")), (*key[:2], "empty", path)}
     ids = [row.id for row in drift.active(work.tx) if (row.system, row.kind, row.what, row.at) in milder]
     drift.end(work.tx, ids, what, work.now)
@@ -165,12 +171,16 @@ def omitted_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:
     return {name: last_known[name] for name in names if last_known.get(name) is not None}
 
 
-def must_wait(context: Context, kind: str, side: Side, write: PlannedWrite | Sent) -> bool:
+def must_wait(work: WorkingSet, pair: Pair, side: Side, write: PlannedWrite | Sent) -> bool:
     """Return whether a write must wait because of a held field.
 
     A create would be incomplete if the field is required or has a value. If the patient field is held, the
     patient cannot be verified for any write.
     """
+    if write.op == "create" and side is Side.GOSUSLUGI and labels.awaits_label(work, pair):
+        return True
+    context = work.context
+    kind = pair.kind
     held = context.schema_watch.held.get((side, kind))
     if held is None:
         return False
@@ -184,7 +194,7 @@ def release_fields(work: UnitOfWork, findings: Sequence[DriftRow], by: str) -> N
     drift.end(work.tx, [finding.id for finding in findings], by, work.now)
     for finding in findings:
         if finding.risk == "breaking":
-            _end_hold(work, finding)
+            _end_hold(work, finding, has_returned=by == drift.RETURNED)
             code = f"MM-DRIFT-{finding.what.upper()}"
             if finding.found_at == work.now:  # one outlier in an otherwise valid page does not need an alert
                 work.drop_event("drift", finding.system, finding.kind, code)
@@ -200,9 +210,13 @@ def release_fields(work: UnitOfWork, findings: Sequence[DriftRow], by: str) -> N
             held_releases.start_release(work, Side(finding.system), finding.kind, finding.field, since)
 
 
-def _end_hold(work: UnitOfWork, finding: DriftRow) -> None:
+def _end_hold(work: UnitOfWork, finding: DriftRow, *, has_returned: bool = False) -> None:
     key = FieldKey(Side(finding.system), finding.kind, finding.field)
     work.context.schema_watch.release(key[:2], key.field)
+    if finding.hides_labels:
+        labels.resume_deliveries(work)
+    if has_returned:  # a record that still lacks the value is judged anew
+        missing_values.delete_unannounced(work.tx, key)
     missing_values.advance(work.tx, key, [*Missing], Missing.CLEARED)
     work.context.schema_watch.to_read.add(key.side)
 
@@ -233,7 +247,10 @@ def restore_holds(work: UnitOfWork) -> None:
             and mapping_signature(work.context, finding.kind, side, finding.field) == finding.place
         ):
             if finding.risk == "breaking":
-                work.context.schema_watch.hold((side, finding.kind), finding.field)
+                key = FieldKey(side, finding.kind, finding.field)
+                work.context.schema_watch.hold(key[:2], key.field)
+                if finding.what == "renamed" and labels.is_label(work.context, key):
+                    drift.set_hides_labels(work.tx, key, hides=True)  # an earlier release may have found it
         else:
             resolved.append(finding)
     drift.end(work.tx, [finding.id for finding in resolved], "mapping", work.now)

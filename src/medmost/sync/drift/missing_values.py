@@ -13,10 +13,13 @@ from medmost.domain.identity import ATTRIBUTES
 from medmost.domain.record import BOTH, FieldKey, Retained, Side
 from medmost.domain.states import ABSENT, Missing
 from medmost.mapping.drift.classify import EXPECTED, LEARNED, MIN_RUN, source_paths
+from medmost.mapping.drift.cleared_fields import ClearedCounts
 from medmost.mapping.drift.lost_values import ROWS, Loss, lost_member, mapped_paths, value_at
+from medmost.store.controls import drift
 from medmost.store.records import missing_values
 from medmost.store.records.missing_values import MissingValue
 from medmost.store.records.pairs import PairRow
+from medmost.sync.drift import labels
 from medmost.sync.drift.held_fields import hold_field, is_held, warn_of_cleared_field
 from medmost.sync.drift.learned_schemas import load_profile, take_legacy_suspects
 from medmost.sync.drift.lost_values import LostValue, any_has_value
@@ -30,7 +33,11 @@ MAX_TRACKED_RECORDS: Final = 20
 
 
 def check_losses(work: UnitOfWork, page: list[MappedObservation], lost: list[LostValue]) -> None:
-    """Judge the losses of a page, and the earlier losses of the fields that it contains."""
+    """Judge the losses of a page, and the earlier losses of the fields that it contains.
+
+    Only a sample decides about a loss without a new version. A list shows the latest records, which may have
+    been saved after an accident.
+    """
     side = page[0].observation.side
     kind = page[0].observation.kind
     by_path: dict[tuple[str, str], list[LostValue]] = {}
@@ -41,36 +48,72 @@ def check_losses(work: UnitOfWork, page: list[MappedObservation], lost: list[Los
         _check_field(work, key, items, is_witnessed=any_has_value(work, page, key, path))
     for key, path in missing_values.fields(work.tx, side, ABSENT).items():
         if key.kind == kind and not is_held(work, key) and any_has_value(work, page, key, path):
-            missing_values.advance(work.tx, key, ABSENT, Missing.CLEARED, path)
+            if work.purpose.is_by_id:
+                missing_values.advance(work.tx, key, ABSENT, Missing.CLEARED, path)
+            else:
+                missing_values.clear_announced(work.tx, key, path)
             work.context.schema_watch.to_read.add(side)
 
 
 def _check_field(work: UnitOfWork, key: FieldKey, items: list[LostValue], *, is_witnessed: bool) -> None:
     """Judge the losses at one path. `is_witnessed` means that the page still has a value there."""
     loss = items[0].loss
-    rate = load_profile(work, key[:2]).schema.emptyings.get(key.field)
-    is_unusual = rate is not None and rate.by_system()
     is_strict = key.side is Side.GOSUSLUGI or _identifies_patient(work, key)
     is_protected = is_strict or _decides_withholding(key.side, loss)
+    if not is_strict and not (items := _apply_accepted(work, key, items)):
+        return
+    rate = load_profile(work, key[:2]).schema.emptyings.setdefault(key.field, ClearedCounts())
+    if not is_held(work, key):
+        edits = (item.edit for item in items if item.edit and not (item.loss.to or item.loss.is_moved))
+        rate.add_unannounced(edits, work.now)
+    is_unusual = rate.by_system(with_unannounced=any(item.edit for item in items))
     for new_path in dict.fromkeys(item.loss.to for item in items if item.loss.to):
         hold_field(work, key, loss.at, new_path)
     if _is_dropped_by_portal(work, key, items) or (is_unusual and is_protected):
         hold_field(work, key, loss.at)
     if is_held(work, key):
         track_held(work, key, items)
+        if not is_witnessed and labels.show_total_loss(work.context, key, items):
+            labels.set_unreadable(work, key, is_unreadable=True)  # until a sample decides
         return
     if is_unusual:
         warn_of_cleared_field(work, key, loss.at)
     for item in items:
         pair = item.row.pair
         notes = pair.retained
-        # Empty keys are suspected only in unusual numbers, because all records may have lost the field.
-        if item.loss.is_moved or not (is_witnessed or (item.loss.emptied and not is_unusual)):
+        if item.edit:
+            is_explained = (is_witnessed and work.purpose.is_by_id) or (item.is_older and not is_unusual)
+        else:  # an edit that leaves an empty key is suspected only in unusual numbers
+            is_explained = is_witnessed or (item.loss.emptied and not is_unusual)
+        if item.loss.is_moved or not is_explained:
             suspect(work, key, item, is_strict=is_strict)
         elif key.field in pair.retained_fields(key.side):
             accept_loss(work, key, item.row, is_unedited=item.is_unedited)
         if pair.retained != notes:
             replan(work, item.row)
+
+
+def _apply_accepted(work: UnitOfWork, key: FieldKey, items: list[LostValue]) -> list[LostValue]:
+    """Apply the rest of a loss that staff have accepted, and return the other items.
+
+    Verification needs a whole pass to find that rest. It never includes a restriction.
+    """
+    accepted_at = drift.accepted_at(work.tx, key) if any(item.edit for item in items) else None
+    if accepted_at is None or not 0 <= work.now - accepted_at <= work.context.stated_times.any_record:
+        return items
+    others = []
+    for item in items:
+        is_earlier = item.row.observed_at.get(key.side.value, 0.0) < accepted_at
+        if item.edit and is_earlier and not (item.loss.to or _may_release(key, item)):
+            accept_loss(work, key, item.row, is_unedited=True)
+            replan(work, item.row)
+        else:
+            others.append(item)
+    return others
+
+
+def _may_release(key: FieldKey, item: LostValue) -> bool:
+    return item.row.pair.side(key.side).restricted and _decides_withholding(key.side, item.loss)
 
 
 def _is_dropped_by_portal(work: UnitOfWork, key: FieldKey, items: list[LostValue]) -> bool:
@@ -94,10 +137,16 @@ def _decides_withholding(side: Side, loss: Loss) -> bool:
 
 
 def track_held(work: UnitOfWork, key: FieldKey, items: list[LostValue]) -> None:
-    """Store a few records that lack a held field. One of them must have it again before the hold ends."""
+    """Store a few records that lack a held field, and all that staff would release by ending the hold.
+
+    One of them must have the field again before the hold ends by itself.
+    """
     tracked = {value.pair for value in missing_values.of_field(work.tx, key, [*Missing])}
-    for item in items[: max(0, MAX_TRACKED_RECORDS - len(tracked))]:
-        if item.row.pair.id not in tracked:
+    for item in items:
+        is_needed = len(tracked) < MAX_TRACKED_RECORDS or (item.edit and _may_release(key, item))
+        is_retained = key.field in item.row.pair.retained_fields(key.side)
+        if is_needed and not is_retained and item.row.pair.id not in tracked:
+            tracked.add(item.row.pair.id)
             missing_values.save(work.tx, key, item.as_missing(Missing.HELD))
 
 

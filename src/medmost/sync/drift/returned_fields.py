@@ -20,45 +20,44 @@ RELEASE_STREAK_THRESHOLD = 3
 EMPTY: tuple[object, ...] = (None, "", [])
 
 
-def release_returned_fields(work: UnitOfWork, side_kind: SideKind, page: list[MappedObservation]) -> None:
+def release_returned_field(work: UnitOfWork, key: FieldKey, page: list[MappedObservation]) -> None:
     """Release a held field after enough records contain it again.
 
     A schema change can reach records gradually, so some records may still contain the field. The records that
     lost it are therefore read again before the hold ends.
     """
-    (side, kind) = side_kind
+    side, kind, name = key
+    side_kind = (side, kind)
     watch = work.context.schema_watch
-    for name in sorted(watch.held.get(side_kind, ())):
-        rule = field_rule(work, kind, name)
-        key = FieldKey(side, kind, name)
-        evidence = watch.evidence[key]
-        findings = [finding for finding in drift.active(work.tx) if _is_for_field(finding, side_kind, name)]
-        path = next((finding.at for finding in findings if ROWS in finding.at), None) or _main_path(
-            rule, side
-        )
-        lost = set(missing_values.refs(work.tx, key))
-        still_missing = False
-        for mapped in page:
-            invalid = {problem.field for problem in mapped.reading.problems} if mapped.reading else {name}
-            value = mapped.reading.fields.get(name) if mapped.reading else None  # whitespace is not a value
-            ref = mapped.observation.ref
-            is_absent = value is None or value_at(mapped.observation.doc, path) in EMPTY
-            if name not in invalid and not is_absent:
-                evidence.extend(Evidence.RETURNED, ref)
-            elif name in invalid or ref in lost or not _never_had_value(work, mapped, name, findings):
-                evidence.interrupt(Evidence.RETURNED)
-                still_missing = still_missing or ref in lost
-        if still_missing:
+    rule = field_rule(work, kind, name)
+    evidence = watch.evidence[key]
+    findings = [finding for finding in drift.active(work.tx) if _is_for_field(finding, side_kind, name)]
+    path = next((finding.at for finding in findings if ROWS in finding.at), None) or _main_path(rule, side)
+    lost = set(missing_values.refs(work.tx, key))
+    still_missing = False
+    for mapped in page:
+        invalid = {problem.field for problem in mapped.reading.problems} if mapped.reading else {name}
+        stated = work.context.stated_fields(mapped.observation, mapped.reading) if mapped.reading else {}
+        value = stated.get(name)  # neither whitespace nor medmost's own lines are a value
+        ref = mapped.observation.ref
+        is_absent = value is None or value_at(mapped.observation.doc, path) in EMPTY
+        if name not in invalid and not is_absent:
+            evidence.extend(Evidence.RETURNED, ref)
+        elif name in invalid or ref in lost or not _never_had_value(work, mapped, name, findings):
             evidence.interrupt(Evidence.RETURNED)
-            missing_values.advance(work.tx, key, [Missing.MAY_BE_BACK], Missing.HELD)
-        streak = evidence.extend(Evidence.RETURNED)
-        if len(streak) < RELEASE_STREAK_THRESHOLD:
-            continue
-        if lost and not lost & streak and any(finding.what in ("renamed", "lost") for finding in findings):
-            missing_values.advance(work.tx, key, [Missing.HELD], Missing.MAY_BE_BACK)
-            watch.to_read.add(side)
-            continue
-        release_fields(work, findings, "returned")
+            still_missing = still_missing or ref in lost
+    if still_missing:
+        evidence.interrupt(Evidence.RETURNED)
+        missing_values.advance(work.tx, key, [Missing.MAY_BE_BACK], Missing.HELD)
+    streak = evidence.extend(Evidence.RETURNED)
+    is_back_in_all = len(lost) > 1 and lost <= streak and all(item.what == "lost" for item in findings)
+    if len(streak) < RELEASE_STREAK_THRESHOLD and not is_back_in_all:
+        return
+    if lost and not lost & streak and any(finding.what in ("renamed", "lost") for finding in findings):
+        missing_values.advance(work.tx, key, [Missing.HELD], Missing.MAY_BE_BACK)
+        watch.to_read.add(side)
+        return
+    release_fields(work, findings, drift.RETURNED)
 
 
 def _never_had_value(
@@ -73,7 +72,9 @@ def _never_had_value(
     value = mapped.reading.fields.get(name)
     if any(ROWS in finding.at for finding in findings):
         return lost_member(known.fields.get(name), value) is None and not has_moved_value
-    return known.fields.get(name) is None and value is None and not has_moved_value
+    is_own_text = work.context.stated_fields(mapped.observation, mapped.reading).get(name) != value
+    is_unchanged = known.fields.get(name) == value and (value in EMPTY or is_own_text)
+    return is_unchanged and not has_moved_value
 
 
 def _main_path(rule: FieldRule, side: Side) -> str:

@@ -131,7 +131,9 @@ def _differs(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
         changed = {name for name, value in fields.items() if value != state.current.get(name)}
         if kind.patient in changed and is_renumbered(work, row, record):
             changed.remove(kind.patient)
-        return bool(changed or reading.problems) or has_other_findings(work.context, row.pair, record)
+        if changed or reading.problems:
+            return True
+        return reading.fields == record.reading.fields and has_other_findings(work.context, row.pair, record)
     names_other_patient = bool(kind.patient) and record.patient_index not in (None, row.patient_index)
     if names_other_patient and not is_renumbered(work, row, record):
         return True

@@ -31,11 +31,17 @@ def update_summary(
     reading = record.reading
     kind = work.context.declared_kind(row.pair.kind)
     state = row.pair.side(observation.side)
-    if not kind.personal or observation.version < state.version:
+    if observation.version < state.version:
+        return
+    is_only_remapped = observation.side in row.pair.remapped_sides and observation.version == state.version
+    row.pair.remapped_sides = tuple(side for side in row.pair.remapped_sides if side is not observation.side)
+    if not kind.personal:
         return
     if reading is None or (readable and not reading.problems):
         state.summary = None
         return
+    if is_only_remapped and readable:
+        return  # the record has not changed, so its copy is not outdated
     if observation.origin or was_synchronized(row.pair) or _is_answered_booking(work, row, record):
         summary = summary_of_read(work.context, row.pair, record, is_reworded=is_reworded)
         state.summary = replace(summary, number=record.patient_index)

@@ -28,6 +28,7 @@ from medmost.store.records.conflicts import DetectedConflict
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.drift.held_fields import must_wait, omitted_values
+from medmost.sync.drift.labels import missing_labels
 from medmost.sync.inbound.references import with_stored_references
 from medmost.sync.matching.patient import is_for_this_patient, quarantine
 from medmost.sync.outbound import late_requests
@@ -188,7 +189,7 @@ def _defers_write(claim: Claim, plan: Plan, polls: FirstPolls) -> bool:
     op = write.op
     if op == "delete" and _revoke_exemption(claim):
         return True
-    if not plan.retracts and must_wait(claim.work.context, claim.row.pair.kind, claim.side, write):
+    if not plan.retracts and must_wait(claim.work, claim.row.pair, claim.side, write):
         claim.postpone(STAGE_RETRY_SECONDS, WaitReason.HELD_FIELD)
         return True
     if polls.may_miss_counterpart(claim.row, op):
@@ -201,12 +202,15 @@ def _defers_copy(claim: Claim, polls: FirstPolls) -> bool:
     """Defer a new copy of a record that must be read again first, and return whether it was deferred.
 
     After a recovery of medmost's database, the clinic may have changed the record without a new version.
+    A label that was unreadable returns in the same way.
     """
     state = claim.row.pair.emias
     if claim.row.pair.suspicion is not None:
         claim.postpone(MAX_WAIT_SECONDS, WaitReason.UNVERIFIED)
         return True
-    if not polls.predates_recovery(claim.row):
+    has_waited = claim.delivery.reason == WaitReason.HELD_FIELD
+    may_have_label = has_waited and missing_labels(claim.work.context, claim.row.pair)
+    if not (may_have_label or polls.predates_recovery(claim.row)):
         return False
     state.doc = state.current = None
     claim.work.context.schema_watch.to_read.add(Side.EMIAS)

@@ -182,7 +182,7 @@ def _record_allows(work: WorkingSet, row: PairRow, request: OutboundRequest) -> 
     if work.now - request.claimed_at > work.context.deadline and _is_outdated(pair, request, sent):
         return False
     is_suspected_copy = request.op == "create" and request.side is Side.GOSUSLUGI and bool(pair.suspicion)
-    return not is_suspected_copy and not must_wait(work.context, pair.kind, request.side, sent)
+    return not is_suspected_copy and not must_wait(work, pair, request.side, sent)
 
 
 def _is_outdated(pair: Pair, request: OutboundRequest, sent: Sent) -> bool:

@@ -24,7 +24,7 @@ from medmost.domain.rereads import StatedTimes
 from medmost.domain.rollout.double_entry import shared_fields
 from medmost.domain.values.maintenance_windows import Window
 from medmost.mapping.compiler import KindMapping, Reader
-from medmost.mapping.restrictions import withholds
+from medmost.mapping.restrictions import label_fields, withholds
 from medmost.store.clock import StoreClock
 from medmost.store.page_lock import PageLock
 from medmost.store.records import pairs
@@ -247,9 +247,13 @@ class Context:
             return reading
         stated = self.stated_fields(observation, reading)
         adjusted = self.schema_watch.with_held_values(side_kind, reading, row, stated)
-        stays_restricted = row.pair.side(observation.side).restricted and withholds(
-            self.mappings[observation.kind].rule, adjusted.fields
-        )
+        state = row.pair.side(observation.side)
+        rule = self.mappings[observation.kind].rule
+        held_labels = label_fields(rule).intersection(self.schema_watch.held.get(side_kind, ()))
+        lacks_label = any(adjusted.fields.get(name) is None for name in held_labels)
+        # Without a link, only the restriction was stored, and not the label that caused it.
+        has_unknown_cause = lacks_label and not withholds(rule, state.current or {})
+        stays_restricted = state.restricted and (has_unknown_cause or withholds(rule, adjusted.fields))
         if stays_restricted and not adjusted.restricted:
             return msgspec.structs.replace(adjusted, restricted=True)
         return adjusted

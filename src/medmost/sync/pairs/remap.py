@@ -79,12 +79,30 @@ def remap_rows(
     changed = set()
     for row in rows:
         discarded = is_normalized and discard_invalid_document(row.pair)
+        before = {side: _stored(row.pair.side(side)) for side in BOTH}
         if (
             remap_pair(row.pair, mapping, partial(apply_holds, row), was_held, marks=marks, now=now)
             or discarded
         ):
             changed.add(row.pair.id)
+            _discard_unreadable(row.pair, mapping.kind, before)
     return changed
+
+
+def _discard_unreadable(pair: Pair, kind: Kind, before: dict[Side, _Mapped]) -> None:
+    """Discard the documents that only the new mapping rejects, so that they are read again.
+
+    The mapping may follow a change of format, which the stored documents predate.
+    """
+    for side in BOTH:
+        state = pair.side(side)
+        is_readable = kind.is_remote(side) and side not in kind.on_demand_sides
+        known = {(problem.field, problem.reason) for problem in before[side].problems}
+        if is_readable and any((problem.field, problem.reason) not in known for problem in state.problems):
+            state.doc = None
+            state.problems = ()
+            pair.remapped_sides += (side,)
+            state.restricted |= before[side].restricted
 
 
 def discard_invalid_document(pair: Pair) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from enum import Enum, auto
 
@@ -32,6 +33,7 @@ class FieldEvidence:
 
     def __init__(self) -> None:
         self.runs: dict[Evidence, set[str]] = {}
+        self.probed_at = -math.inf  # see `sync.rereads.hold_probes`
 
     def extend(self, evidence: Evidence, *refs: str) -> set[str]:
         """Add records to a run, and return all of its records."""

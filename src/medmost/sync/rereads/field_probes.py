@@ -3,39 +3,39 @@
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 from random import Random
 
 import structlog
 
 from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.record import FieldKey, Side
-from medmost.domain.states import ABSENT, UNDECIDED, Missing, PairState
+from medmost.domain.states import ABSENT, UNDECIDED, Missing
 from medmost.domain.summaries import can_mislead
 from medmost.mapping.drift.classify import MIN_RUN
+from medmost.mapping.drift.cleared_fields import MIN_CLEARED
 from medmost.store.controls import drift
 from medmost.store.database import Database
 from medmost.store.records import missing_values, pairs
+from medmost.store.records.missing_values import MissingValue
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import finish
 from medmost.sync.drift.held_fields import hold_field
-from medmost.sync.drift.lost_values import shows_field
+from medmost.sync.drift.labels import is_label
 from medmost.sync.drift.missing_values import MAX_TRACKED_RECORDS, accept_loss
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.retained_values import retain
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.rereads.field_samples import pairs_with_field
+from medmost.sync.rereads.hold_probes import probe_holds
 
 PROBE_COUNT = 3
 """The number of records read per probe. Some of them may have been updated or deleted since the last read."""
 PROBE_INTERVAL_SECONDS = 30.0
 MIN_CANDIDATES = 12
 """The number of records from which a sample is chosen, if that many have the field."""
-PROBE_SCAN_BATCH_SIZE = 200
-MAX_PROBE_SCAN_PAIRS = 10_000
-"""The batch size and the maximum number of pairs to scan for records that have a field."""
-CANDIDATE_STATES = (PairState.IN_SYNC, PairState.BEHIND, PairState.WITHHELD)
-"""A record is behind while it is suspected to be missing, for example after a loss of permissions."""
 log = structlog.get_logger()
 
 
@@ -56,7 +56,7 @@ async def read_probe_records(context: Context, database: Database, poller: Polle
             count += 1
         while await database.write(partial(_apply_next_batch, context=context, key=key)):
             continue
-    return count
+    return count + await probe_holds(poller)
 
 
 def _due_probe(tx: Transaction, context: Context, key: FieldKey) -> list[str] | None:
@@ -68,33 +68,36 @@ def _due_probe(tx: Transaction, context: Context, key: FieldKey) -> list[str] | 
         return None
     if is_held:
         return missing_values.refs(tx, key)[:MAX_TRACKED_RECORDS]
-    return _refs_with_field(tx, context, key, max(value.path for value in values))
+    return _refs_with_field(tx, context, key, values)
 
 
-def _refs_with_field(tx: Transaction, context: Context, key: FieldKey, path: str) -> list[str]:
+def _refs_with_field(tx: Transaction, context: Context, key: FieldKey, lost: list[MissingValue]) -> list[str]:
     """Return the IDs of a few records that had the field and have not lost it themselves.
 
     The choice varies with the time, so that unreadable records cannot make up every sample. It prefers
     different values, because one edit of a doctor removes the same value from all of their records.
     """
     values: dict[str, str] = {}
-    after = 0
-    for _ in range(MAX_PROBE_SCAN_PAIRS // PROBE_SCAN_BATCH_SIZE):
-        ids = pairs.ids_in_states(tx, [key.kind], CANDIDATE_STATES, PROBE_SCAN_BATCH_SIZE, after=after)
-        for row in pairs.by_ids(tx, context.cipher, ids).values():
+    oldest_at = inf
+    for rows in pairs_with_field(tx, context, key, max(value.path for value in lost)):
+        for row in rows:
             state = row.pair.side(key.side)
-            value = (state.current or {}).get(key.field)
-            is_own = value is not None and key.field not in row.pair.retained_fields(key.side)
-            if state.ref and is_own and shows_field(context, key, path, state.doc):
-                values[state.ref] = repr(value)
-        is_enough = len(values) >= MIN_CANDIDATES and len(set(values.values())) > 1
-        if is_enough or len(ids) < PROBE_SCAN_BATCH_SIZE:
+            values[state.ref or ""] = repr((state.current or {})[key.field])
+            oldest_at = min(oldest_at, row.observed_at.get(key.side.value, 0.0))
+        if len(values) >= MIN_CANDIDATES and len(set(values.values())) > 1:
             break
-        after = ids[-1]
+    if _count_unannounced(lost) >= max(MIN_CLEARED, len(values)):
+        rows_without = pairs.by_ids(tx, context.cipher, [value.pair for value in lost]).values()
+        if all(row.observed_at.get(key.side.value, inf) < oldest_at for row in rows_without):
+            return []  # the few others may have been saved after an accident
     chance = Random(context.clock.now())  # noqa: S311  # not for security
     refs = chance.sample(sorted(values), len(values))
     distinct = {values[ref]: ref for ref in refs}
     return sorted([*dict.fromkeys([*distinct.values(), *refs])][:PROBE_COUNT])
+
+
+def _count_unannounced(values: list[MissingValue]) -> int:
+    return len({value.edit for value in values if value.edit})
 
 
 def _conclude_probe(tx: Transaction, context: Context, key: FieldKey, refs: list[str]) -> None:
@@ -107,9 +110,11 @@ def _conclude_probe(tx: Transaction, context: Context, key: FieldKey, refs: list
     rows = work.open_pairs({work.alias(key.kind, key.side, ref)[0] or 0 for ref in refs})
     lost_too = {row.pair.id for row in rows if key.field in row.pair.retained_fields(key.side)}
     is_unedited = any(value.is_unedited for value in values if value.pair in lost_too)
+    edits = len({value.edit or value.pair for value in values})
+    has_no_label_left = not refs and is_label(context, key) and _count_unannounced(values) > 1
     if refs and not lost_too:
         missing_values.postpone(tx, key, ABSENT, work.now + PROBE_INTERVAL_SECONDS)
-    elif len(values) >= MIN_RUN or is_unedited:
+    elif edits >= MIN_RUN or (is_unedited and edits > 1) or has_no_label_left:
         lock_exclusive(tx)  # every worker may reach this conclusion at the same time
         hold_field(work, key, values[0].path)
     elif not refs:

@@ -5,13 +5,14 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
 import pytest
 
 from medmost.domain.merge import PlannedWrite
-from medmost.domain.record import FieldKey, Observation, Problem, Reading, Sent, Side
+from medmost.domain.record import FieldKey, Observation, Pair, Problem, Reading, Sent, Side
 from medmost.domain.states import Missing
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.controls import drift
@@ -361,8 +362,10 @@ def test_only_incomplete_writes_wait(bench: Bench, field: str | None, op: str, w
     if field is not None:
         bench.context.schema_watch.hold((Side.EMIAS, "visit"), field)
     write = PlannedWrite(op, {"comment": "натощак", "room": None})
-    assert must_wait(bench.context, "visit", Side.EMIAS, write) is waits
-    assert not must_wait(bench.context, "visit", Side.GOSUSLUGI, write)
+    work = SimpleNamespace(context=bench.context)
+    pair = Pair(id=1, kind="visit")
+    assert must_wait(work, pair, Side.EMIAS, write) is waits
+    assert not must_wait(work, pair, Side.GOSUSLUGI, write)
 
 
 # ---------------------------------------------------------------- ending a hold

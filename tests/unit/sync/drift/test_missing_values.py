@@ -14,7 +14,7 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.retained_values import release
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
-from medmost.sync.rereads import field_probes
+from medmost.sync.rereads import field_samples
 from support.memory.app import memory_env
 from support.memory.drift import (
     COUNT,
@@ -249,7 +249,7 @@ async def test_ending_a_hold_restores_the_copies_whose_labels_were_removed(tmp_p
 
 
 async def test_value_that_many_records_share_is_not_the_whole_sample(tmp_path, monkeypatch):
-    monkeypatch.setattr(field_probes, "PROBE_SCAN_BATCH_SIZE", 15)
+    monkeypatch.setattr(field_samples, "PROBE_SCAN_BATCH_SIZE", 15)
     async with policy_env(tmp_path) as env:
         refs = await create_policies(env, 16)
         env.emias.edit("policy", refs[-1], email="other@example.org")

@@ -1,0 +1,38 @@
+"""Find the stored records that can show whether a system still returns a field."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from medmost.domain.record import FieldKey
+from medmost.domain.states import PairState
+from medmost.store.records import pairs
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.drift.lost_values import shows_field
+from medmost.sync.pairs.context import Context
+
+PROBE_SCAN_BATCH_SIZE = 200
+MAX_PROBE_SCAN_PAIRS = 10_000
+"""The batch size and the maximum number of pairs to scan for records that have a field."""
+CANDIDATE_STATES = (PairState.IN_SYNC, PairState.BEHIND, PairState.WITHHELD)
+"""A record is behind while it is suspected to be missing, for example after a loss of permissions."""
+
+
+def pairs_with_field(tx: Transaction, context: Context, key: FieldKey, path: str) -> Iterator[list[PairRow]]:
+    """Yield batches of the pairs whose stored documents have a field, the oldest first."""
+    after = 0
+    for _ in range(MAX_PROBE_SCAN_PAIRS // PROBE_SCAN_BATCH_SIZE):
+        ids = pairs.ids_in_states(tx, [key.kind], CANDIDATE_STATES, PROBE_SCAN_BATCH_SIZE, after=after)
+        rows = pairs.by_ids(tx, context.cipher, ids).values()
+        yield [row for row in rows if has_field(context, key, path, row)]
+        if len(ids) < PROBE_SCAN_BATCH_SIZE:
+            return
+        after = ids[-1]
+
+
+def has_field(context: Context, key: FieldKey, path: str, row: PairRow) -> bool:
+    state = row.pair.side(key.side)
+    value = (state.current or {}).get(key.field)
+    is_own = value is not None and key.field not in row.pair.retained_fields(key.side)
+    return bool(state.ref) and is_own and shows_field(context, key, path, state.doc)

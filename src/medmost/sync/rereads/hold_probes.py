@@ -1,0 +1,110 @@
+"""Read a few records at intervals while a field is held as lost (rules: guards-end, unreadable-labels)."""
+
+from __future__ import annotations
+
+from functools import partial
+from random import Random
+from typing import Final
+
+import structlog
+
+from medmost.domain.errors import MedmostError, Unusable
+from medmost.domain.record import FieldKey, Observation, Pair, Side
+from medmost.domain.states import Missing
+from medmost.mapping.drift.classify import MIN_RUN
+from medmost.store.controls import drift
+from medmost.store.controls.drift import DriftRow
+from medmost.store.records import missing_values, pairs
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import finish
+from medmost.sync.drift import labels
+from medmost.sync.drift.lost_values import shows_field
+from medmost.sync.drift.missing_values import MAX_TRACKED_RECORDS
+from medmost.sync.inbound.poll import Poller
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.rereads.field_samples import has_field, pairs_with_field
+from medmost.systems.isolation import attempt
+
+INTERVAL_SECONDS: Final = 600.0
+SAMPLE_SIZE: Final = 8
+"""The number of sampled records with unrestricted labels, and that with restrictive ones."""
+log = structlog.get_logger()
+
+
+async def probe_holds(poller: Poller) -> int:
+    """Run the probes that are due, and return their number."""
+    context = poller.context
+    if not context.schema_watch.held:
+        return 0
+    count = 0
+    for finding in await poller.database.read(drift.active):
+        key = FieldKey(Side(finding.system), finding.kind, finding.field)
+        is_held = finding.risk == "breaking" and key.field in context.schema_watch.held.get(key[:2], ())
+        if not is_held or key.side is not poller.side:
+            continue
+        evidence = context.schema_watch.evidence[key]
+        if 0 <= context.clock.now() - evidence.probed_at < INTERVAL_SECONDS:
+            continue
+        evidence.probed_at = context.clock.now()
+        count += 1
+        try:
+            await _probe(poller, key, finding)
+        except Unusable:
+            raise
+        except MedmostError as error:
+            log.warning("reading a sample failed, will retry", system=poller.side.value, code=error.code)
+    return count
+
+
+async def _probe(poller: Poller, key: FieldKey, finding: DriftRow) -> None:
+    context = poller.context
+    if finding.what == "lost" and labels.is_label(context, key):
+        await _check_labels(poller, key, finding)
+    is_verified = key.side is Side.EMIAS and key.kind in context.stated_times.kinds
+    if not is_verified and context.clock.now() - finding.found_at >= INTERVAL_SECONDS:
+        refs = await poller.database.read(partial(missing_values.refs, key=key))
+        await poller.read_records([(key.kind, ref) for ref in refs[:MAX_TRACKED_RECORDS]])
+
+
+async def _check_labels(poller: Poller, key: FieldKey, finding: DriftRow) -> None:
+    """Decide whether labels are unreadable. Records that have changed or cannot be read decide nothing."""
+    context = poller.context
+    vanished = 0
+    has_label = False
+    for pair in await poller.database.read(partial(_sample, context=context, key=key, finding=finding)):
+        record = await attempt(partial(poller.system.read, key.kind), pair.emias.ref or "")
+        if not isinstance(record, Observation) or record.gone or record.version != pair.emias.version:
+            continue
+        if has_label := shows_field(context, key, finding.at, record.doc):
+            break
+        vanished += labels.is_unrestricted(context, key, pair)
+
+    def store(tx: Transaction) -> None:
+        work = UnitOfWork(tx, context, "drift.believed")
+        labels.set_unreadable(work, key, is_unreadable=not has_label)
+        finish(work)
+
+    if has_label or vanished >= MIN_RUN:
+        await poller.database.write(store)
+
+
+def _sample(tx: Transaction, context: Context, key: FieldKey, finding: DriftRow) -> list[Pair]:
+    """Return records that had labels before the hold. Those known to have lost them come last."""
+    tracked = {value.pair for value in missing_values.of_field(tx, key, [*Missing])}
+    rows = pairs.by_ids(tx, context.cipher, sorted(tracked)).values()
+    found = {row.pair.id: row.pair for row in rows if has_field(context, key, finding.at, row)}
+    is_unrestricted = partial(labels.is_unrestricted, context, key)
+    untracked_count = 0
+    for batch in pairs_with_field(tx, context, key, finding.at):
+        earlier = (row for row in batch if row.observed_at.get(key.side.value, 0.0) < finding.found_at)
+        untracked = [row.pair for row in earlier if row.pair.id not in tracked]
+        found |= {pair.id: pair for pair in untracked}
+        untracked_count += sum(map(is_unrestricted, untracked))
+        if untracked_count >= SAMPLE_SIZE:
+            break
+    chance = Random(context.clock.now())  # noqa: S311  # not for security
+    ordered = sorted(found.values(), key=lambda pair: (pair.id in tracked, chance.random()))
+    unrestricted = [pair for pair in ordered if is_unrestricted(pair)]
+    restrictive = [pair for pair in ordered if not is_unrestricted(pair)]
+    return unrestricted[:SAMPLE_SIZE] + restrictive[:SAMPLE_SIZE] if len(unrestricted) >= MIN_RUN else []

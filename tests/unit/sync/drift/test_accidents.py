@@ -1,0 +1,277 @@
+"""A database accident at the clinic changes no copy, and its guards end with it (rule: guards-end)."""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager
+from copy import deepcopy
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from medmost.config.settings import AuditSettings
+from medmost.domain.record import Side
+from medmost.features.tasks import grouping
+from medmost.sync.rereads.promises import stated_times
+from medmost.sync.rereads.verification import Verification
+from support.memory import fhir_clinic as fhir
+from support.memory.drift import ended, held_fields
+from support.memory.unannounced_clinic import DAY, WITH_VISITS, sample, stops, synchronized
+
+LABEL = "confidentialityCode"
+AUDIT = AuditSettings()
+
+
+class Site:
+    def __init__(self, env, verification, clinic):
+        self.env = env
+        self.verification = verification
+        self.clinic = clinic
+
+    async def verify(self):
+        """Run a pass over all records, and the reads that follow it."""
+        self.env.context.clock.skipped_seconds += DAY / 2 + 1
+        await self.verification.run_due("all")
+        for _ in range(2):
+            await self.env.synchronize()
+            self.env.context.clock.skipped_seconds += 301
+            await self.verification.confirm_due()
+        await self.env.synchronize()
+
+    def shown(self, kind="result"):
+        portal = self.env.gosuslugi
+        return deepcopy({ref: portal.doc(kind, ref) for ref in portal.refs(kind)})
+
+    def names(self):
+        return {doc["Номер документа"] for doc in self.shown().values()}
+
+    async def tasks(self):
+        now = self.env.context.clock.now()
+        tasks = await self.env.database.read(lambda tx: grouping.current(tx, None, now))
+        return [(task.cause, task.severity) for task in map(grouping.summarize, tasks)]
+
+    async def assert_quiet(self):
+        assert (await held_fields(self.env), await stops(self), await self.tasks()) == ([], [], [])
+        assert set(await self.env.states("result")) <= {"level", "withheld"}
+
+
+class FileSite(Site):
+    def add(self, name, label, days=0, **members):
+        row = sample("result") | {"documentId": name, LABEL: label} | members
+        self.clinic.add("results", name, row, days=days)
+
+    @property
+    def rows(self):
+        return self.clinic.tables["results"]
+
+    def lose(self, field, form="null", names=None):
+        member = {"label": LABEL, "values": "observations", "note": "conclusion"}[field]
+        for name in names or self.rows:
+            self.rows[name][member] = None if form == "null" else type(self.rows[name][member] or "")()
+            if form == "absent":
+                del self.rows[name][member]
+
+
+class FhirSite(Site):
+    def add(self, name, label, **members):
+        value = fhir.observation(f"{name}-0", valueInteger=1)
+        labels = {"meta": {"security": [{"code": label}]}} if label else {}
+        report = fhir.report(f"Observation/{name}-0", id=name, conclusion="Норма", **labels | members)
+        self.clinic.put(value, report)
+
+    @property
+    def rows(self):
+        return self.clinic.server.records["DiagnosticReport"]
+
+    def lose(self, field, form="absent", names=None):
+        member = {"label": "security", "values": "result", "note": "conclusion"}[field]
+        for name in names or self.rows:
+            holder = self.rows[name]["meta"] if field == "label" else self.rows[name]
+            holder[member] = type(holder.get(member, []))()
+            if form == "absent":
+                del holder[member]
+
+
+@asynccontextmanager
+async def site_with(folder, labels, system="file"):
+    """Yield a site with one result for each label. The results are named N0, V1 and so on."""
+    named = {f"{label}{index}": label.strip("-") or None for index, label in enumerate(labels)}
+    if system == "file":
+        async with synchronized(folder, 0, WITH_VISITS) as world:
+            site = FileSite(world.env, world.verification, world.clinic)
+            for name, label in named.items():
+                site.add(name, label, days=2)
+            await site.verify()
+            yield site
+        return
+    clinic = fhir.Clinic(per_minute=6_000_000)
+    clinic.server.now = datetime.now(UTC) - timedelta(hours=1)
+    clinic.put(fhir.patient())
+    times = stated_times(fhir.FILE.collections, fhir.FILE, AUDIT)
+    async with clinic.synchronized(folder, stated_times=times) as env:
+        verification = Verification(env.engine.pollers[Side.EMIAS], fhir.FILE, clinic.system._settings, AUDIT)
+        site = FhirSite(env, verification, clinic)
+        for name, label in named.items():
+            site.add(name, label)
+        await env.synchronize()
+        yield site
+
+
+@pytest.mark.parametrize("field", ["label", "values", "note"])
+@pytest.mark.parametrize(
+    ("system", "form"),
+    [("file", "absent"), ("file", "null"), ("file", "empty"), ("fhir", "absent"), ("fhir", "empty")],
+)
+async def test_field_that_all_records_lose_and_regain_changes_nothing(tmp_path, system, form, field):
+    async with site_with(tmp_path, "NNNNNVVV", system) as site:
+        before = site.shown()
+        assert len(before) == 5
+        for _ in range(2):
+            rows = deepcopy(site.rows)
+            site.lose(field, form)
+            await site.verify()
+            assert (site.shown(), len(await held_fields(site.env))) == (before, 1)
+            site.rows.update(rows)
+            await site.verify()
+            assert site.shown() == before
+            await site.assert_quiet()
+
+
+@pytest.mark.parametrize("system", ["file", "fhir"])
+@pytest.mark.parametrize(
+    ("labels", "lost", "published"),
+    [("V", 1, 1), ("VV", 2, 0), ("VVV", 1, 1), ("VVVV", 3, 3), ("VVVVVVVV", 6, 0), ("VVVVVNNN", 5, 0)],
+)
+async def test_few_labels_are_removed_and_no_new_record_waits(tmp_path, system, labels, lost, published):
+    async with site_with(tmp_path, labels, system) as site:
+        site.lose("label", names=list(site.rows)[:lost])
+        await site.verify()
+        site.add("new", None)
+        await site.verify()
+        assert "new" in site.names()
+        assert sum(name.startswith("V") for name in site.names()) == published
+        assert await site.tasks() == ([] if published else [("drift", "critical")])
+
+
+async def test_results_that_inherit_one_orders_label_are_one_loss(tmp_path):
+    async with site_with(tmp_path, "", "fhir") as site:
+        order = {"resourceType": "ServiceRequest", "id": "order", "meta": {"security": [{"code": "V"}]}}
+        site.clinic.put(order)
+        for name in "abcdef":
+            site.add(name, None, basedOn=[fhir.ref("ServiceRequest/order")])
+        await site.verify()
+        assert site.names() == set()
+        del site.clinic.server.records["ServiceRequest"]["order"]["meta"]["security"]
+        await site.verify()
+        assert site.names() == set("abcdef")
+        await site.assert_quiet()
+
+
+@pytest.mark.parametrize("is_renamed", [False, True], ids=["vanished", "renamed"])
+async def test_new_records_wait_and_are_read_again_when_labels_return(tmp_path, is_renamed):
+    async with site_with(tmp_path, "NNNV") as site:
+        rows = deepcopy(site.rows)
+        for row in site.rows.values():
+            label = row.pop(LABEL)
+            row.update({"confidentiality": label} if is_renamed else {})
+        await site.verify()
+        site.add("secret", None, days=1)
+        site.add("plain", None, days=1)
+        site.add("labeled", "N")
+        await site.verify()
+        assert site.names() == {"N0", "N1", "N2", "labeled"}
+        assert ("labels", "critical") in await site.tasks()
+        site.rows.update(rows)
+        site.rows["secret"][LABEL] = "V"
+        site.clinic.unlisted.add("/results/secret")
+        await site.verify()
+        assert site.names() == {"N0", "N1", "N2", "labeled", "plain"}
+        await site.assert_quiet()
+
+
+async def test_unrestricted_labels_that_only_some_records_lose_make_nothing_wait(tmp_path):
+    async with site_with(tmp_path, "NNNNNNNN") as site:
+        site.lose("label", names=list(site.rows)[:5])
+        await site.verify()
+        site.add("new", None)
+        await site.env.synchronize()
+        assert "new" in site.names()
+
+
+async def test_accepted_loss_of_labels_is_not_held_again(tmp_path):
+    async with site_with(tmp_path, "N" * 26 + "V" * 5) as site:
+        site.lose("label")
+        await site.verify()
+        site.add("new", None)
+        await site.env.synchronize()
+        assert len(site.names()) == 26
+        await ended(site.env)
+        await site.verify()
+        assert len(site.names()) == 32
+        await site.assert_quiet()
+
+
+async def test_restriction_without_a_link_survives_the_loss_and_a_new_link(tmp_path):
+    number = "7756410834123467"
+    async with site_with(tmp_path, "VVVV") as site:
+        other = {"policyNumber": number, "snils": None, "lastName": "Другая", "birthDate": "1950-01-02"}
+        site.clinic.add("patients", "2", sample("policy") | other, days=0)
+        site.add("secret", "V", policyNumber=number)
+        site.add("plain", None, policyNumber=number)
+        await site.verify()
+        site.lose("label")
+        await site.verify()
+        await site.env.link(number)
+        await site.verify()
+        assert site.names() == {"plain"}
+
+
+@pytest.mark.parametrize("field", ["values", "note"])
+async def test_result_from_after_the_accident_is_no_evidence_and_gets_no_mark(tmp_path, field):
+    async with site_with(tmp_path, "------") as site:
+        before = site.shown()
+        rows = deepcopy(site.rows)
+        site.lose(field, "empty")
+        site.add("early", None)
+        await site.env.synchronize()
+        await site.verify()
+        assert before.items() <= site.shown().items()
+        site.add("late", None)
+        await site.verify()
+        site.rows.update(rows)
+        await site.verify()
+        contents = {(str(doc["Показатели"]), doc["Заключение"]) for doc in site.shown().values()}
+        assert (len(site.shown()), len(contents)) == (8, 1)
+        await site.assert_quiet()
+
+
+async def test_hold_lasts_while_half_of_the_values_are_back(tmp_path):
+    async with site_with(tmp_path, "-" * 8) as site:
+        before = site.shown()
+        rows = deepcopy(site.rows)
+        site.lose("values", "empty")
+        await site.verify()
+        site.rows.update(list(rows.items())[:4])
+        await site.verify()
+        await site.verify()
+        assert (site.shown(), len(await held_fields(site.env))) == (before, 1)
+
+
+@pytest.mark.parametrize(("returned", "is_over"), [(8, True), (7, True), (4, False), (0, False)])
+async def test_stop_ends_when_its_records_have_returned(tmp_path, returned, is_over):
+    async with site_with(tmp_path, "-" * 8) as site:
+        rows = list(site.rows.items())
+        site.rows.clear()
+        await site.verify()
+        assert (len(site.shown()), await stops(site)) == (8, ["MM-BRAKE-DELETES"])
+        site.rows.update(rows[:returned])
+        await site.verify()
+        assert (len(site.shown()), bool(await stops(site))) == (returned if is_over else 8, not is_over)
+
+
+async def test_stop_stays_if_a_few_returns_only_bring_it_below_its_limit(tmp_path):
+    async with site_with(tmp_path, "-" * 24) as site:
+        rows = [site.rows.popitem() for _ in range(22)]
+        await site.verify()
+        site.rows.update(rows[:3])
+        await site.verify()
+        assert (len(site.shown()), await stops(site)) == (24, ["MM-BRAKE-DELETES"])

@@ -416,3 +416,26 @@ def test_migration_that_starts_in_an_outage_ends_soon(tmp_path, status):
         with pytest.raises(Transient):
             site.command("migrate")
         assert site.loop.now - started_at < 30
+
+
+@pytest.mark.parametrize("setting", ["", "per_minute = 55"])
+def test_visit_that_staff_enter_during_the_wait_is_not_duplicated(tmp_path_factory, setting):
+    with installation(tmp_path_factory.mktemp("sample"), "fhir") as site:
+        names = [site.add_booking() for _ in range(10)]
+        site.command("sync")
+        visits = [*site.clinic.server.records["Appointment"].values()]
+    with installation(tmp_path_factory.mktemp("limited"), "fhir") as site:
+        site.configure_clinic(setting)
+        assert [site.add_booking() for _ in names] == names
+        site.gateways["emias"].apply(Condition(per_minute=60))
+        site.loop.jump(60 - site.loop.now % 60)
+
+        async def scenario():
+            await asyncio.sleep(30)
+            waiting = [visit for visit in visits if visit["comment"].split()[-2] not in site.copies()]
+            assert waiting
+            site.clinic._put(*(visit | {"id": f"staff-{visit['id']}", "identifier": []} for visit in waiting))
+            await asyncio.sleep(400)
+
+        site.run(scenario, as_service=True)
+        assert site.copies() == Counter(names)

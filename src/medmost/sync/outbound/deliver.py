@@ -179,6 +179,7 @@ class Deliverer:
             if outcome.result == SendResult.OK and self._written is not None:
                 self._written.add(request.pair)
         finally:
+            caller.finish()
             self._slots.finish(request, self.context.clock.now())
 
     async def send_now(self, request: OutboundRequest, until: float) -> Outcome:

@@ -8,7 +8,7 @@ from typing import Literal
 import msgspec
 
 from medmost import failures
-from medmost.domain.errors import Fatal, Refused, Stale, Transient
+from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
 from medmost.domain.placeholders import RECORD_FAILED
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.restores import compare_times
@@ -23,6 +23,8 @@ from medmost.systems.http.pacing import current_caller
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
+MAX_SEARCH_AGE_SECONDS = 20.0
+"""After a longer wait for a rate limit, a create searches again, in case staff have entered its record."""
 FATAL_RETRY_SECONDS = 15.0
 
 
@@ -180,6 +182,21 @@ async def _create(
     if now() >= request.lease_until:
         # The search took too long, so another worker may have claimed the delivery.
         return Outcome(request=request, result=SendResult.LATE)
+    searched_at = now()
+
+    async def is_still_absent() -> bool:
+        nonlocal searched_at
+        if now() - searched_at < MAX_SEARCH_AGE_SECONDS:
+            return True
+        try:
+            found = await _find_existing(request, system, classify)
+        except MedmostError:
+            return False
+        searched_at = now()
+        return found is None
+
+    if request.search_first:
+        current_caller().is_still_absent = is_still_absent
     return await _write(request, system)
 
 

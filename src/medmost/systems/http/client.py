@@ -28,6 +28,7 @@ from medmost.systems.error_mapping import RemoteError
 from medmost.systems.http.calls import Call, ResponseRules, SystemResponse, decode_json
 from medmost.systems.http.gateway import GATEWAY_STATUSES, IN_HEALTH_CHECK, ApiCheck, ErrorForm, Sender
 from medmost.systems.http.limits import PURPOSE, TASK_DEADLINE, CallLimits
+from medmost.systems.http.lookup_chains import LookupChains
 from medmost.systems.http.pacing import current_caller
 from medmost.systems.http.page_sizes import PageSizes
 from medmost.systems.http.repeats import (
@@ -53,6 +54,7 @@ THROTTLED_PAUSE_SECONDS = 0.1
 """The pause after status 429 while other requests succeed. The throttle then finds the right rate."""
 GUARD_SECONDS = 3.0
 """A write that the throttle has delayed for longer passes its guard read once more."""
+MAX_REPEATED_SEARCHES = 2
 MAX_WINDOW_SECONDS = 65.0
 """If no request is accepted for this long, the cause is not a per-minute limit."""
 REPEAT_PAUSE_SECONDS = 1.0
@@ -117,6 +119,7 @@ class HttpClient:
         self.page_sizes = PageSizes(clock)
         self._timeout_seconds = timeout_seconds
         self._repeats = Repeats()
+        self._chains = LookupChains(clock)
         self._has_succeeded = False  # the last request
         self._is_hanging = False  # a health check has timed out since the last success
         self.environment: str | None = None  # the environment that the system reports
@@ -337,10 +340,10 @@ class HttpClient:
         await caller.renew_lease()
         is_write = call.operation == "write"
         queued_at = self.clock.monotonic()
-        has_missed_window = False
-        if attempts.timeout_seconds is not None and keeps_lookups(call) and not attempts.was_guarded_again:
-            latest = min(queued_at + MAX_YIELD_SECONDS, TASK_DEADLINE.get())
-            has_missed_window = await self.limits.wait_for_next_window(latest)
+        is_chain = attempts.timeout_seconds is not None and keeps_lookups(call)
+        has_missed_window = (
+            is_chain and not attempts.was_guarded_again and await self._await_window(call, attempts)
+        )
         is_first = goes_first(call) or IN_HEALTH_CHECK.get()
         breaker = await self.limits.acquire(
             call.operation,
@@ -369,6 +372,27 @@ class HttpClient:
             self.limits.release()
             raise
         return breaker, timeout
+
+    async def _await_window(self, call: Call, attempts: Attempts) -> bool:
+        """Let a chain of lookups wait until the rate limit allows its next request. Return whether it did."""
+        caller = current_caller()
+        limits = self.limits
+        started_at = self.clock.monotonic()
+        latest = min(started_at + MAX_YIELD_SECONDS, TASK_DEADLINE.get())
+        is_rejected = attempts.rejections > 0 or attempts.waited_seconds > OVERLOAD_SECONDS
+        is_window_closed = is_rejected and limits.was_rate_limited() and not self._has_just_responded()
+        is_exhausted = is_window_closed or limits.seconds_to_next_window() > OVERLOAD_SECONDS
+        if is_exhausted and not caller.has_written and not await self._chains.take_turn(caller, latest):
+            raise error_mapping.local_limit_error(self.side)
+        await limits.wait_for_next_window(latest)
+        for _ in range(MAX_REPEATED_SEARCHES):  # the search can use the last request of a window
+            if call.operation != "write" or caller.is_still_absent is None or not caller.needs_check:
+                break
+            if not await caller.is_still_absent():
+                raise error_mapping.local_limit_error(self.side)
+            if not await limits.wait_for_next_window(latest):
+                break
+        return self.clock.monotonic() - started_at > GUARD_SECONDS
 
     def _no_response_error(self, error: NoResponse) -> MedmostError:
         if error.obstacle is not None:

@@ -49,6 +49,8 @@ class Caller:
         was_queued: Returns whether the caller may have been queued behind others that have waited.
         delivery: The claim under which the caller writes, if any.
         guards: The checks to pass again before a write is repeated.
+        is_still_absent: Repeats the search before a create if it is old, and returns False after a match.
+        cleanups: The functions to call when the work ends, or None after that.
         on_wait: Receives True when the caller starts to wait for the rate limit, and False when it stops.
     """
 
@@ -64,6 +66,8 @@ class Caller:
     was_queued: Callable[[], bool] = lambda: False
     delivery: ClaimedDelivery | None = None
     guards: list[Callable[[], Awaitable[object]]] = field(default_factory=list)
+    is_still_absent: Callable[[], Awaitable[bool]] | None = None
+    cleanups: list[Callable[[], object]] | None = field(default_factory=list)
     on_wait: Callable[[bool], None] = lambda _: None
     _wait_count: int = field(default=0, init=False)
 
@@ -74,6 +78,11 @@ class Caller:
     @property
     def needs_check(self) -> bool:
         return not self.has_written and (self.has_waited or self.was_queued())
+
+    def finish(self) -> None:
+        for cleanup in self.cleanups or ():
+            cleanup()
+        self.cleanups = None
 
     async def may_write(self) -> bool:
         """Return whether a write may be sent. Call this after the last wait for a rate limit."""

@@ -95,6 +95,7 @@ class Plan:
     in_sync_share: float = 0.0  # share of initial policies that already match in both systems
     busy: bool = False  # skip actions that have no effect, and resolve conflicts sooner
     convergence_timeout: float = CONVERGENCE_TIMEOUT
+    reopens: bool = False  # staff take back cancellations and attendances
     forwards: bool = False  # `legal.unlinked_bookings` is `forward` instead of `decline`
 
 
@@ -156,7 +157,7 @@ def campaign_plan(seed: int) -> Plan:
         return replace(plan, forced_faults=IDENTITY_EVENTS + (CARD_EVENTS if seed % 10 == 9 else ()))
     if seed % 10 == 0:
         return replace(plan, **MASS_DELETION_PLAN)
-    plan = replace(plan, forwards=seed % 10 in (1, 6))
+    plan = replace(plan, forwards=seed % 10 in (1, 6), reopens=seed % 10 in (4, 6))
     return replace(plan, forced_faults=ON_REQUEST) if seed % 3 == 1 else plan
 
 

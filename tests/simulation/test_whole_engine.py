@@ -90,6 +90,13 @@ def test_portal_shows_only_the_clinics_appointments(directory: Path) -> None:
     assert all(result.faults[name] for name in forced)
 
 
+def test_staff_reopen_visits(directory: Path) -> None:
+    plan = replace(random_plan(4), actions=250, patients=5, collections=("policies", "visits"), reopens=True)
+    result = run_plan(replace(plan, fault_level=0.3, forced_faults=("unlinked", "relinked")), directory)
+    assert not result.problems
+    assert result.actions["reopened"] >= 3
+
+
 def test_same_seed_produces_same_trace(new_policy_run: RunResult, directory: Path) -> None:
     first = new_policy_run
     second = run_plan(new_policy_run.plan, directory)

@@ -28,6 +28,7 @@ from simulation.documents import (
     patient_of,
     put,
     slot_fields,
+    slot_of,
     status_of,
 )
 from simulation.effect_log import UNMAPPED_FIELD, MassDeletion, rows
@@ -129,6 +130,8 @@ class Users:
         for name, (action, weight) in FAULT_ACTIONS.items():
             if name in simulation.faults.rates:
                 weights[action] = weight * simulation.faults.rates[name]
+        if simulation.plan.reopens and "visits" in simulation.collections:
+            weights["reopen"] = 6
         if not set(PERSONAL) & set(simulation.collections):
             weights |= {"unlink": 0, "relink": 0}
         if simulation.plan.busy:
@@ -570,6 +573,29 @@ class Users:
         doc = system.doc(collection, ref)
         next_statuses = [state for state in NEXT_STATUSES[status_of(side, doc)] if state != "rejected"]
         self.set_status(system, collection, ref, self.rng.choice(next_statuses))
+
+    def reopen(self) -> None:
+        """Take back a cancellation or an attendance in EMIAS, unless the slot has been booked again."""
+        clinic = self.simulation.systems["emias"]
+        docs = {ref: clinic.doc("visits", ref) for ref in clinic.live_refs("visits")}
+        finished = [ref for ref, doc in docs.items() if doc["status"] != "BOOKED" and "movedTo" not in doc]
+        if not finished:
+            return
+        ref = self.rng.choice(finished)
+        own = {("emias", "visits", ref), *self.log.history.related(("emias", "visits", ref))}
+        other_slots = {
+            slot_of(side, system.doc("visits", other))[1:]
+            for side, system in self.simulation.systems.items()
+            for other in system.live_refs("visits")
+            if (side, "visits", other) not in own
+        }
+        if slot_of("emias", docs[ref])[1:] in other_slots:
+            return
+        for side, _, related_ref in own:  # these statuses no longer have to be reached
+            self.log.statuses.pop((side, related_ref), None)
+        doc = {name: value for name, value in docs[ref].items() if name != REASON["emias"]}
+        clinic.user_update("visits", ref, doc | {"status": "BOOKED"})
+        self.log.actions["reopened"] += 1
 
     def set_status(self, system: SystemModel, collection: str, ref: str, wanted: str) -> None:
         side = system.side

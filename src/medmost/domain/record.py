@@ -145,7 +145,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     is_cancelled: bool = False
     booked_until: float | None = None  # the start of an appointment that is still only booked
     delivered_digest: bytes | None = None  # of the baseline
-    was_cancelled: bool = False  # in the baseline or since then, except a user's current cancellation
+    was_cancelled: bool = False  # `Pair.is_settled` as release 0.7.0 reads it
     is_unconfirmed: bool = (
         False  # the status of an appointment is unreadable or has been called into question
     )
@@ -425,6 +425,7 @@ class Pair(msgspec.Struct, kw_only=True):
     # medmost has replaced the portal's booking with a rejected record (`appointments.notices`). That
     # record's status or deletion must not reach the clinic as the citizen's cancellation.
     has_notice: bool = False
+    is_settled: bool = False  # the portal's record asks for nothing (`appointments.requests`)
     is_new_booking: bool = False  # the citizen booked it while medmost was in use, so it is not history
     may_follow: int | None = None  # a linked policy that may be the same patient's, pending review
     requested: bool = False  # the citizen requested this record, so it is synchronized without a link

@@ -43,10 +43,8 @@ def summarize(kind: Kind, state: SideState, version: int, reading: Reading) -> S
         if problem.reason != "unmapped" or fields.get(problem.field, "") is None
     }
     delivered = previous.delivered_digest if previous else None
-    was_cancelled = False
     if state.baseline:
         delivered = digest_of(kind, state.baseline)
-        was_cancelled = _is_cancelled(kind, state.baseline)
     is_booked = STATUS not in invalid and kind.has_initial_status(fields)
     start = UNKNOWN_START if kind.start_field in invalid else starts_at(kind, fields)
     is_ended_by_medmost = kind.is_appointment and is_own_ending(kind, fields)
@@ -59,16 +57,7 @@ def summarize(kind: Kind, state: SideState, version: int, reading: Reading) -> S
         booked_until=start if is_booked else None,
         is_unconfirmed=_puts_status_in_question(kind, reading.problems),
         delivered_digest=delivered,
-        was_cancelled=was_cancelled or _has_earlier_cancellation(kind, previous, fields),
     )
-
-
-def _has_earlier_cancellation(kind: Kind, previous: Summary | None, fields: Fields) -> bool:
-    """Return whether a record was canceled before. A user's cancellation that lasts is still the same one."""
-    if previous is None:
-        return False
-    is_reopened = previous.is_cancelled and not _is_cancelled(kind, fields)
-    return previous.was_cancelled or previous.is_own_ending or is_reopened
 
 
 def filled_details(kind: Kind, fields: Fields) -> list[str]:

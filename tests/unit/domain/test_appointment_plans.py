@@ -10,8 +10,21 @@ from msgspec.structs import replace
 from medmost.domain import decisions, pairing
 from medmost.domain.appointments import answers, notices
 from medmost.domain.appointments.plans import answer_blocked, merge_appointment
+from medmost.domain.appointments.requests import (
+    is_reopened,
+    settle,
+    settle_stored,
+    share_with_earlier_release,
+)
 from medmost.domain.appointments.table import Action, Flow
-from medmost.domain.appointments.values import assess, last_agreed, retained_baseline, unknown_sides, value_of
+from medmost.domain.appointments.values import (
+    assess,
+    last_agreed,
+    retained_baseline,
+    stands,
+    unknown_sides,
+    value_of,
+)
 from medmost.domain.kinds import Owner, Review
 from medmost.domain.merge import AutoResolution, PlannedWrite
 from medmost.domain.reasons import Reason
@@ -334,8 +347,58 @@ def test_move_is_withdrawn_if_the_agreed_slot_is_not_stored():
 
 def test_cancellation_that_the_clinic_took_back_is_not_sent_again():
     pair = unstore(visit(CANCELLED, CANCELLED), Side.EMIAS)
+    settle(pair, VISIT)
     pair.emias.current = AGREED
     assert blocked(unstore(pair, Side.EMIAS)) == {}
+    assert is_reopened(pair, VISIT)
+
+
+@pytest.mark.parametrize(
+    ("portal", "clinic", "outcomes"),
+    [
+        (BOOKED, CANCELLED, [False, False]),
+        (NEVER, CANCELLED, [False, False]),
+        (ENDED_BY_CLINIC, DELETED, [True, True]),
+        (DELETED, CANCELLED, [True, True]),
+        (CANCELLED, DONE, [True, True]),
+        (DONE, DONE, [True, True]),
+        (CANCELLED, DELETED, [False, True]),
+        (CANCELLED, BOOKED, [False, True]),
+    ],
+)
+def test_request_is_settled_once_neither_system_has_a_booking(portal, clinic, outcomes):
+    for was_settled, expected in zip((False, True), outcomes, strict=True):
+        pair = visit(portal, clinic, is_settled=was_settled)
+        settle(pair, VISIT)
+        assert pair.is_settled is expected
+
+
+@pytest.mark.parametrize("portal", [CANCELLED, DELETED])
+@pytest.mark.parametrize("is_settled", [False, True])
+def test_earlier_release_neither_repeats_nor_loses_a_cancellation(portal, is_settled):
+    pair = unstore(unstore(visit(portal, BOOKED, is_settled=is_settled), Side.EMIAS), Side.GOSUSLUGI)
+    share_with_earlier_release(pair, VISIT)
+    pair.is_settled = False  # its worker saves the pair without the flag
+    settle_stored(pair, VISIT)
+    assert blocked(pair) == ({} if is_settled else {Side.EMIAS: CANCELLED})
+
+
+def test_booking_that_returns_in_both_systems_can_be_canceled_again():
+    pair = unstore(unstore(visit(BOOKED, BOOKED, agreed=CANCELLED), Side.EMIAS), Side.GOSUSLUGI)
+    settle(pair, VISIT)
+    pair.gosuslugi.current = AGREED | CANCELLED
+    assert blocked(unstore(pair, Side.GOSUSLUGI)) == {Side.EMIAS: CANCELLED}
+
+
+@pytest.mark.parametrize("clinic", [NEVER, CANCELLED])
+def test_false_booking_is_removed_if_the_portal_rejects_its_ending(clinic):
+    pair = visit(BOOKED, clinic)
+    pair.gosuslugi.must_recreate = True
+    assert blocked(pair) == {Side.GOSUSLUGI: "delete"}
+
+
+def test_visit_stands_only_with_a_readable_status():
+    assert [stands(VISIT, fields) for fields in (BOOKED, DONE, CANCELLED, {})] == [True, True, False, False]
 
 
 @pytest.mark.parametrize(

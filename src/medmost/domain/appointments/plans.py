@@ -345,6 +345,14 @@ def answer_blocked(
         return {} if _is_removal_reviewed(pair, kind, now) else {Side.EMIAS: _cancellation(kind)}
     if situation.action is Action.READ_BACK:
         return {}
+    if pair.gosuslugi.must_recreate and _is_false_booking(situation) and kind.is_remote(Side.GOSUSLUGI):
+        return {Side.GOSUSLUGI: PlannedWrite("delete", {})}  # the portal has rejected its ending
+    return _answer_portal(pair, kind, situation, reasons, now)
+
+
+def _answer_portal(
+    pair: Pair, kind: Kind, situation: Situation, reasons: frozenset[Reason], now: float
+) -> dict[Side, PlannedWrite]:
     cleared = values_to_clear(pair, kind)
     if situation.action is Action.NOTHING:
         return {Side.GOSUSLUGI: PlannedWrite("put", cleared)} if cleared else {}

@@ -96,6 +96,11 @@ def value_of(kind: Kind, state: SideState) -> Appointment | None:
     return Appointment(Phase.ATTENDED if summary.booked_until is None else Phase.BOOKED, summary.digest)
 
 
+def stands(kind: Kind, fields: Fields) -> bool:
+    """Return whether a record is an appointment that is known not to have ended."""
+    return kind.is_appointment and fields.get(kind.status_field) is not None and not kind.key_released(fields)
+
+
 def is_upcoming_booking(kind: Kind, state: SideState, now: float) -> bool:
     summary = summary_of(kind, state)
     return summary is not None and (summary.booked_until or 0) > now
@@ -151,8 +156,6 @@ def _from_fields(kind: Kind, fields: Fields) -> Appointment:
 def last_agreed(kind: Kind, state: SideState) -> Appointment:
     """Return the appointment that one side had when both systems last agreed."""
     summary = state.summary
-    if summary is not None and summary.was_cancelled:
-        return ENDED
     if state.baseline and any(state.baseline.get(name) for name in kind.decisive_fields):
         return _from_fields(kind, state.baseline)
     return (
@@ -166,6 +169,8 @@ def _agreed(pair: Pair, kind: Kind, flow: Flow, clinic: Appointment, portal: App
     at_portal = last_agreed(kind, pair.gosuslugi)
     copy = pair.gosuslugi.current
     if portal == at_portal or shows_reason(kind, pair.gosuslugi) or (pair.has_notice and portal == ENDED):
+        return portal
+    if pair.is_settled and clinic.phase is Phase.BOOKED:
         return portal
     if at_clinic == NONE and clinic != NONE:
         # On the first comparison, the portal can be ahead of a booking, but only in the same slot.

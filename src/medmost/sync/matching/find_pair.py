@@ -237,7 +237,12 @@ def follow_moved_visit(
         state.presence = Presence.HERE
         state.current = None
         state.doc = None
-        if gone_version is not None:  # polling has passed its tombstone
+        state.stamp = observation.stamp  # only a later version of the old record can reopen it
+        state.skew_ms = observation.skew_ms
+        if gone_version is not None:  # polling has passed its tombstone, which a stale replica may still lack
+            state.presence = Presence.GONE
+            state.version = gone_version
+            work.count_delete(row.pair.id, observation.side)
             work.request_read(observation.kind, observation.side, successor)
     elif _is_empty(row.pair) or merge_halves(
         work, row, work.rows[successor_pair_id], except_side=observation.side

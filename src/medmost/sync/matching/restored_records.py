@@ -5,6 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import Final
 
+from medmost.domain.appointments.values import stands
 from medmost.domain.kinds import Kind
 from medmost.domain.pairing import reset_side
 from medmost.domain.record import Reading, Side, SideState
@@ -168,6 +169,7 @@ def _rewind(work: UnitOfWork, row: PairRow, record: MappedObservation, *, edited
     fields = work.context.stored_form(row.pair, side, reading).fields if reading and is_valid else None
     if side is Side.EMIAS:
         work.context.marks(kind.name).remember_shown(row.pair)
+        row.pair.is_settled = False  # the clinic has lost the ending, and not taken it back
     rewind_side(row.pair, kind, side, observation.version, fields, edited=edited)
     if observation.gone and kind.source is None:
         # The tombstone may belong to a new record with this ID. Without a baseline, it is a conflict.
@@ -245,8 +247,27 @@ def _check_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation
         work.bind(observation.kind, observation.side, observation.ref, None)
     elif observation.gone:
         work.store_previous_tombstone(observation)
+    elif _stands_again(work, row, record):
+        visit = work.new_pair(observation.kind).pair
+        visit.emias.ref = observation.ref
+        work.bind(observation.kind, observation.side, observation.ref, visit.id)
+        work.request_read(observation.kind, observation.side, observation.ref)  # the response may be outdated
     elif _is_current(work, row, record) and (repairing or recently_restored(work, observation.side)):
         _reconcile_previous_id(work, row, record)
+
+
+def _stands_again(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether staff have reopened a visit under a previous ID (rule: standing-visit-is-current)."""
+    observation = record.observation
+    if observation.side is not Side.EMIAS or record.reading is None or Hold.SURPLUS in row.pair.holds:
+        return False
+    if not stands(work.context.declared_kind(observation.kind), record.reading.fields):
+        return False
+    current = row.pair.emias
+    deleted_ms = work.tombstone_time(observation.kind, observation.side, observation.ref)
+    is_deleted = deleted_ms is not None and compare_times(deleted_ms, observation.modified_ms) <= 0
+    is_later = compare_times(current.modified_ms, observation.modified_ms) > 0
+    return (is_later or current.ref is None) and not is_deleted
 
 
 def _reuses_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:

@@ -13,7 +13,9 @@ import msgspec
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain import safety_stops
+from medmost.domain.appointments.requests import settle_stored
 from medmost.domain.appointments.table import UnlinkedBookings
+from medmost.domain.appointments.values import stands
 from medmost.domain.consent import AgeLimits
 from medmost.domain.horizon import Horizon, end_of_life
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS, Kind
@@ -285,6 +287,9 @@ class Context:
             marks = self.marks(RESULT)
             for pair in results:
                 marks.adopt_released_mark(pair)
+        for row in rows:
+            if (mapping := self.mappings.get(row.pair.kind)) is not None and mapping.kind.is_appointment:
+                settle_stored(row.pair, mapping.kind)
         if self.active_remaps:
             for kind, version in self.active_remaps.items():
                 changed |= remap.remap_rows(
@@ -360,7 +365,7 @@ class Context:
             self.key_index(kind, reading.fields) if indexed else None,
             self.patient_index(kind, reading.fields) if indexed else None,
             _ref(doc, kind.moved_from),
-            _ref(doc, kind.moved_to),
+            None if stands(kind, reading.fields) else _ref(doc, kind.moved_to),
             key_version=key_version,
         )
 

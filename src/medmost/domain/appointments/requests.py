@@ -1,0 +1,75 @@
+"""Record that the portal has nothing left to ask for (rule: finished-requests-stay-finished).
+
+A canceled copy beside a booked visit looks the same after a new cancellation and after staff have reopened
+the visit. `Pair.is_settled` tells them apart.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from medmost.domain.appointments.table import ENDED, Phase
+from medmost.domain.appointments.values import shows_reason, value_of
+from medmost.domain.kinds import Kind
+from medmost.domain.record import Pair, SideState
+from medmost.domain.states import Presence
+
+_FINISHED: Final = (Phase.ENDED, Phase.ATTENDED)
+
+
+def settle(pair: Pair, kind: Kind) -> None:
+    """Update `Pair.is_settled` from the current values, so that a repeated read changes nothing."""
+    portal = _phase_of(kind, pair.gosuslugi)
+    if portal in (Phase.NONE, Phase.BOOKED):
+        pair.is_settled = False
+        _forget_ending(pair, kind)
+    elif portal in _FINISHED and not pair.is_settled:
+        # A missing record may only be unreadable, so a request waits for its return.
+        is_over_at_clinic = pair.emias.presence == Presence.HERE and _phase_of(kind, pair.emias) in _FINISHED
+        pair.is_settled = is_over_at_clinic or shows_reason(kind, pair.gosuslugi)
+
+
+def _forget_ending(pair: Pair, kind: Kind) -> None:
+    """Agree on a booking that both systems have again, although a suspended link prevents their merge."""
+    states = (pair.gosuslugi, pair.emias)
+    has_agreed_ending = any(state.is_unread and kind.key_released(state.baseline) for state in states)
+    if has_agreed_ending and value_of(kind, pair.gosuslugi) == value_of(kind, pair.emias):
+        name = kind.status_field
+        initial = (status for status in kind.field(name).order if kind.has_initial_status({name: status}))
+        booked = next(initial, None)
+        for state in states:
+            state.baseline = (state.baseline or {}) | {name: booked}
+
+
+def is_reopened(pair: Pair, kind: Kind) -> bool:
+    return pair.is_settled and _phase_of(kind, pair.emias) is Phase.BOOKED
+
+
+def _phase_of(kind: Kind, state: SideState) -> Phase | None:
+    if (
+        state.current is not None
+        and state.presence == Presence.HERE
+        and kind.has_initial_status(state.current)
+    ):
+        return Phase.BOOKED  # the usual case needs no digest
+    value = value_of(kind, state)
+    return None if value is None else value.phase
+
+
+def settle_stored(pair: Pair, kind: Kind) -> None:
+    """Derive the flag of a pair that release 0.7.0 or an earlier one may have saved, before any new read."""
+    summaries = filter(None, (pair.gosuslugi.summary, pair.emias.summary))
+    if any(summary.was_cancelled for summary in summaries) and value_of(kind, pair.gosuslugi) == ENDED:
+        pair.is_settled = True
+    settle(pair, kind)
+
+
+def share_with_earlier_release(pair: Pair, kind: Kind) -> None:
+    """Store the flag where a worker of release 0.7.0 looks for it. A deleted copy has no summary."""
+    holder = pair.emias if pair.gosuslugi.summary is None else pair.gosuslugi
+    for state in (pair.gosuslugi, pair.emias):
+        if state.summary is not None:
+            has_ended = state is holder and pair.is_settled and value_of(kind, pair.gosuslugi) == ENDED
+            state.summary = replace(state.summary, was_cancelled=has_ended)

@@ -10,9 +10,14 @@ from __future__ import annotations
 import argparse
 import json
 import math
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import NamedTuple
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "src"))  # medmost need not be installed
+
+from medmost.domain.traffic.pass_costs import MAX_CONCURRENT_SEARCHES, PassCost, ReportShape, cost_of_reports
 
 RESULTS = Path(__file__).with_name("city.json")
 DEFAULT_ASSUMPTIONS: dict[str, float] = {
@@ -52,7 +57,7 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
     "latency_ms": 200,
     "records_in_flight": 256,
     "requests_in_flight": 32,
-    # For a FHIR server, the resources that are loaded with each report, such as its Observations.
+    # For a FHIR server, the Observations of each report. It also has a patient, an order and a specimen.
     "fhir_parts_a_result": 0,
     # Verification, which only a clinic system that does not announce every change needs: the settings
     # audit.verify_share, audit.verify_* (in seconds), audit.recent_days and systems.emias.page_size.
@@ -77,8 +82,6 @@ POSITIVE_ASSUMPTIONS = (
     "records_in_flight",
     "requests_in_flight",
 )
-PARTS_A_REQUEST = 50
-CONCURRENT_PART_REQUESTS = 8
 TARGET_UTILIZATION = 0.5
 """The planned utilization of a process. The remaining capacity is for catching up after an outage."""
 HISTORY_SHARE = 0.8
@@ -168,15 +171,19 @@ def volumes(people: float, assumptions: Mapping[str, float]) -> dict[str, Volume
 
 
 def read_cost(
-    records: float, results: float, calls_a_second: float, assumptions: Mapping[str, float]
-) -> tuple[float, float]:
-    """Return the calls and the seconds of waiting to list `records`, of which `results` may have parts."""
-    pages = records / assumptions["page_size"]
-    result_pages = results / assumptions["page_size"]
-    part_calls = math.ceil(assumptions["page_size"] * assumptions["fhir_parts_a_result"] / PARTS_A_REQUEST)
-    concurrency = max(1, min(CONCURRENT_PART_REQUESTS, int(calls_a_second)))
-    round_trips = pages + result_pages * math.ceil(part_calls / concurrency)
-    return pages + result_pages * part_calls, round_trips * assumptions["latency_ms"] / 1000
+    records: float, results: float, linked: float, assumptions: Mapping[str, float], *, is_full: bool
+) -> PassCost:
+    """Return the cost of listing `records`, including `results`, of which `linked` are read with their parts."""
+    page_size = assumptions["page_size"]
+    if not (values := assumptions["fhir_parts_a_result"]):
+        return PassCost(records / page_size, records)
+    reports = cost_of_reports(results, linked, ReportShape(values), page_size, lists_values=is_full)
+    return reports.plus(PassCost((records - results) / page_size, records - results))
+
+
+def read_seconds(cost: PassCost, calls_a_second: float, record_ms: float, latency_ms: float) -> float:
+    concurrency = max(1, min(MAX_CONCURRENT_SEARCHES, int(calls_a_second)))
+    return cost.seconds(60 * calls_a_second, latency_ms / 1000, concurrency, record_ms / 1000)
 
 
 def waiting_hours(people: float, assumptions: Mapping[str, float]) -> float:
@@ -191,9 +198,10 @@ def waiting_hours(people: float, assumptions: Mapping[str, float]) -> float:
     seconds = round_trips * assumptions["latency_ms"] / 1000 / assumptions["migration_processes"]
     calls_a_second = HISTORY_SHARE * assumptions["calls_a_minute"] / 60
     for kind, volume in kinds.items():
-        results = volume.pairs if kind == "result" else 0
-        calls, waiting = read_cost(volume.pairs + volume.unlinked_pairs, results, calls_a_second, assumptions)
-        seconds = max(seconds, waiting, calls / calls_a_second)
+        records = volume.pairs + volume.unlinked_pairs
+        results = records if kind == "result" else 0
+        cost = read_cost(records, results, results, assumptions, is_full=True)
+        seconds = max(seconds, read_seconds(cost, calls_a_second, 0, assumptions["latency_ms"]))
     return seconds / 3600
 
 
@@ -231,17 +239,18 @@ def verification(people: float, assumptions: Mapping[str, float]) -> dict[str, f
         "verify_recent": recent_a_day * assumptions["recent_days"],
         "verify_all": sum(volume.pairs + volume.unlinked_pairs for volume in listed.values()),
     }
-    # Parts are loaded only for linked patients.
+    result = listed["result"]
     results = {
-        "verify_recent": listed["result"].changes * assumptions["recent_days"],
-        "verify_all": listed["result"].pairs,
+        "verify_upcoming": 0,
+        "verify_recent": (result.changes + result.unlinked_changes) * assumptions["recent_days"],
+        "verify_all": result.pairs + result.unlinked_pairs,
     }
     load = 0.0
     for name, count in records.items():
-        calls, waiting = read_cost(count, results.get(name, 0), calls_a_second, assumptions)
-        resources = count + results.get(name, 0) * assumptions["fhir_parts_a_result"]
-        working = resources * assumptions["verify_ms_a_record"] / 1000
-        load += 2 * max(working + waiting, calls / calls_a_second) / assumptions[name]
+        linked = results[name] * assumptions["linked"]
+        cost = read_cost(count, results[name], linked, assumptions, is_full=name == "verify_all")
+        seconds = read_seconds(cost, calls_a_second, assumptions["verify_ms_a_record"], assumptions["latency_ms"])
+        load += 2 * seconds / assumptions[name]
     return {"verification load (above 1, it is late)": load} | {
         f"shortest audit.{name}, seconds": math.ceil(load * assumptions[name]) for name in records
     }

@@ -87,6 +87,7 @@ async def _measure_pass(city: Installation, source: FhirSource, latency: float) 
         busy_until = max(busy_until, answered)
     return (
         f"{len(source.spans)} requests, {round_trips} round trips, {waiting:.1f} s of waiting, "
+        f"{busy_until - min(source.spans)[0]:.1f} s from the first request to the last response, "
         f"{command.cpu_seconds:.1f} s of CPU, {command.memory_mb:.0f} MB"
     )
 

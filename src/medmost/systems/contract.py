@@ -88,6 +88,8 @@ class Page(msgspec.Struct, frozen=True):
     scanned: int = 0  # the number of other entries, such as those of a history, that the cursor has passed
     warning: Message | None = None  # a doubt about the list, which does not prevent reading it
     skipped: int = 0  # the number of rows that the cursor has passed although they could not be read
+    joined: int = 1  # the number of the server's pages that this one contains
+    lead_seconds: float = 0.0  # how long before the caller asked for it the page was requested
 
 
 class Write(msgspec.Struct, frozen=True, kw_only=True):

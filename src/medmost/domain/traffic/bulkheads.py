@@ -31,8 +31,8 @@ class Bulkheads:
     """Adaptive concurrency limits that divide `slot_count` request slots among keys, such as kinds.
 
     Each key starts with one fifth of the slots. Fast responses raise its limit into capacity that other keys
-    do not need, but never into the last fifth, which is reserved for the next key. A slow or missing response
-    resets the limit to one fifth. Waiting for the rate limit does not count as a slow response.
+    do not need, but never into the last fifth, which is reserved for the next key. If half of its requests
+    are late, its limit is one fifth again. Waiting for the rate limit does not count as a slow response.
 
     While the system is throttled, calls are scarcer than slots, and small shares would mean small batches.
     Every key that is not slow may then use four fifths, and history claims them for one kind at a time.
@@ -75,19 +75,24 @@ class Bulkheads:
     def express_slots(self, key: Hashable, now: float) -> int:
         """Return how many current changes of `key` may be in flight even if history fills its limit.
 
-        They use a quarter of the reserved fifth, and only while the responses are fast.
+        They use a quarter of the reserved fifth, but a slow key leaves at least half of it free.
         """
         if self.is_throttled(now) and not self.is_slow(key, now):
             return max(1, self.base_limit // 4)
-        return self.base_limit // 4 if self.limit(key, 0, now) > self.base_limit else 0
+        free = self.slot_count - sum(map(len, self._in_flight.values()))
+        has_room = 2 * free > self.base_limit or self.limit(key, 0, now) > self.base_limit
+        return self.base_limit // 4 if has_room else 0
 
     def used_slots(self, key: Hashable) -> int:
         return len(self._in_flight.get(key, ()))
 
     def is_slow(self, key: Hashable, now: float) -> bool:
-        """Return whether a request of `key` has been in flight for longer than `SLOW_RESPONSE_SECONDS`."""
+        """Return whether at least half of the sent requests of `key` are late."""
         starts = self._in_flight.get(key)
-        return starts is not None and now - min(starts) > SLOW_RESPONSE_SECONDS
+        if starts is None or now - min(starts) <= SLOW_RESPONSE_SECONDS:
+            return False
+        late = sum(now - start > SLOW_RESPONSE_SECONDS for start in starts)
+        return 2 * late >= len(starts) - starts.count(NOT_STARTED)
 
     def is_throttled(self, now: float) -> bool:
         """Return whether a request is waiting for the rate limit, or has just done so."""
@@ -115,9 +120,9 @@ class Bulkheads:
 
     def finish_request(self, key: Hashable, started_at: float, now: float) -> None:
         """Record the end of the request that started at `started_at`, and adjust the limit."""
+        late = now - started_at > SLOW_RESPONSE_SECONDS and self.is_slow(key, now)
         self._in_flight[key].remove(started_at)
         self._waiting_count -= started_at == NOT_STARTED
-        late = now - started_at > SLOW_RESPONSE_SECONDS
         self._limits[key] = (
             self.base_limit if late else min(self._limits.get(key, self.base_limit) + 1, self.slot_count)
         )

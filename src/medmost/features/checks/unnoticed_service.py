@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import time
+from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import Final, get_args
@@ -53,6 +54,10 @@ async def check_unnoticed(findings: FindingsBuilder, app: App) -> None:
             changes=join(", ", _unseen(app.context.mappings[kind].rule, definition)),
         )
         problems = [*_problems(groups, needed)]
+        for age in groups:
+            fitting_days = partial(_fitting_days, app=app, ages=ages, latency=latency, age=age, needed=needed)
+            if days := await app.database.read(fitting_days):
+                problems.append(_("`audit.recent_days = {days}` would fit").format(days=days))
         if not reports_deletes(definition) and not definition.python:
             problems.append(
                 _("deletions are never noticed: set `read.gone` if a missing record is a deleted one")
@@ -120,7 +125,32 @@ def _problems(groups: list[Age], needed: Mapping[tuple[str, str], float]) -> Ite
             )
 
 
-def _pass_seconds(tx: Transaction, app: App, ages: list[Age], latency: float) -> dict[tuple[str, str], float]:
+def _fitting_days(
+    tx: Transaction,
+    app: App,
+    ages: list[Age],
+    latency: float,
+    *,
+    age: Age,
+    needed: Mapping[tuple[str, str], float],
+) -> int:
+    """Return the most days that a pass over recent records can cover, or 0 if it fits now or never does."""
+    key = (age.kind, str(age.group))
+    estimated = needed.get(key)
+    available = time_for_reading(age.limit_seconds or 0.0)
+    if age.group != "recent" or not estimated or max(age.pass_seconds, estimated) <= available:
+        return 0
+    correction = max(1.0, age.pass_seconds / estimated)  # the last pass may have been slower
+
+    def is_too_long(days: int) -> bool:
+        return correction * _pass_seconds(tx, app, ages, latency, days)[key] > available
+
+    return bisect_left(range(1, math.ceil(app.config.audit.recent_days)), True, key=is_too_long)
+
+
+def _pass_seconds(
+    tx: Transaction, app: App, ages: list[Age], latency: float, recent_days: int | None = None
+) -> dict[tuple[str, str], float]:
     """Return the expected duration of each pass, by kind and group.
 
     The passes of a group run in turn, and the groups share the requests, so the others prolong each pass.
@@ -133,7 +163,7 @@ def _pass_seconds(tx: Transaction, app: App, ages: list[Age], latency: float) ->
     concurrency = concurrent_searches(settings, app.config.audit.verify_share)
     verified = [Promise(age.kind, age.group, age.method, age.limit_seconds) for age in ages]
     alone = {
-        promise: estimate.of(tx, promise).seconds(per_minute, latency, concurrency)
+        promise: estimate.of(tx, promise, recent_days).seconds(per_minute, latency, concurrency)
         for promise in verified
         if promise.method == "verification"
     }

@@ -1,7 +1,7 @@
 """The delivery loop: claim due deliveries, send the requests and commit the results in batches.
 
 Each side has its own loop. Results are committed as they arrive, without waiting for the slowest request that
-was claimed with them.
+was claimed with them. While the queue keeps every connection busy, they are committed in larger groups.
 """
 
 from __future__ import annotations
@@ -80,6 +80,7 @@ class Deliverer:
         self._feed_running = False  # one-time runs do not start the feed and claim from the database
         self._in_flight: set[asyncio.Task[None]] = set()
         self._results: list[Outcome] = []
+        self._has_awaited_result = False  # a result that must not wait for a group
         self._commit_lock = asyncio.Lock()
         self._last_commit_seconds = 0.0
         self._written: set[int] | None = None  # the pairs written since a one-time run first became idle
@@ -110,6 +111,10 @@ class Deliverer:
         """Run one iteration of a one-time run. Return False if there was nothing to do."""
         if await self._commit_and_dispatch():
             return True
+        if self._may_defer_commit():
+            self.wakeup.reset(self._result_topic)
+            await self.wakeup.wait(self._result_topic, IDLE_SECONDS)
+            return True
         if self._in_flight:
             await asyncio.wait(self._in_flight, timeout=IDLE_SECONDS, return_when=asyncio.FIRST_COMPLETED)
             return True
@@ -123,7 +128,8 @@ class Deliverer:
         if self._task_error is not None:
             raise self._task_error
         # Collect more results for this commit, but wait no longer than the last commit took.
-        if self._in_flight and 0 < len(self._results) < self._commit_batch_size:
+        has_few_results = 0 < len(self._results) < self._commit_batch_size
+        if self._in_flight and has_few_results and not self._may_defer_commit():
             await asyncio.wait(self._in_flight, timeout=self._last_commit_seconds)
         capacity = self._capacity()
         claimed = await self._commit(capacity)
@@ -131,7 +137,14 @@ class Deliverer:
         self._dispatch()
         # Results that arrived during the commit are processed by the next commit. They may also have freed
         # capacity for a claim that was skipped.
-        return claimed.more or bool(self._results) or (not capacity and self._capacity() > 0)
+        has_work = claimed.more or bool(self._results) or (not capacity and self._capacity() > 0)
+        may_have_other_lane = not capacity or len(claimed.due_lanes) > 1
+        return has_work and (may_have_other_lane or not self._may_defer_commit())
+
+    def _may_defer_commit(self) -> bool:
+        """Return whether the queue keeps the connections busy while more results arrive."""
+        is_busy = bool(self._in_flight) and len(self._results) < len(self._slots) - 2 * len(self._in_flight)
+        return is_busy and not self._has_awaited_result and self._capacity() > 0
 
     def _capacity(self) -> int:
         return 0 if self.context.in_maintenance(self.side) else self._slots.claim_capacity()
@@ -150,7 +163,8 @@ class Deliverer:
         """Clean up after a request. An exception indicates a bug and is raised by the next iteration."""
         self._in_flight.discard(task)
         self._dispatch()
-        self.wakeup.notify(self._result_topic)
+        if not self._may_defer_commit():
+            self.wakeup.notify(self._result_topic)
         if not task.cancelled() and task.exception() is not None:
             self._task_error = task.exception()
 
@@ -176,6 +190,8 @@ class Deliverer:
                 )
             # Access the list only after the await, because a commit may have replaced it.
             self._results.append(outcome)
+            is_routine = outcome.result == SendResult.OK and not self._slots.has_overtaken(request)
+            self._has_awaited_result |= not is_routine
             if outcome.result == SendResult.OK and self._written is not None:
                 self._written.add(request.pair)
         finally:
@@ -245,6 +261,7 @@ class Deliverer:
         async with self._commit_lock:
             results = self._results
             self._results = []
+            self._has_awaited_result = False
             capacity = min(capacity, 1) if self._single_claims else capacity
             claim_filter = self._claim_filter(capacity)
             if not results and claim_filter is None:

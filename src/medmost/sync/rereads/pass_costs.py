@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from typing import Final, NamedTuple
+from typing import Final
 
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.record import Side
+from medmost.domain.traffic.pass_costs import PassCost, ReportShape, cost_of_reports
 from medmost.store.records import memberships, pair_queries, pairs, upcoming
+from medmost.store.records.pairs import PairRow
 from medmost.store.records.passes import load_passes
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
@@ -17,24 +19,11 @@ from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.fhir.bundles import BATCH_SIZE
 from medmost.systems.fhir.membership import REPORT
+from medmost.systems.fhir.normalize.owners import REF_PREFIX, objects
 
-SECONDS_PER_RECORD: Final = 0.0002
-"""The processor time for comparing one record."""
 SAMPLE_SIZE: Final = 200
 FHIR_PAGE_SIZE: Final = 50
 """HAPI FHIR's default limit, which is assumed until a pass has seen a page."""
-
-
-class PassCost(NamedTuple):
-    requests: float  # those that are sent one at a time
-    records: int
-    searches: float = 0.0  # further requests, which are sent concurrently
-
-    def seconds(self, requests_per_minute: float, latency: float, concurrency: int) -> float:
-        """Return the duration. A request takes its turn in the rate limit or its round trip, if longer."""
-        turn = 60 / requests_per_minute
-        waiting = self.requests * max(turn, latency) + self.searches * max(turn, latency / concurrency)
-        return waiting + self.records * SECONDS_PER_RECORD
 
 
 class CostEstimate:
@@ -55,13 +44,14 @@ class CostEstimate:
             self._kinds[names.get(kind) or context.declared_kind(kind).collection] = kind
         self._page_size = page_size
 
-    def of(self, tx: Transaction, promise: Promise) -> PassCost:
+    def of(self, tx: Transaction, promise: Promise, recent_days: float | None = None) -> PassCost:
+        """Return the cost of a pass. `recent_days` replaces the setting."""
         kind = promise.kind
         now = self._context.clock.now()
         if promise.group == "all":
             return self._listing(tx, kind, 0)
         if promise.group == "recent":
-            since = now - self._context.stated_times.recent_days * DAY_SECONDS
+            since = now - (recent_days or self._context.stated_times.recent_days) * DAY_SECONDS
             return self._listing(tx, kind, self._context.system_time_ms(Side.EMIAS, since))
         existing, deleted = upcoming.of_kind(tx, kind, now)
         count = len(existing) + len(deleted)
@@ -84,17 +74,31 @@ class CostEstimate:
         return PassCost(requests, count, count / BATCH_SIZE if definition.fhir else 0.0)
 
     def _reports(self, tx: Transaction, kind: str, since_ms: int, count: int) -> PassCost:
-        """Return the cost of listing FHIR reports and Observations, and of loading linked patients' parts."""
-        values = self._values_per_report(tx, kind)
-        listed = count * (1 + values)
-        loaded = 2.0 * count  # a patient and an order
-        loaded += pair_queries.count_to_verify(tx, kind, since_ms) * (values + 1)  # and a specimen
+        """Return the cost of FHIR results. Only the pass over all of them lists the Observations."""
         seen = max(load_passes(tx, kind, "all").rows_per_page, load_passes(tx, kind, "recent").rows_per_page)
         page_size = seen or min(self._page_size, FHIR_PAGE_SIZE)
-        return PassCost(math.ceil(listed / page_size), round(listed + loaded), loaded / BATCH_SIZE)
+        linked = pair_queries.count_to_verify(tx, kind, since_ms)
+        cost = cost_of_reports(count, linked, self._shape(tx, kind), page_size, lists_values=not since_ms)
+        # A standalone result needs a search for its reports and one for its panels.
+        standalone = len(pair_queries.refs_with_prefix(tx, kind, REF_PREFIX, since_ms))
+        return cost.plus(PassCost(0, 0, 2 * standalone / BATCH_SIZE))
 
-    def _values_per_report(self, tx: Transaction, kind: str) -> float:
-        rows = self._context.load_pairs(tx, pairs.latest_ids(tx, kind, SAMPLE_SIZE)).values()
+    def _shape(self, tx: Transaction, kind: str) -> ReportShape:
+        rows = [*self._context.load_pairs(tx, pairs.latest_ids(tx, kind, SAMPLE_SIZE)).values()]
+        patients = len({row.patient_index for row in rows}) / max(len(rows), 1)
+        shape = ReportShape(self._values_per_report(tx, rows), patients)
+        if not (docs := [doc for row in rows if (doc := row.pair.emias.doc) is not None]):
+            return shape
+
+        def distinct(name: str) -> float:
+            references = {
+                str(entry.get("reference", "#")) for doc in docs for entry in objects(doc.get(name))
+            }
+            return sum(not reference.startswith("#") for reference in references) / len(docs)
+
+        return shape._replace(orders=distinct("basedOn"), specimens=distinct("specimen"))
+
+    def _values_per_report(self, tx: Transaction, rows: list[PairRow]) -> float:
         level = {ref for row in rows if (ref := row.pair.emias.ref)}
         members: set[str] = set()
         while level:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import AsyncIterator, Collection, Hashable, Iterable, Mapping
+from contextlib import aclosing
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
@@ -26,6 +27,7 @@ from medmost.systems.contract import Cursor, Page, read_options
 from medmost.systems.fhir.bundles import BATCH_SIZE, Parameters, member
 from medmost.systems.fhir.client import PER_REQUEST, FhirClient
 from medmost.systems.fhir.datatypes import instant
+from medmost.systems.fhir.joined_pages import joined
 from medmost.systems.fhir.listing import ListScanner, ScanBatch, version_key
 from medmost.systems.fhir.membership import REPORT
 from medmost.systems.fhir.normalize.owners import REF_PREFIX, keys_of, ref_of
@@ -161,19 +163,17 @@ class ChangeFeed:
         return self._lists.form.text(time) if time else ""
 
     async def _pages(self, cycle: _Cycle) -> AsyncIterator[Page]:
-        async for batch in self._changed(cycle):
-            yield Page((), cycle.advance("from", self._text(batch.checkpoint)), batch.total)
-            yield await self._page(cycle, batch)
+        is_verifying_reports = cycle.type == REPORT and read_options().is_verifying
+        async for page in self._joined_reports(cycle) if is_verifying_reports else self._listed(cycle):
+            yield page
+        if is_verifying_reports and "deletes" in cycle.cursor:
+            return  # the pass reads the stored results that this list omits by their IDs
         since = instant(cycle.cursor.get("history") or cycle.cursor.get("deletes") or cycle.cursor["started"])
         assert since is not None
         has_parts = self._reader.has_parts(cycle.type)
         has_parts = has_parts and await self._client.provides(PART_TYPES[cycle.type], PER_REQUEST)
         if has_parts and "deletes" not in cycle.cursor:
             async for page in self._all_standalone(cycle):
-                yield page
-        elif has_parts and cycle.type == REPORT and read_options().is_verifying:
-            # The reports in the range have just been read with their parts.
-            async for page in self._standalone_since(cycle, instant(cycle.cursor.get("parts")) or since):
                 yield page
         elif has_parts:
             async for page in self._with_changed_parts(cycle, instant(cycle.cursor.get("parts")) or since):
@@ -184,6 +184,20 @@ class ChangeFeed:
             yield page
         async for page in self._rechecked(cycle):
             yield page
+
+    async def _listed(self, cycle: _Cycle) -> AsyncIterator[Page]:
+        async for batch in self._changed(cycle):
+            yield Page((), cycle.advance("from", self._text(batch.checkpoint)), batch.total)
+            yield await self._page(cycle, batch)
+
+    async def _joined_reports(self, cycle: _Cycle) -> AsyncIterator[Page]:
+        async with aclosing(joined(self._changed(cycle), self._client.clock)) as groups:
+            async for group in groups:
+                batch = group.as_batch()
+                yield Page((), cycle.advance("from", self._text(group.pages[0].checkpoint)), batch.total)
+                page = await self._page(cycle, batch)
+                cursor = cycle.advance("from", self._text(batch.checkpoint))
+                yield replace(page, cursor=cursor, joined=len(group.pages), lead_seconds=group.lead_seconds)
 
     async def _changed(self, cycle: _Cycle) -> AsyncIterator[ScanBatch]:
         """Yield the changed resources. The first response of a cycle determines its bounds."""
@@ -278,14 +292,9 @@ class ChangeFeed:
     async def _all_standalone(self, cycle: _Cycle, *, to_the_end: bool = False) -> AsyncIterator[Page]:
         """Yield every laboratory Observation that belongs to no report."""
         is_enabled = cycle.type == "DiagnosticReport" and self._reader.reads_standalone
-        if is_enabled and await self._client.provides("Observation", PER_REQUEST):
-            since = instant(cycle.cursor.get("parts"))
-            async for page in self._standalone_since(cycle, since, to_the_end=to_the_end):
-                yield page
-
-    async def _standalone_since(
-        self, cycle: _Cycle, since: datetime | None, *, to_the_end: bool = False
-    ) -> AsyncIterator[Page]:
+        if not is_enabled or not await self._client.provides("Observation", PER_REQUEST):
+            return
+        since = instant(cycle.cursor.get("parts"))
         async for batch in self.scan("Observation", BY_TIME, since, to_the_end=to_the_end):
             unused = [part for part in batch.resources if not cycle.is_handled(_version(part))]
             panels = await self._index(cycle, unused)

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
+from medmost.domain.traffic.pass_costs import MAX_CONCURRENT_SEARCHES
 from medmost.systems.settings import SystemSettings
-
-MAX_CONCURRENT_SEARCHES = 8
 
 
 def concurrent_searches(settings: SystemSettings, share: float) -> int:

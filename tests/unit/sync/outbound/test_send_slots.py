@@ -6,6 +6,8 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from medmost.domain.record import Side
 from medmost.domain.traffic.bulkheads import PREFETCH_PER_SLOT, SLOW_RESPONSE_SECONDS
 from medmost.domain.traffic.priorities import LAST_RANK, Priority, lane_of
@@ -174,7 +176,23 @@ def test_current_change_does_not_wait_for_a_slot_that_history_occupies() -> None
     assert [request.pair for request in slots.start_ready(now)] == [1003]
 
 
-def test_slow_kind_has_no_express_slots() -> None:
+def test_current_change_has_a_slot_while_history_is_slow() -> None:
     slots = slots_full_of_history(0.8)
-    slots.enqueue([put_request(1001)])
-    assert list(slots.start_ready(0.9 + SLOW_RESPONSE_SECONDS)) == []
+    now = 0.9 + SLOW_RESPONSE_SECONDS
+    slots.enqueue(put_request(pair) for pair in range(1001, 1010))
+    assert [request.pair for request in slots.start_ready(now)] == [1001, 1002]
+    assert list(slots.start_ready(now + 10)) == []
+
+
+@pytest.mark.parametrize(("late", "is_slow"), [(1, False), (15, False), (17, True)])
+def test_kind_is_slow_only_if_half_of_its_requests_are_late(late, is_slow) -> None:
+    slots = fast_slots(40)
+    slots.enqueue(put_request(pair, patient=bytes([pair // 8])) for pair in range(200))
+    running = list(slots.start_ready(0.8))[late:]
+    for now in (1.3, 1.7, 2.1):
+        started = []
+        for request in running:
+            slots.finish(request, now)
+            started += slots.start_ready(now)
+        running = started
+    assert (len(running), bool(slots.release_queued(now))) == (0 if is_slow else 32 - late, is_slow)

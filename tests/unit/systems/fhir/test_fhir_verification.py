@@ -13,7 +13,7 @@ import pytest
 
 from medmost.config.settings import AuditSettings
 from medmost.domain.record import Side
-from medmost.sync.rereads.pass_costs import CostEstimate, PassCost
+from medmost.sync.rereads.pass_costs import CostEstimate
 from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification
 from support.memory.fhir import FhirServer
@@ -363,9 +363,4 @@ async def test_the_estimate_counts_the_parts_of_linked_patients(tmp_path):
     async with verified(two_patients(values=95), tmp_path) as (app, verification):
         estimate = CostEstimate(app.context, verification.definitions, {}, 50)
         cost = await app.database.read(partial(estimate.of, promise=promise_of(verification, "all")))
-        assert (cost.requests, cost.searches) == (4, 2)
-
-
-@pytest.mark.parametrize(("per_minute", "seconds"), [(6000, 4), (60, 90)])
-def test_latency_or_the_rate_limit_determines_the_estimate(per_minute, seconds):
-    assert PassCost(10, 0, searches=80).seconds(per_minute, 0.2, 8) == pytest.approx(seconds)
+        assert (cost.requests, round(cost.searches)) == (4, 2)

@@ -30,6 +30,7 @@ ALTERED_TABLES = {
     "0052": ("citizen_report", "link"),
     "0054": ("brake", "delivery"),
     "0057": ("delivery", "pair_cause"),
+    "0061": ("drift", "missing_value"),
 }
 """The existing tables whose reads a migration blocks, by revision."""
 FIRST_READ_TABLE = "setting"

@@ -50,8 +50,9 @@ class ClearedCounts(msgspec.Struct):
         while self.recent and (
             len(self.recent) + part > WINDOW_CHANGES or now - self.recent[0].at >= WINDOW_SECONDS
         ):
-            self.changed += 1
-            self.lost += self.recent.pop(0).lost
+            if not (update := self.recent.pop(0)).edit:  # other unannounced edits are not counted either
+                self.changed += 1
+                self.lost += update.lost
         self.recent += [FieldUpdate(now, index < lost_of_part) for index in range(part)]
 
     def add_unannounced(self, edits: Iterable[int], now: float) -> None:
@@ -62,21 +63,24 @@ class ClearedCounts(msgspec.Struct):
             self.recent[-len(new) :] = [FieldUpdate(now, True, edit) for edit in new]
 
     def forget_unannounced(self) -> None:
-        """Drop the losses that a hold explains, so that they do not become the usual rate."""
+        """Drop the losses that a hold explains, so that they do not start another one."""
         self.recent = [update for update in self.recent if not update.edit]
 
     def by_system(self, *, with_unannounced: bool = True) -> bool:
-        """Return whether the window contains too many losses to attribute to users."""
+        """Return whether the window contains too many losses to attribute to users.
+
+        The usual rate excuses no losses without a new version, because it describes announced edits.
+        """
         updates = [update for update in self.recent if with_unannounced or not update.edit]
-        lost = sum(update.lost for update in updates)
-        total = len(updates)
-        if lost < MIN_CLEARED:
-            return False
-        base_rate = (self.lost + LOST_AT_FIRST) / (self.changed + CHANGED_AT_FIRST)
-        return (
-            sum(
-                math.comb(total, n) * base_rate**n * (1 - base_rate) ** (total - n)
-                for n in range(lost, total + 1)
-            )
-            < SIGNIFICANCE
-        )
+        without_announced_losses = [update for update in updates if update.edit or not update.lost]
+        usual_rate = (self.lost + LOST_AT_FIRST) / (self.changed + CHANGED_AT_FIRST)
+        prior_rate = LOST_AT_FIRST / CHANGED_AT_FIRST
+        return _exceeds(updates, usual_rate) or _exceeds(without_announced_losses, prior_rate)
+
+
+def _exceeds(updates: list[FieldUpdate], rate: float) -> bool:
+    """Return whether significantly more updates have cleared the field than `rate` explains."""
+    lost = sum(update.lost for update in updates)
+    total = len(updates)
+    chances = (math.comb(total, n) * rate**n * (1 - rate) ** (total - n) for n in range(lost, total + 1))
+    return lost >= MIN_CLEARED and sum(chances) < SIGNIFICANCE

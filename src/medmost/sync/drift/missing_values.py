@@ -32,11 +32,13 @@ MAX_TRACKED_RECORDS: Final = 20
 """The number of records that are read again to check whether a held field has returned."""
 
 
-def check_losses(work: UnitOfWork, page: list[MappedObservation], lost: list[LostValue]) -> None:
+def check_losses(
+    work: UnitOfWork, page: list[MappedObservation], lost: list[LostValue], *, sample: list[MappedObservation]
+) -> None:
     """Judge the losses of a page, and the earlier losses of the fields that it contains.
 
-    Only a sample decides about a loss without a new version. A list shows the latest records, which may have
-    been saved after an accident.
+    Only `sample`, the unedited records that were read by ID, decides about a loss without a new version.
+    The others may have been saved after an accident.
     """
     side = page[0].observation.side
     kind = page[0].observation.kind
@@ -45,17 +47,21 @@ def check_losses(work: UnitOfWork, page: list[MappedObservation], lost: list[Los
         by_path.setdefault((item.loss.field.name, item.loss.at), []).append(item)
     for (name, path), items in by_path.items():
         key = FieldKey(side, kind, name)
-        _check_field(work, key, items, is_witnessed=any_has_value(work, page, key, path))
+        is_witnessed = any_has_value(work, page, key, path)
+        is_in_sample = any_has_value(work, sample, key, path)
+        _check_field(work, key, items, is_witnessed=is_witnessed, is_in_sample=is_in_sample)
     for key, path in missing_values.fields(work.tx, side, ABSENT).items():
         if key.kind == kind and not is_held(work, key) and any_has_value(work, page, key, path):
-            if work.purpose.is_by_id:
+            if any_has_value(work, sample, key, path):
                 missing_values.advance(work.tx, key, ABSENT, Missing.CLEARED, path)
             else:
                 missing_values.clear_announced(work.tx, key, path)
             work.context.schema_watch.to_read.add(side)
 
 
-def _check_field(work: UnitOfWork, key: FieldKey, items: list[LostValue], *, is_witnessed: bool) -> None:
+def _check_field(
+    work: UnitOfWork, key: FieldKey, items: list[LostValue], *, is_witnessed: bool, is_in_sample: bool
+) -> None:
     """Judge the losses at one path. `is_witnessed` means that the page still has a value there."""
     loss = items[0].loss
     is_strict = key.side is Side.GOSUSLUGI or _identifies_patient(work, key)
@@ -82,7 +88,7 @@ def _check_field(work: UnitOfWork, key: FieldKey, items: list[LostValue], *, is_
         pair = item.row.pair
         notes = pair.retained
         if item.edit:
-            is_explained = (is_witnessed and work.purpose.is_by_id) or (item.is_older and not is_unusual)
+            is_explained = is_in_sample or (item.is_older and not is_unusual)
         else:  # an edit that leaves an empty key is suspected only in unusual numbers
             is_explained = is_witnessed or (item.loss.emptied and not is_unusual)
         if item.loss.is_moved or not is_explained:

@@ -18,17 +18,18 @@ from medmost.store.controls import drift
 from medmost.store.database import Database
 from medmost.store.records import missing_values, pairs
 from medmost.store.records.missing_values import MissingValue
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import finish
 from medmost.sync.drift.held_fields import hold_field
 from medmost.sync.drift.labels import is_label
-from medmost.sync.drift.missing_values import MAX_TRACKED_RECORDS, accept_loss
+from medmost.sync.drift.missing_values import accept_loss
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.retained_values import retain
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.rereads.field_samples import pairs_with_field
+from medmost.sync.rereads.field_samples import pairs_with_field, random_sample
 from medmost.sync.rereads.hold_probes import probe_holds
 
 PROBE_COUNT = 3
@@ -67,7 +68,7 @@ def _due_probe(tx: Transaction, context: Context, key: FieldKey) -> list[str] | 
     if all(now < value.due_at <= now + PROBE_INTERVAL_SECONDS for value in values):
         return None
     if is_held:
-        return missing_values.refs(tx, key)[:MAX_TRACKED_RECORDS]
+        return random_sample(context, missing_values.refs(tx, key))
     return _refs_with_field(tx, context, key, values)
 
 
@@ -78,22 +79,33 @@ def _refs_with_field(tx: Transaction, context: Context, key: FieldKey, lost: lis
     different values, because one edit of a doctor removes the same value from all of their records.
     """
     values: dict[str, str] = {}
-    oldest_at = inf
+    earlier: dict[str, str] = {}
+    rows_without = pairs.by_ids(tx, context.cipher, [value.pair for value in lost if value.edit]).values()
+    intact_at = max((_saved_at(row, key.side) for row in rows_without), default=inf)
+    verified_at = context.clock.now() - context.stated_times.any_record  # an earlier accident would be known
     for rows in pairs_with_field(tx, context, key, max(value.path for value in lost)):
         for row in rows:
             state = row.pair.side(key.side)
-            values[state.ref or ""] = repr((state.current or {})[key.field])
-            oldest_at = min(oldest_at, row.observed_at.get(key.side.value, 0.0))
-        if len(values) >= MIN_CANDIDATES and len(set(values.values())) > 1:
+            ref = state.ref or ""
+            values[ref] = repr((state.current or {})[key.field])
+            if (
+                _saved_at(row, key.side) <= intact_at
+                or row.observed_at.get(key.side.value, 0.0) < verified_at
+            ):
+                earlier[ref] = values[ref]
+        if len(earlier) >= MIN_CANDIDATES and len(set(earlier.values())) > 1:
             break
-    if _count_unannounced(lost) >= max(MIN_CLEARED, len(values)):
-        rows_without = pairs.by_ids(tx, context.cipher, [value.pair for value in lost]).values()
-        if all(row.observed_at.get(key.side.value, inf) < oldest_at for row in rows_without):
-            return []  # the few others may have been saved after an accident
+    if len(earlier) >= PROBE_COUNT or _count_unannounced(lost) >= MIN_CLEARED:
+        values = earlier  # the others may have been saved after an accident
     chance = Random(context.clock.now())  # noqa: S311  # not for security
     refs = chance.sample(sorted(values), len(values))
     distinct = {values[ref]: ref for ref in refs}
     return sorted([*dict.fromkeys([*distinct.values(), *refs])][:PROBE_COUNT])
+
+
+def _saved_at(row: PairRow, side: Side) -> float:
+    modified_ms = row.pair.side(side).modified_ms
+    return row.observed_at.get(side.value, 0.0) if modified_ms is None else modified_ms / 1000
 
 
 def _count_unannounced(values: list[MissingValue]) -> int:

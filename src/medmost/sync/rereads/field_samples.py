@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from random import Random
 
 from medmost.domain.record import FieldKey
 from medmost.domain.states import PairState
@@ -10,6 +11,7 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.drift.lost_values import shows_field
+from medmost.sync.drift.missing_values import MAX_TRACKED_RECORDS
 from medmost.sync.pairs.context import Context
 
 PROBE_SCAN_BATCH_SIZE = 200
@@ -29,6 +31,13 @@ def pairs_with_field(tx: Transaction, context: Context, key: FieldKey, path: str
         if len(ids) < PROBE_SCAN_BATCH_SIZE:
             return
         after = ids[-1]
+
+
+def random_sample(context: Context, refs: list[str]) -> list[str]:
+    """Choose the records that decide whether a field is back. A table may be restored in any order."""
+    if len(refs) <= MAX_TRACKED_RECORDS:
+        return refs
+    return Random(context.clock.now()).sample(refs, MAX_TRACKED_RECORDS)  # noqa: S311  # not for security
 
 
 def has_field(context: Context, key: FieldKey, path: str, row: PairRow) -> bool:

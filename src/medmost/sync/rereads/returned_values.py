@@ -7,18 +7,24 @@ from __future__ import annotations
 
 from collections import defaultdict
 from dataclasses import dataclass, field
+from functools import partial
 
 from medmost.domain.read_purposes import VERIFY
 from medmost.domain.record import FieldKey, Side
 from medmost.mapping.drift.classify import MIN_RUN
+from medmost.mapping.drift.cleared_fields import MIN_CLEARED
 from medmost.mapping.drift.lost_values import lost_member
+from medmost.store.controls import drift
+from medmost.store.controls.drift import DriftRow
 from medmost.store.records import missing_values
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.drift.returned_fields import RELEASE_STREAK_THRESHOLD, release_returned_field
+from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.rereads.field_samples import pairs_with_field, random_sample
 
 
 @dataclass
@@ -28,6 +34,12 @@ class _Evidence:
     with_value: dict[str, MappedObservation] = field(default_factory=dict)
     regained: dict[str, MappedObservation] = field(default_factory=dict)
     still_lost: set[str] = field(default_factory=set)
+    released: set[str] = field(default_factory=set)  # restricted records saved without it during the hold
+
+    def sample(self) -> list[MappedObservation]:
+        """Return the records with the field, if hardly any others still lack it."""
+        is_back = len(self.still_lost) < MIN_RUN and len(self.still_lost | self.released) < MIN_CLEARED
+        return [*(self.with_value | self.regained).values()] if is_back else []
 
 
 class ReturnedValues:
@@ -40,11 +52,19 @@ class ReturnedValues:
     def add(self, work: WorkingSet, records: list[MappedObservation]) -> None:
         for name in work.context.schema_watch.held.get((Side.EMIAS, self._kind), ()):
             tracked = set(missing_values.refs(work.tx, FieldKey(Side.EMIAS, self._kind, name)))
+            held_at = max((hold.found_at for hold in self._holds(work.tx, name)), default=work.now)
+            held_ms = work.context.system_time_ms(Side.EMIAS, held_at)
             for record in records:
-                self._add_record(work, name, record, is_tracked=record.observation.ref in tracked)
+                is_tracked = record.observation.ref in tracked
+                is_edited = (record.observation.modified_ms or 0) > held_ms
+                self._add_record(work, name, record, is_tracked=is_tracked, is_edited=is_edited)
+
+    def _holds(self, tx: Transaction, name: str) -> list[DriftRow]:
+        wanted = (Side.EMIAS.value, self._kind, name, "breaking")
+        return [row for row in drift.active(tx) if (row.system, row.kind, row.field, row.risk) == wanted]
 
     def _add_record(
-        self, work: WorkingSet, name: str, record: MappedObservation, *, is_tracked: bool
+        self, work: WorkingSet, name: str, record: MappedObservation, *, is_tracked: bool, is_edited: bool
     ) -> None:
         ref = record.observation.ref
         row = work.loaded_pair(self._kind, Side.EMIAS, ref)
@@ -56,22 +76,37 @@ class ReturnedValues:
         value = work.context.stated_fields(record.observation, record.reading).get(name)
         is_invalid = any(problem.field == name for problem in record.reading.errors)
         if is_invalid or lost_member(stored.get(name), value) is not None:
-            if len(evidence.still_lost) < MIN_RUN:
-                evidence.still_lost.add(ref)
+            may_be_cleared = is_edited and not is_invalid
+            refs = evidence.released if may_be_cleared else evidence.still_lost
+            if len(refs) < MIN_CLEARED and (state.restricted or not may_be_cleared):
+                refs.add(ref)
         elif value not in (None, "", []):
             sample = evidence.regained if is_tracked else evidence.with_value
             if len(sample) < RELEASE_STREAK_THRESHOLD:
                 sample[ref] = record
 
+    async def further_refs(self, poller: Poller) -> list[str]:
+        """Return the records to read before a hold ends, because a pass may cover only the restored ones."""
+        refs: set[str] = set()
+        for name in [name for name, evidence in self._fields.items() if evidence.sample()]:
+            refs.update(await poller.database.read(partial(self._choose, context=poller.context, name=name)))
+        return sorted(refs)
+
+    def _choose(self, tx: Transaction, context: Context, name: str) -> list[str]:
+        key = FieldKey(Side.EMIAS, self._kind, name)
+        stored = [
+            row.pair.emias.ref or ""
+            for hold in self._holds(tx, name)[:1]
+            for rows in pairs_with_field(tx, context, key, hold.at)
+            for row in rows
+        ]
+        return random_sample(context, stored) + random_sample(context, missing_values.refs(tx, key))
+
     def take(self) -> dict[str, list[MappedObservation]]:
         """Return the sample of each field that hardly any record still lacks, and start again."""
         fields = self._fields
         self._fields = defaultdict(_Evidence)
-        return {
-            name: [*(evidence.with_value | evidence.regained).values()]
-            for name, evidence in fields.items()
-            if len(evidence.still_lost) < MIN_RUN and (evidence.with_value or evidence.regained)
-        }
+        return {name: sample for name, evidence in fields.items() if (sample := evidence.sample())}
 
 
 def release_returned(

@@ -188,6 +188,111 @@ async def test_new_records_wait_and_are_read_again_when_labels_return(tmp_path, 
         await site.assert_quiet()
 
 
+@pytest.mark.parametrize("system", ["file", "fhir"])
+@pytest.mark.parametrize(("labels", "waits"), [("NNN", True), ("NNNVV", True), ("NNVV", False)])
+async def test_three_unrestricted_labels_make_new_results_wait(tmp_path, system, labels, waits):
+    async with site_with(tmp_path, labels, system) as site:
+        rows = deepcopy(site.rows)
+        site.lose("label")
+        await site.verify()
+        site.add("new", None)
+        await site.verify()
+        assert ("new" not in site.names()) is waits
+        site.rows.update(rows)
+        await site.verify()
+        assert "new" in site.names()
+        await site.assert_quiet()
+
+
+@pytest.mark.parametrize("is_announced", [False, True])
+async def test_earlier_releases_excuse_no_accident(tmp_path, is_announced):
+    async with site_with(tmp_path, "V" * 17) as site:
+        names = list(site.rows)
+        for start in (0, 3, 6):
+            site.lose("label", names=names[start : start + 3])
+            for name in names[start : start + 3] if is_announced else ():
+                site.add(name, None)
+            await site.verify()
+        site.lose("label", names=names[9:15])
+        await site.verify()
+        assert site.names() == set(names[:9])
+
+
+@pytest.mark.parametrize("field", ["label", "values"])
+@pytest.mark.parametrize("first", ["recent", "all"])
+async def test_many_new_results_do_not_vouch_for_a_lost_field(tmp_path, field, first):
+    async with site_with(tmp_path, "") as site:
+        for index in range(6):
+            site.add(f"old{index}", "V" if field == "label" else None, days=60 if index else 2)
+        await site.verify()
+        before = site.shown()
+        site.lose(field)
+        site.env.context.clock.skipped_seconds += DAY
+        for index in range(9):
+            site.add(f"new{index}", "V")
+        await site.env.engine.poll_once()
+        await site.verification.run_due(first)
+        site.add("notified", "V")
+        await site.env.engine.pollers[Side.EMIAS].read_records([("result", "notified")])
+        await site.env.synchronize()
+        await site.verify()
+        assert (site.shown(), len(await held_fields(site.env))) == (before, 1)
+
+
+@pytest.mark.parametrize("field", ["label", "values"])
+async def test_hold_lasts_while_only_recent_records_are_restored(tmp_path, field):
+    async with site_with(tmp_path, "NNNV") as site:
+        recent = deepcopy(site.rows)
+        for index, label in enumerate("NNVV"):
+            site.add(f"old{index}", label, days=60)
+        await site.verify()
+        before = site.shown()
+        site.lose(field)
+        await site.verify()
+        site.rows.update(recent)
+        site.env.context.clock.skipped_seconds += 3600
+        await site.verification.run_due("recent")
+        await site.verify()
+        assert (site.shown(), len(await held_fields(site.env))) == (before, 1)
+
+
+@pytest.mark.parametrize(("field", "edited", "holds"), [("label", 3, 0), ("label", 4, 1), ("note", 4, 0)])
+async def test_values_that_staff_clear_during_a_hold_do_not_prolong_it(tmp_path, field, edited, holds):
+    async with site_with(tmp_path, ("V" if field == "label" else "N") * 8) as site:
+        rows = list(deepcopy(site.rows).items())
+        site.lose(field)
+        await site.verify()
+        for name, _ in rows[:edited]:
+            site.rows[name]["saved"] = datetime.fromtimestamp(site.env.context.clock.now(), UTC).isoformat()
+        site.rows.update(rows[edited:])
+        await site.verify()
+        assert len(await held_fields(site.env)) == holds
+
+
+@pytest.mark.parametrize("change", ["renamed", "dropped"])
+async def test_hold_lasts_while_every_saved_record_loses_the_field(tmp_path, change):
+    async with site_with(tmp_path, "N" * 12) as site:
+        before = site.shown()
+        for name in list(site.rows)[:8]:
+            row = site.rows[name]
+            label = row.pop(LABEL)
+            row.update({"confidentiality": label} if change == "renamed" else {})
+            site.env.context.clock.skipped_seconds += 60
+            row["saved"] = datetime.fromtimestamp(site.env.context.clock.now(), UTC).isoformat()
+            await site.env.synchronize()
+        await site.verify()
+        assert (site.shown().keys(), len(await held_fields(site.env))) == (before.keys(), 1)
+
+
+async def test_notes_that_only_the_oldest_records_lose_are_cleared(tmp_path):
+    async with site_with(tmp_path, "-" * 8) as site:
+        site.env.context.clock.skipped_seconds += DAY
+        site.lose("note", names=list(site.rows)[:4])
+        await site.verify()
+        assert sum("исправлен" in doc["Заключение"] for doc in site.shown().values()) == 4
+        await site.assert_quiet()
+
+
 async def test_unrestricted_labels_that_only_some_records_lose_make_nothing_wait(tmp_path):
     async with site_with(tmp_path, "NNNNNNNN") as site:
         site.lose("label", names=list(site.rows)[:5])

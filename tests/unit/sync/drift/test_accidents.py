@@ -11,10 +11,13 @@ import pytest
 from medmost.config.settings import AuditSettings
 from medmost.domain.record import Side
 from medmost.features.tasks import grouping
+from medmost.sync.drift.labels import missing_labels
 from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification
 from support.memory import fhir_clinic as fhir
+from support.memory.app import mappings
 from support.memory.drift import ended, held_fields
+from support.memory.patients import records
 from support.memory.unannounced_clinic import DAY, WITH_VISITS, sample, stops, synchronized
 
 LABEL = "confidentialityCode"
@@ -313,6 +316,47 @@ async def test_accepted_loss_of_labels_is_not_held_again(tmp_path):
         await site.verify()
         assert len(site.names()) == 32
         await site.assert_quiet()
+
+
+async def test_accepted_releases_do_not_cover_a_later_loss_of_labels(tmp_path):
+    async with site_with(tmp_path, "V" * 8) as site:
+        released = list(site.rows)[:4]
+        site.lose("label", names=released)
+        await site.verify()
+        await ended(site.env)
+        site.lose("label")
+        await site.verify()
+        assert site.names() == set(released)
+
+
+async def test_booking_needs_no_label_but_a_new_visit_of_the_clinic_waits(tmp_path):
+    def times(day):
+        return {"start": f"2030-03-1{day}T10:00:00+03:00", "end": f"2030-03-1{day}T10:15:00+03:00"}
+
+    def visit(day, **members):
+        return fhir.appointment(id=f"a{day}", slot=[fhir.ref(f"Slot/s{day}")], **times(day), **members)
+
+    async with site_with(tmp_path, "", "fhir") as site:
+        site.clinic.put(*fhir.directory(), *(fhir.slot(id=f"s{day}", **times(day)) for day in range(5)))
+        site.clinic.put(*(visit(day, meta={"security": [{"code": "N"}]}) for day in range(3)))
+        await site.verify()
+        visits = site.clinic.server.records["Appointment"]
+        for row in visits.values():
+            del row["meta"]["security"]
+        await site.verify()
+        site.clinic.put(visit(3))
+        booking = records(site.env, Side.GOSUSLUGI, "visit")[0]
+        booking |= {"starts_at": times(4)["start"], "ends_at": times(4)["end"], "access_label": None}
+        site.env.gosuslugi.put("visit", mappings()["visit"].write(Side.GOSUSLUGI, booking, None))
+        await site.verify()
+        assert (len(visits), len(site.shown("visit"))) == (5, 4)
+
+        def count_awaiting_labels(tx):
+            ids = [id_ for (id_,) in tx.execute("SELECT id FROM pair WHERE kind = 'visit'")]
+            rows = site.env.context.load_pairs(tx, ids).values()
+            return sum(bool(missing_labels(site.env.context, row.pair)) for row in rows)
+
+        assert await site.env.database.read(count_awaiting_labels) == 1
 
 
 async def test_restriction_without_a_link_survives_the_loss_and_a_new_link(tmp_path):

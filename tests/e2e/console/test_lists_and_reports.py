@@ -82,6 +82,7 @@ async def test_release_is_offered_only_for_a_held_field(env: ConsoleEnv) -> None
     assert ("Показать записи" in new_code, "Снять задержку" in new_code) == (True, False)
     await env.backend.database.write(lambda tx: tx.execute("UPDATE drift SET risk = 'breaking'"))
     assert "Снять задержку" in (await pages(env, "senior", "/drift"))[0]
+    assert "будут опубликованы" in (await pages(env, "admin", "/drift"))[0]
 
 
 async def test_empty_lists_name_the_next_step(env: ConsoleEnv) -> None:

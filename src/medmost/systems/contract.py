@@ -75,6 +75,10 @@ def reading(**options: Any) -> AbstractContextManager[None]:
     return set_temporarily(_READ_OPTIONS, msgspec.structs.replace(read_options(), **options))
 
 
+STANDALONE_PREFIX = "Observation:"
+"""The prefix of the ID of a FHIR result without a report. A FHIR ID cannot contain a colon."""
+
+
 class Page(msgspec.Struct, frozen=True):
     """A batch of observations and the cursor that follows them.
 

@@ -17,9 +17,9 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.rereads.promises import Promise
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.paths import path_reader
+from medmost.systems.contract import STANDALONE_PREFIX
 from medmost.systems.fhir.bundles import BATCH_SIZE
 from medmost.systems.fhir.membership import REPORT
-from medmost.systems.fhir.normalize.owners import REF_PREFIX, objects
 
 SAMPLE_SIZE: Final = 200
 FHIR_PAGE_SIZE: Final = 50
@@ -80,7 +80,7 @@ class CostEstimate:
         linked = pair_queries.count_to_verify(tx, kind, since_ms)
         cost = cost_of_reports(count, linked, self._shape(tx, kind), page_size, lists_values=not since_ms)
         # A standalone result needs a search for its reports and one for its panels.
-        standalone = len(pair_queries.refs_with_prefix(tx, kind, REF_PREFIX, since_ms))
+        standalone = len(pair_queries.refs_with_prefix(tx, kind, STANDALONE_PREFIX, since_ms))
         return cost.plus(PassCost(0, 0, 2 * standalone / BATCH_SIZE))
 
     def _shape(self, tx: Transaction, kind: str) -> ReportShape:
@@ -91,9 +91,8 @@ class CostEstimate:
             return shape
 
         def distinct(name: str) -> float:
-            references = {
-                str(entry.get("reference", "#")) for doc in docs for entry in objects(doc.get(name))
-            }
+            entries = [entry for doc in docs if isinstance(doc.get(name), list) for entry in doc[name]]
+            references = {str(entry.get("reference", "#")) for entry in entries if isinstance(entry, dict)}
             return sum(not reference.startswith("#") for reference in references) / len(docs)
 
         return shape._replace(orders=distinct("basedOn"), specimens=distinct("specimen"))

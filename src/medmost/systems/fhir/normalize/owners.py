@@ -14,11 +14,11 @@ from typing import Any
 from urllib.parse import unquote
 
 from medmost.domain.record import Doc
+from medmost.systems.contract import STANDALONE_PREFIX
 from medmost.systems.fhir.datatypes import descendants
 from medmost.systems.fhir.graph import ORDER, Graph, Lookup, Normalized
 
-REF_PREFIX = "Observation:"
-"""The prefix of an Observation's record ID. A FHIR ID cannot contain a colon, so no report has the same."""
+REF_PREFIX = STANDALONE_PREFIX
 MAX_PANEL_DEPTH = 6
 _LITERAL = re.compile(r"(?:(?:.*/)?Observation/|urn:uuid:)?([^/?#|\s]+)(?:/_history/[^/]*)?/?")
 _CONDITIONAL = re.compile(r"(?:.*/)?Observation\?(?:.*&)?identifier=(?:([^|&]*)\|)?([^&]+).*")

@@ -73,6 +73,9 @@ def _report(patient: str) -> list[Doc]:
 
 async def _measure_pass(city: Installation, source: FhirSource, latency: float) -> str:
     source.spans.clear()
+    await city.command("sync", "--kind", "result")
+    polling_count = len(source.spans)
+    source.spans.clear()
     source.read_latency_seconds = latency
     with city.configured(AUDIT__VERIFY_RECENT=1):
         command = await city.command("sync", "--kind", "result")
@@ -86,7 +89,8 @@ async def _measure_pass(city: Installation, source: FhirSource, latency: float) 
         waiting += max(0.0, answered - max(sent, busy_until))
         busy_until = max(busy_until, answered)
     return (
-        f"{len(source.spans)} requests, {round_trips} round trips, {waiting:.1f} s of waiting, "
+        f"{len(source.spans)} requests ({polling_count} without a pass), "
+        f"{round_trips} round trips, {waiting:.1f} s of waiting, "
         f"{busy_until - min(source.spans)[0]:.1f} s from the first request to the last response, "
         f"{command.cpu_seconds:.1f} s of CPU, {command.memory_mb:.0f} MB"
     )
@@ -100,7 +104,10 @@ async def measure(folder: Path, options: argparse.Namespace) -> None:
         assert isinstance(source, FhirSource)
         async with aiohttp.ClientSession(headers={"Accept": "application/fhir+json"}) as session:
             for patient in source.collections["policy"]:
-                await put_all(session, options.url, _report(patient["id"]))
+                async with session.get(f"{options.url}/DiagnosticReport/{patient['id']}-report") as response:
+                    await response.read()
+                if not response.ok:
+                    await put_all(session, options.url, _report(patient["id"]))
         with city.configured(SYSTEMS__EMIAS__OVERLAP=1, STAGES__POLICY="observe"):
             await city.command("sync", "--kind", "policy")
             await city.link_patients()

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 import runpy
 from collections import Counter
+from contextvars import Context
 from functools import partial
 from pathlib import Path
 
@@ -94,6 +96,22 @@ def test_pass_lists_only_reports_and_matches_both_estimates(tmp_path, monkeypatc
     assert normalized.total() <= 124  # the first report of a group also loads the dictionaries
 
 
+@pytest.mark.parametrize("add", [partial(add_report, values=1), add_standalone])
+def test_estimate_fits_small_results(tmp_path, add):
+    with installation(tmp_path, "fhir") as site:
+        for index in range(98):
+            add(site, f"r{index}", PATIENTS[index % 10] if index % 5 < 3 else STRANGER)
+        first_sync(site)
+
+        async def scenario():
+            await run_pass(site)  # the first pass also probes the server
+            estimate = CostEstimate(site.app.context, site.app.verification.definitions, {}, 50)
+            cost = await site.app.database.read(partial(estimate.of, promise=promise_of(site, "recent")))
+            assert cost.requests + cost.searches == pytest.approx(len(await run_pass(site)), rel=0.25)
+
+        site.run(scenario)
+
+
 def test_pass_finds_every_silent_change(tmp_path):
     changes = ("labeled", "edited", "moved", "deleted")
     with installation(tmp_path, "fhir") as site:
@@ -134,6 +152,44 @@ def test_pass_finds_every_silent_change(tmp_path):
         assert set(site.copies()) == {"kept", "arriving", "report-edited", "value-edited", "alone-edited"}
         copies = [site.portal.doc("results", id_) for id_ in site.portal.live_refs("results")]
         assert sum("987654" in str(copy) for copy in copies) == 3
+
+
+def test_report_that_changes_after_it_was_listed_keeps_its_new_state(tmp_path):
+    with installation(tmp_path, "fhir") as site:
+        for name in ("first", "second", "third", "retracted", "replaced"):
+            add_report(site, name, values=1)
+        first_sync(site)
+        server = site.clinic.server
+        server.page_size = 3
+        reports = server.records["DiagnosticReport"]
+        values = server.records["Observation"]
+
+        async def change_and_poll():
+            await asyncio.sleep(5)
+            site.clinic._put(
+                values["replaced-0"] | {"id": "new"},
+                reports["replaced"] | {"result": [ref("Observation/new")]},
+                reports["retracted"] | {"status": "entered-in-error"},
+            )
+            await asyncio.sleep(1)
+            site.clinic._put(values["retracted-0"] | {"valueInteger": 7})
+            server.remove("Observation", "replaced-0")
+            await site.app.engine.poll_once()
+            await site.app.engine.run_until_idle()
+            await asyncio.sleep(5)
+
+        async def respond(request):
+            if b"first-0" in (request.body or b"") and "new" not in values:
+                await asyncio.create_task(change_and_poll(), context=Context())
+            return await site.clinic.transport(request)
+
+        async def scenario():
+            await run_pass(site)
+            await site.app.engine.run_until_idle()
+
+        site.gateways["emias"]._upstream = respond
+        site.run(scenario)
+        assert set(site.copies()) == {"first", "second", "third", "replaced"}
 
 
 def test_check_names_the_number_of_days_that_fits(tmp_path):

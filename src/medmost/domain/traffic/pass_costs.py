@@ -14,7 +14,7 @@ MAX_CONCURRENT_SEARCHES: Final = 8
 JOINED_REPORTS: Final = 400
 JOINED_VALUES: Final = 6000
 """The most reports and values that a pass loads together, which limits its memory."""
-SEARCHES_PER_GROUP: Final = 4
+SEARCHES_PER_GROUP: Final = 6
 """The searches for what those reports share, such as doctors, and for the remainders of the other types."""
 
 
@@ -50,6 +50,12 @@ def cost_of_reports(
     listed = count * (1 + shape.values * lists_values)
     loaded = count * (shape.patients + shape.orders) + linked * (shape.values + shape.specimens)
     group_size = max(page_size, min(JOINED_REPORTS, JOINED_VALUES / max(shape.values, 1)))
-    groups = min(count / page_size, 1 + count / group_size)  # the first group is one page
+    groups = min(count / page_size, 2 + count / group_size)  # the first two groups are single pages
     searches = loaded / IDS_PER_SEARCH + SEARCHES_PER_GROUP * groups
     return PassCost(math.ceil(listed / page_size), listed + RECORDS_PER_PART * loaded, searches)
+
+
+def cost_of_standalone(count: float, shape: ReportShape) -> PassCost:
+    """Return the cost of reading standalone results by ID, and of searching for their reports and panels."""
+    loaded = count * (1 + shape.values + shape.patients)
+    return PassCost(0, RECORDS_PER_PART * loaded, (loaded + 2 * count) / IDS_PER_SEARCH)

@@ -8,7 +8,7 @@ from typing import Final
 
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.record import Side
-from medmost.domain.traffic.pass_costs import PassCost, ReportShape, cost_of_reports
+from medmost.domain.traffic.pass_costs import PassCost, ReportShape, cost_of_reports, cost_of_standalone
 from medmost.store.records import memberships, pair_queries, pairs, upcoming
 from medmost.store.records.pairs import PairRow
 from medmost.store.records.passes import load_passes
@@ -78,9 +78,15 @@ class CostEstimate:
         seen = max(load_passes(tx, kind, "all").rows_per_page, load_passes(tx, kind, "recent").rows_per_page)
         page_size = seen or min(self._page_size, FHIR_PAGE_SIZE)
         linked = pair_queries.count_to_verify(tx, kind, since_ms)
-        cost = cost_of_reports(count, linked, self._shape(tx, kind), page_size, lists_values=not since_ms)
-        # A standalone result needs a search for its reports and one for its panels.
+        shape = self._shape(tx, kind)
         standalone = len(pair_queries.refs_with_prefix(tx, kind, STANDALONE_PREFIX, since_ms))
+        if since_ms:
+            reports = max(0, count - standalone)
+            linked_reports = linked * reports / max(count, 1)
+            cost = cost_of_reports(reports, linked_reports, shape, page_size, lists_values=False)
+            return cost.plus(cost_of_standalone(standalone, shape))
+        cost = cost_of_reports(count, linked, shape, page_size, lists_values=True)
+        # A standalone result needs a search for its reports and one for its panels.
         return cost.plus(PassCost(0, 0, 2 * standalone / BATCH_SIZE))
 
     def _shape(self, tx: Transaction, kind: str) -> ReportShape:

@@ -33,8 +33,10 @@ from medmost.systems.fhir.membership import REPORT
 from medmost.systems.fhir.normalize.owners import REF_PREFIX, keys_of, ref_of
 from medmost.systems.fhir.normalize.standalone import is_laboratory
 from medmost.systems.fhir.reader import PART_TYPES, FhirReader
+from medmost.systems.fhir.versions import microseconds
 
 BY_TIME = {"_lastUpdated": "ge{since}", "_sort": "_lastUpdated", "_count": "{size}"}
+CLOCK_ROUNDING = timedelta(seconds=2)
 MAX_CACHED_VERSIONS = 500_000
 _LOADED = "loaded"
 """Marks the version of a part whose indexed owners have been read with it."""
@@ -196,8 +198,24 @@ class ChangeFeed:
                 batch = group.as_batch()
                 yield Page((), cycle.advance("from", self._text(group.pages[0].checkpoint)), batch.total)
                 page = await self._page(cycle, batch)
+                page = await self._without_outdated(cycle, page, batch.resources, group.pages[0].time)
                 cursor = cycle.advance("from", self._text(batch.checkpoint))
                 yield replace(page, cursor=cursor, joined=len(group.pages), lead_seconds=group.lead_seconds)
+
+    async def _without_outdated(
+        self, cycle: _Cycle, page: Page, reports: list[Doc], listed_at: datetime
+    ) -> Page:
+        """Omit the reports that have changed together with a part since they were listed.
+
+        The new part would give the old report a version that replaces the current one, even a retraction.
+        """
+        listed = {ref_of(report): _version(report) for report in reports}
+        since = microseconds(listed_at - CLOCK_ROUNDING)
+        doubtful = {record.ref for record in page.observations if record.version >= since} & listed.keys()
+        current = set(map(_version, await self._reader.find_all(cycle.kind, doubtful, failed=set())))
+        outdated = {ref for ref in doubtful if listed[ref] not in current}
+        records = tuple(record for record in page.observations if record.ref not in outdated)
+        return replace(page, observations=records)
 
     async def _changed(self, cycle: _Cycle) -> AsyncIterator[ScanBatch]:
         """Yield the changed resources. The first response of a cycle determines its bounds."""

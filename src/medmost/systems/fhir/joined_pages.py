@@ -44,7 +44,7 @@ class PageGroup:
 async def joined(batches: AsyncIterator[ScanBatch], clock: Clock) -> AsyncGenerator[PageGroup, None]:
     """Yield groups of pages, and list the next group while the caller works on one.
 
-    The first group is a single page. The caller's time for it limits the later ones.
+    The first two groups are single pages. The caller's time for a group limits the later ones.
     """
     max_pages = 1
 

@@ -26,7 +26,7 @@ from support.memory.app import memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA
 from support.memory.database import InlineDatabase, empty_database
 from support.memory.faults import rejection
-from support.memory.patients import document
+from support.memory.patients import document, visit
 
 EVENTS = 4 if os.environ.get("MEDMOST_FULL") else 3
 QUIET = {"level", "no_consent", "withheld"}
@@ -226,4 +226,25 @@ async def test_booking_is_withdrawn_if_the_portal_rejects_its_ending(monkeypatch
         raise rejection("unknown_policy", "Полис не найден")
 
     monkeypatch.setattr(VisitSystem, "write", reject)
-    assert await play(state, last, failures), failures
+    state = await play(state, last, failures)
+    assert state, failures
+    monkeypatch.undo()
+    for event in ("restore" if "enter" in earlier else "enter", "link"):  # that removal is no request
+        state = await play(state, event, failures)
+        assert state, failures
+
+
+async def test_booking_that_the_clinic_rejects_is_withdrawn_if_the_portal_rejects_the_answer(monkeypatch):
+    state = await first_state()
+    appointment = pickle.loads(state.appointment)  # noqa: S301
+    appointment.clinic.put("visit", visit(Side.EMIAS, SECOND, appointment.hour))
+
+    async def reject(_):
+        raise rejection("unknown_policy", "Полис не найден")
+
+    async with running(appointment, state.database) as env:
+        await synchronize(env)
+        monkeypatch.setattr(appointment.portal, "write", reject)
+        ref = appointment.portal.put("visit", visit(Side.GOSUSLUGI, FIRST, appointment.hour))
+        await synchronize(env)
+        assert (ref in appointment.portal.standing(), await env.states("visit")) == (False, {"level": 1})

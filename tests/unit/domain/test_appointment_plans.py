@@ -377,10 +377,19 @@ def test_request_is_settled_once_neither_system_has_a_booking(portal, clinic, ou
 @pytest.mark.parametrize("is_settled", [False, True])
 def test_earlier_release_neither_repeats_nor_loses_a_cancellation(portal, is_settled):
     pair = unstore(unstore(visit(portal, BOOKED, is_settled=is_settled), Side.EMIAS), Side.GOSUSLUGI)
+    pair.emias.baseline = None if is_settled else AGREED  # a withdrawal retains only a booking
     share_with_earlier_release(pair, VISIT)
     pair.is_settled = False  # its worker saves the pair without the flag
     settle_stored(pair, VISIT)
     assert blocked(pair) == ({} if is_settled else {Side.EMIAS: CANCELLED})
+
+
+@pytest.mark.parametrize("portal", [CANCELLED, DELETED])
+def test_upgrade_sends_a_cancellation_that_follows_one_that_staff_took_back(portal):
+    pair = unstore(unstore(visit(portal, BOOKED), Side.EMIAS), Side.GOSUSLUGI)
+    pair.emias.summary = replace(pair.emias.summary, was_cancelled=True)
+    settle_stored(pair, VISIT)
+    assert blocked(pair) == {Side.EMIAS: CANCELLED}
 
 
 def test_booking_that_returns_in_both_systems_can_be_canceled_again():

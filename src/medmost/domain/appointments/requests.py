@@ -60,7 +60,10 @@ def _phase_of(kind: Kind, state: SideState) -> Phase | None:
 
 def settle_stored(pair: Pair, kind: Kind) -> None:
     """Derive the flag of a pair that release 0.7.0 or an earlier one may have saved, before any new read."""
-    summaries = filter(None, (pair.gosuslugi.summary, pair.emias.summary))
+    # If the booking is still agreed, staff took back a cancellation that medmost had not sent to the clinic.
+    baseline = pair.emias.baseline or {}
+    is_booking_agreed = kind.status_field in baseline and kind.has_initial_status(baseline)
+    summaries = filter(None, (pair.gosuslugi.summary, None if is_booking_agreed else pair.emias.summary))
     if any(summary.was_cancelled for summary in summaries) and value_of(kind, pair.gosuslugi) == ENDED:
         pair.is_settled = True
     settle(pair, kind)

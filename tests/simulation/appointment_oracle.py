@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simulation.documents import TOOK_PLACE, Doc, patient_of, slot_of, status_of
+from simulation.documents import ENDED, REASON, TOOK_PLACE, Doc, natural_key, patient_of, slot_of, status_of
 from simulation.retraction_oracle import RecordHistory
 from simulation.system_model import Effect
 
@@ -42,6 +42,23 @@ def clinic_versions(history: RecordHistory, copy_ref: str) -> list[Effect]:
     """Return all versions of the clinic's records that correspond to a portal record."""
     related = history.related(("gosuslugi", "visits", copy_ref))
     return [version for record in related if record[0] == "emias" for version in history.versions[record]]
+
+
+def is_last_resort(history: RecordHistory, effect: Effect, rejected_updates: list[Doc]) -> bool:
+    """Return whether a booking that the clinic lacks is deleted after the portal refused to show why."""
+    if (effect.side, effect.collection, effect.op) != ("gosuslugi", "visits", "delete"):
+        return False
+    slot = slot_of("gosuslugi", effect.before or {})
+    visits = [
+        history.versions[key][-1].after for key in history.with_key("visits", slot) if key[0] == "emias"
+    ]
+    is_at_clinic = any(doc and natural_key("emias", "visits", doc) == slot for doc in visits)
+    was_ending_rejected = any(
+        status_of("gosuslugi", doc) in ENDED and doc.get(REASON["gosuslugi"]) for doc in rejected_updates[-1:]
+    )
+    return (
+        status_of("gosuslugi", effect.before or {}) == "booked" and was_ending_rejected and not is_at_clinic
+    )
 
 
 def was_overruled(history: RecordHistory, copy_ref: str) -> bool:

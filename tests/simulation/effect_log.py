@@ -9,7 +9,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import Any
 
-from simulation.appointment_oracle import check_clinic_write, clinic_versions
+from simulation.appointment_oracle import check_clinic_write, clinic_versions, is_last_resort
 from simulation.documents import (
     OTHER,
     PERSONAL,
@@ -110,6 +110,7 @@ class EffectLog:
     undone: set[str] = field(default_factory=set)  # details of undone portal moves and of deleted visits
     retracted: set[str] = field(default_factory=set)  # outdated copies that medmost has deleted
     replaced: set[str] = field(default_factory=set)
+    last_resorts: set[str] = field(default_factory=set)  # false bookings that could only be deleted
     """The retracted copies that were deleted in order to create them again."""
     substituted_records: set[tuple[str, str, str]] = field(default_factory=set)
     """The (side, collection, ref) of both records in each response that contained the wrong record."""
@@ -221,6 +222,8 @@ class EffectLog:
         if after is not None:
             self.keys[side, collection, effect.ref].add(natural_key(side, collection, after))
         if by_medmost:
+            if is_last_resort(self.history, effect, system.rejected_updates.get(effect.ref, [])):
+                self.last_resorts.add(effect.ref)
             self.problems += check_clinic_write(self.history, effect)
             self._check_write(effect)
             if effect.op == "create":
@@ -279,7 +282,7 @@ class EffectLog:
         )
         if (
             collection in PERSONAL
-            and not (is_reassigned or self._is_misplaced(effect))
+            and not (is_reassigned or self._is_misplaced(effect) or effect.ref in self.last_resorts)
             and not self._consented(patient, effect.requested_at)
             and not self.history.is_retraction(effect)
             and not self.is_forwarded((side, collection, effect.ref))
@@ -462,6 +465,7 @@ class EffectLog:
         ) in TOOK_PLACE
         if (
             self._is_misplaced(effect)
+            or effect.ref in self.last_resorts
             or (propagated and is_attendance)
             or (self._may_be_blocked(effect) and self.history.is_retraction(effect))
         ):

@@ -39,7 +39,7 @@ def _is_explained_removal(log: EffectLog, delete: Effect, writes: list[Effect]) 
     """Return whether a booking is replaced by another record, or may have been somebody else's."""
     history = log.history
     copy = delete.before or {}
-    if status_of("gosuslugi", copy) != "booked":
+    if status_of("gosuslugi", copy) != "booked" or delete.ref in log.last_resorts:
         return True
     record = ("gosuslugi", "visits", delete.ref)
     related = history.related(record)

@@ -28,6 +28,8 @@ from simulation.system_model import Effect
 RecordKey = tuple[str, str, str]
 """(side, collection, ref)"""
 DETAILS = ("Комментарий", "Кем записан")
+UNREAD_SECONDS = 1.0
+"""A visit this new may still be unread when medmost declines the same booking without a search."""
 
 
 def identity(side: str, collection: str, doc: Doc) -> Any:
@@ -87,7 +89,7 @@ class RecordHistory:
         if effect.after is None:
             return effect.side == "gosuslugi" and (
                 any(_supersedes(source, effect.before) for source in sources)
-                or _is_moved_copy(self.versions[record], sources)
+                or _is_moved_copy(self.versions[record], self._without_other_visits(effect, sources))
             )
         if effect.collection == "results":
             is_cancelled = any((source[-1].after or {}).get("status") == "CANCELLED" for source in sources)
@@ -96,9 +98,20 @@ class RecordHistory:
         before = effect.before | {name: effect.after.get(name) for name in cleared}
         return effect.collection == "visits" and (
             (bool(cleared) and not _changed_fields(before, effect.after))
-            or _ends_visit(effect.side, before, effect.after, sources)
+            or _ends_visit(effect, before, effect.after, sources)
             or _restores_slot(self.versions[record], sources)
         )
+
+    def _without_other_visits(self, delete: Effect, sources: list[list[Effect]]) -> list[list[Effect]]:
+        """Omit a visit that was entered in a deleted booking's last slot and still has its own copy there."""
+        if delete.collection != "visits":
+            return sources
+        slot = slot_of(delete.side, delete.before or {})
+        copies = [self.versions[other] for other in self.with_key("visits", slot) if other[0] == delete.side]
+        remaining = [copy[-1].after for copy in copies if copy[0].by == "medmost"]
+        if not any(doc and natural_key(delete.side, "visits", doc) == slot for doc in remaining):
+            return sources
+        return [source for source in sources if slot_of("emias", source[0].after or {}) != slot]
 
     def cleared_details(self, effect: Effect) -> set[str]:
         """Return the details that a write empties in the ended copy of a deleted or reassigned visit."""
@@ -182,8 +195,9 @@ def _is_reassignment(effect: Effect) -> bool:
     return effect.by == "person" and len(patients) > 1
 
 
-def _ends_visit(side: str, before: Doc, after: Doc, sources: list[list[Effect]]) -> bool:
+def _ends_visit(write: Effect, before: Doc, after: Doc, sources: list[list[Effect]]) -> bool:
     """Return whether an update only reports a cancellation or a removed booking, or rejects a booking."""
+    side = write.side
     changed = _changed_fields(before, after)
     status = status_of(side, after)
     if changed - {REASON["gosuslugi"]} == {STATUS[side]} and status == "cancelled":
@@ -194,7 +208,9 @@ def _ends_visit(side: str, before: Doc, after: Doc, sources: list[list[Effect]])
         )
     if side != "gosuslugi" or changed != {STATUS[side], REASON[side]} or status != "rejected":
         return False
-    visits = [doc for source in sources if (doc := source[-1].after) is not None]
+    read_until = write.requested_at - UNREAD_SECONDS
+    known = [source for source in sources if source[0].by == "medmost" or source[0].at < read_until]
+    visits = [doc for source in known if (doc := source[-1].after) is not None]
     return all(natural_key("emias", "visits", doc) != slot_of(side, before) for doc in visits)
 
 

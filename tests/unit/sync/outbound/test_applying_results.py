@@ -946,7 +946,7 @@ def portal_write(bench: Bench) -> dict[str, object]:
 
 def test_rejected_write_back_is_not_retried(bench: Bench) -> None:
     apply_result(bench, booked(bench), SendResult.REFUSED, error=TAKEN)
-    for _ in ("as an update", "as a retraction"):
+    for _ in ("as an update", "as a retraction", "as a deletion"):
         (request,) = bench.database.write_sync(
             lambda tx: claim(tx, bench.context, Side.GOSUSLUGI, 1)
         ).requests

@@ -213,3 +213,11 @@ def test_throttled_history_leaves_a_patient_slots_for_current_changes() -> None:
     bulkheads.restart_request("result", 0.0, NOT_STARTED, 1.0)
     assert [slots.admits_current_change(b"patient", count, 1.0) for count in range(3)] == [True, True, False]
     assert not slots.admits_patient(b"patient", 0)
+
+
+def test_late_response_does_not_raise_the_limit() -> None:
+    bulkheads = Bulkheads(40)
+    for started_at in (0.0, 1.1, 1.1):
+        bulkheads.start_request("result", started_at)
+    bulkheads.finish_request("result", 0.0, 1.2)
+    assert bulkheads.limit("result", 0, 1.2) == bulkheads.base_limit

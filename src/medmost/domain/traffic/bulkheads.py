@@ -120,12 +120,12 @@ class Bulkheads:
 
     def finish_request(self, key: Hashable, started_at: float, now: float) -> None:
         """Record the end of the request that started at `started_at`, and adjust the limit."""
-        late = now - started_at > SLOW_RESPONSE_SECONDS and self.is_slow(key, now)
+        if now - started_at <= SLOW_RESPONSE_SECONDS:
+            self._limits[key] = min(self._limits.get(key, self.base_limit) + 1, self.slot_count)
+        elif self.is_slow(key, now):
+            self._limits[key] = self.base_limit
         self._in_flight[key].remove(started_at)
         self._waiting_count -= started_at == NOT_STARTED
-        self._limits[key] = (
-            self.base_limit if late else min(self._limits.get(key, self.base_limit) + 1, self.slot_count)
-        )
         # All requests may complete between two claims, so an idle key retains its limit for a while.
         if not self._in_flight[key]:
             del self._in_flight[key]

@@ -221,3 +221,21 @@ def test_late_response_does_not_raise_the_limit() -> None:
         bulkheads.start_request("result", started_at)
     bulkheads.finish_request("result", 0.0, 1.2)
     assert bulkheads.limit("result", 0, 1.2) == bulkheads.base_limit
+
+
+def test_slow_key_leaves_half_of_the_reserved_slots_free() -> None:
+    bulkheads = Bulkheads(40)
+    for _ in range(35):
+        bulkheads.start_request("result", 0.0)
+    assert bulkheads.express_slots("result", 2.0) == 2
+    bulkheads.start_request("result", 0.0)
+    assert bulkheads.express_slots("result", 2.0) == 0
+
+
+def test_waiting_requests_do_not_hide_a_slow_key() -> None:
+    bulkheads = Bulkheads(40)
+    for _ in range(3):
+        bulkheads.start_request("result", 0.0)
+    for _ in range(2):
+        bulkheads.restart_request("result", 0.0, NOT_STARTED, 0.0)
+    assert bulkheads.is_slow("result", 2.0)

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from medmost.domain.errors import Refused
 from medmost.domain.record import Side
 from simulation.loop import SimLoop
 from support.memory.app import ManualClock, memory_env
@@ -104,5 +105,26 @@ def test_crash_before_a_group_is_committed_causes_no_duplicate(run, tmp_path):
                 300,
                 {"level": 300},
             )
+
+    run(scenario())
+
+
+def test_rejection_does_not_wait_for_a_group(run, tmp_path):
+    async def scenario():
+        async with memory_env(tmp_path, clock=LoopClock(), in_flight=32) as env:
+            log = await with_backlog(env, 300)
+            deliverer = env.engine.deliverers[Side.GOSUSLUGI]
+            write = env.gosuslugi.write
+            rejected_at = []
+
+            async def reject_one(request):
+                if not rejected_at and len(deliverer._slots) > 150:
+                    rejected_at.append(asyncio.get_running_loop().time())
+                    raise Refused("MM-SYS-REFUSED", "отклонено", "rejected")
+                return await write(request)
+
+            env.gosuslugi.write = reject_one
+            await deliverer.run_until_idle(0)
+            assert rejected_at[0] in [moment for moment, _ in log.commits]
 
     run(scenario())

@@ -385,8 +385,9 @@ class HttpClient:
         if is_exhausted and not caller.has_written and not await self._chains.take_turn(caller, latest):
             raise error_mapping.local_limit_error(self.side)
         await limits.wait_for_next_window(latest)
+        is_delayed_write = call.operation == "write" and caller in self._chains and caller.needs_check
         for _ in range(MAX_REPEATED_SEARCHES):  # the search can use the last request of a window
-            if call.operation != "write" or caller.is_still_absent is None or not caller.needs_check:
+            if not is_delayed_write or caller.is_still_absent is None:
                 break
             if not await caller.is_still_absent():
                 raise error_mapping.local_limit_error(self.side)

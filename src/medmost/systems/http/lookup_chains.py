@@ -24,6 +24,9 @@ class LookupChains:
         self._clock = clock
         self._callers: dict[int, Caller] = {}
 
+    def __contains__(self, caller: Caller) -> bool:
+        return id(caller) in self._callers
+
     async def take_turn(self, caller: Caller, until: float) -> bool:
         """Wait for a turn, which lasts until the delivery ends. Return False if its time or lease ends."""
         key = id(caller)

@@ -228,9 +228,9 @@ def test_sizing_includes_latency_and_fhir_parts() -> None:
         "--set=verify_all=1e12",
         "--set=verify_upcoming=1e12",
     )
-    # With patients, orders and specimens, a page has 1,800 parts. Their 37 requests add 4.6 round trips.
+    # With patients, orders and specimens, a page has 1,800 parts. Their 38 requests add 4.8 round trips.
     with_parts = sizing(*recent_results, "--set=fhir_parts_a_result=15")
-    assert with_parts[load] == pytest.approx(5.6 * sizing(*recent_results)[load], rel=0.03)
+    assert with_parts[load] == pytest.approx(5.8 * sizing(*recent_results)[load], rel=0.03)
 
 
 def test_sizing_uses_the_records_per_call_at_the_rate_limit(tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ RECORDS_PER_PART: Final = 3
 IDS_PER_SEARCH: Final = 50
 MAX_CONCURRENT_SEARCHES: Final = 8
 JOINED_REPORTS: Final = 400
-JOINED_VALUES: Final = 6000
+JOINED_VALUES: Final = 3600
 """The most reports and values that a pass loads together, which limits its memory."""
 SEARCHES_PER_GROUP: Final = 6
 """The searches for what those reports share, such as doctors, and for the remainders of the other types."""

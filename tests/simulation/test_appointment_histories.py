@@ -17,9 +17,11 @@ from typing import NamedTuple
 import pytest
 
 from medmost.domain.appointments.table import UnlinkedBookings
+from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Side
 from medmost.features.links.create import LinkRequest, open_link
 from medmost.store.records import deliveries
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.rereads.patient_links import close_link
 from simulation.appointment_events import Appointment, VisitSystem
 from support.memory.app import memory_env
@@ -212,6 +214,29 @@ async def test_stale_replica_does_not_revive_a_deleted_successor(monkeypatch):
     async with running(appointment, state.database) as env:
         await synchronize(env)
         assert (appointment.portal.standing(), await env.states("visit")) == ({}, {"level": 1})
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_late_version_does_not_revive_a_moved_visit(is_deleted):
+    state = await play(await first_state(), "enter", [])
+    appointment = pickle.loads(state.appointment)  # noqa: S301
+    clinic = appointment.clinic
+    original = appointment.ref
+    late = await clinic.read("visit", original)
+    appointment.play("new-id-move")
+    async with running(appointment, state.database) as env:
+        await synchronize(env)
+        if is_deleted:  # the late version is newer than the successor, but older than its own tombstone
+            clinic.edit("visit", original, status="BOOKED")
+            late = await clinic.read("visit", original)
+            clinic.remove("visit", original)
+            await synchronize(env)
+        shown = appointment.portal.entries()
+        records = [env.context.map_observation(late)]
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, records, purpose=WEBHOOK))
+        assert await env.states("visit") == {"level": 1}
+        await synchronize(env)
+        assert (appointment.portal.entries(), await env.states("visit")) == (shown, {"level": 1})
 
 
 @pytest.mark.parametrize("history", ["withdraw book", "enter withdraw staff-delete"])

@@ -392,6 +392,24 @@ def test_upgrade_sends_a_cancellation_that_follows_one_that_staff_took_back(port
     assert blocked(pair) == {Side.EMIAS: CANCELLED}
 
 
+def test_upgrade_does_not_send_an_attendance_that_staff_then_undo():
+    pair = visit(DONE, DONE)
+    settle_stored(pair, VISIT)
+    pair.emias.current = AGREED
+    assert outcome(pair) == ({Side.GOSUSLUGI: BOOKED}, [])
+
+
+@pytest.mark.parametrize("clinic", [CANCELLED, DONE, DELETED])
+def test_visit_is_not_reopened_without_a_booking_at_the_clinic(clinic):
+    assert not is_reopened(visit(DELETED, clinic, is_settled=True), VISIT)
+
+
+def test_ending_stays_agreed_if_only_the_portal_has_the_booking_again():
+    pair = unstore(unstore(visit(BOOKED, CANCELLED, agreed=CANCELLED), Side.EMIAS), Side.GOSUSLUGI)
+    settle(pair, VISIT)
+    assert [pair.side(side).baseline for side in BOTH] == [AGREED | CANCELLED] * 2
+
+
 def test_booking_that_returns_in_both_systems_can_be_canceled_again():
     pair = unstore(unstore(visit(BOOKED, BOOKED, agreed=CANCELLED), Side.EMIAS), Side.GOSUSLUGI)
     settle(pair, VISIT)

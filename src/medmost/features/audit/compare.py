@@ -213,7 +213,8 @@ class Classifier:
             counts.differ_in(mismatch.fields)
         side = next(side for side in BOTH if mismatch.refs[side])
         missing = what == MISSING_AT[side.other]
-        if missing and is_replaced(kind, side, mismatch.refs[side] or "", known_pair):
+        ref = mismatch.refs[side] or ""
+        if missing and is_replaced(kind, side, ref, known_pair, is_released=mismatch.is_released):
             counts.former += 1
             return
         foreign = (

@@ -23,6 +23,7 @@ from medmost.features.audit.known_state import (
     cannot_be_created,
     explain_difference,
     find_known_pairs,
+    is_previous_id,
     is_replaced,
     one_sided_category,
     refine_finding_type,
@@ -164,7 +165,7 @@ class Confirmer:
             return await self._check_orphan(candidate, known)
         known_pair = next((known[location] for location in candidate.locations if location in known), None)
         refs = dict(candidate.refs)
-        if known_pair is not None:
+        if known_pair is not None and not is_previous_id(Side.EMIAS, refs.get(Side.EMIAS), known_pair):
             refs = {side: refs.get(side) or known_pair.refs[side] for side in BOTH}
         records = {side: await self._read(candidate.kind, side, ref) for side, ref in refs.items()}
         return await self._compare_records(candidate, known_pair, records, refs)
@@ -231,7 +232,8 @@ class Confirmer:
         (side, only), *_ = present.items()
         if is_valid_alone(kind, side, _fields(only)):
             return one_sided_category(kind), []
-        if is_replaced(kind, side, only.observation.ref, known_pair):
+        is_released = kind.key_released(_fields(only))
+        if is_replaced(kind, side, only.observation.ref, known_pair, is_released=is_released):
             return "former", []
         unknown = known_pair is None or known_pair.state == PairState.FOREIGN
         if unknown and cannot_be_created(kind, side.other):

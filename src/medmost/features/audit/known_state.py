@@ -151,7 +151,9 @@ def awaits_document(kind: Kind, known_pair: KnownPair) -> bool:
     return bool(kind.sole_writer_sides) and not known_pair.reasons.isdisjoint(reasons)
 
 
-def is_replaced(kind: Kind, side: Side, ref: str, known_pair: KnownPair | None) -> bool:
+def is_replaced(
+    kind: Kind, side: Side, ref: str, known_pair: KnownPair | None, *, is_released: bool = True
+) -> bool:
     """Return whether a visit needs no counterpart, because it was replaced or has ended in both systems.
 
     EMIAS replaces a record when it moves a visit. A visit ends in one system if it is deleted there.
@@ -161,8 +163,13 @@ def is_replaced(kind: Kind, side: Side, ref: str, known_pair: KnownPair | None) 
         return False
     if known_pair.has_deletion and known_pair.state == PairState.IN_SYNC and known_pair.refs[side] == ref:
         return True
+    return (is_released or not kind.is_appointment) and is_previous_id(side, ref, known_pair)
+
+
+def is_previous_id(side: Side, ref: str | None, known_pair: KnownPair) -> bool:
     return (
         side is Side.EMIAS
+        and ref is not None
         and known_pair.state != PairState.CLOSED
         and known_pair.refs[side] not in (None, ref)
     )

@@ -112,7 +112,7 @@ INSERT INTO classified
     SELECT CASE WHEN account = 'invalid' THEN 'invalid' WHEN alone THEN 'rejected'
                 WHEN side = 0 THEN 'missing_at_emias' ELSE 'missing_at_gosuslugi' END,
         CASE WHEN side = 0 THEN ref END, CASE WHEN side = 0 THEN version END,
-        CASE WHEN side = 1 THEN ref END, CASE WHEN side = 1 THEN version END, 0
+        CASE WHEN side = 1 THEN ref END, CASE WHEN side = 1 THEN version END, released::INTEGER
     FROM (SELECT side, ref, version, account, alone, key, released FROM present) p
     ANTI JOIN taken USING (side, ref)
     WHERE key IS NULL OR released
@@ -164,6 +164,7 @@ class ComparedObject(msgspec.Struct, frozen=True):
     versions: dict[Side, int | None]
     fields: tuple[str, ...] = ()
     others: tuple[str, ...] = ()
+    is_released: bool = False  # a record without a counterpart has released its key
 
 
 class SqlComparison:
@@ -383,7 +384,9 @@ class SqlComparison:
         fields = tuple(name for index, name in enumerate(self._names) if int(mask) >> index & 1)
         refs = {Side.GOSUSLUGI: g, Side.EMIAS: e}
         versions = {Side.GOSUSLUGI: gv, Side.EMIAS: ev}
-        return ComparedObject(what, refs, versions, fields if what == "differing" else ())
+        if what == "differing":
+            return ComparedObject(what, refs, versions, fields)
+        return ComparedObject(what, refs, versions, is_released=None in (g, e) and bool(mask))
 
     def orphans(self, field: str, parent: SqlComparison) -> Iterator[list[ComparedObject]]:
         """Yield batches of records whose `field` refers to an object that is missing from their system."""

@@ -247,7 +247,7 @@ def _check_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation
         work.bind(observation.kind, observation.side, observation.ref, None)
     elif observation.gone:
         work.store_previous_tombstone(observation)
-    elif _stands_again(work, row, record):
+    elif _stands_again(work, row, record, repairing=repairing):
         visit = work.new_pair(observation.kind).pair
         visit.emias.ref = observation.ref
         work.bind(observation.kind, observation.side, observation.ref, visit.id)
@@ -256,7 +256,7 @@ def _check_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation
         _reconcile_previous_id(work, row, record)
 
 
-def _stands_again(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+def _stands_again(work: UnitOfWork, row: PairRow, record: MappedObservation, *, repairing: bool) -> bool:
     """Return whether staff have reopened a visit under a previous ID (rule: standing-visit-is-current)."""
     observation = record.observation
     if observation.side is not Side.EMIAS or record.reading is None or Hold.SURPLUS in row.pair.holds:
@@ -267,7 +267,8 @@ def _stands_again(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
     deleted_ms = work.tombstone_time(observation.kind, observation.side, observation.ref)
     is_deleted = deleted_ms is not None and compare_times(deleted_ms, observation.modified_ms) <= 0
     is_later = compare_times(current.modified_ms, observation.modified_ms) > 0
-    return (is_later or current.ref is None) and not is_deleted
+    is_confirmed = repairing and _is_current(work, row, record) and not recently_restored(work, Side.EMIAS)
+    return (is_later or is_confirmed or current.ref is None) and not is_deleted
 
 
 def _reuses_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:

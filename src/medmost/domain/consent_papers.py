@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import re
 from datetime import date, datetime, time
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, NamedTuple
 
 from medmost.domain.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE
 from medmost.domain.consent_dates import DATE
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
-
-if TYPE_CHECKING:
-    from medmost.domain.consent_periods import Period
 
 TEXT_KEYS: Final = ("text", "paper")
 EXPLICIT: Final = "entered_explicitly"
@@ -33,26 +30,33 @@ def wording(consent: dict[str, Any]) -> str:
     return " ".join(" ".join(str(consent.get(key) or "") for key in TEXT_KEYS).split())
 
 
-def _read_period(text: str) -> Period:
+class _Days(NamedTuple):
+    signed: date | None
+    first_day: date | None
+    other_day: date | None
+
+
+def _read_days(text: str) -> _Days:
     # Compiling its patterns would slow down the start of every command.
     from medmost.domain.consent_periods import read_period
 
-    return read_period(text)
+    period = read_period(text)
+    return _Days(period.signed, period.first_day, period.other_day)
 
 
 def stated_signing_day(consent: dict[str, Any]) -> date | None:
     """Return the day on which a paper was signed, if its column or its text states it."""
-    return parse.full_date(str(consent.get(SIGNING_DAY, ""))) or _read_period(wording(consent)).signed
+    return parse.full_date(str(consent.get(SIGNING_DAY, ""))) or _read_days(wording(consent)).signed
 
 
 def signing_day(consent: dict[str, Any]) -> date | None:
     """Return the day on which a paper was signed or, failing that, took effect. Return None if unknown."""
-    return stated_signing_day(consent) or _read_period(wording(consent)).first_day
+    return stated_signing_day(consent) or _read_days(wording(consent)).first_day
 
 
 def paper_day(consent: dict[str, Any]) -> date | None:
     """Return the day of signing or, failing that, the only unexplained date in the text."""
-    return signing_day(consent) or _read_period(wording(consent)).other_day
+    return signing_day(consent) or _read_days(wording(consent)).other_day
 
 
 def without_added_keys(consent: dict[str, Any]) -> dict[str, Any]:

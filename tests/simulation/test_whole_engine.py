@@ -79,15 +79,15 @@ def test_reassigned_record_reaches_correct_patient(seed: int, directory: Path) -
 
 def test_portal_shows_only_the_clinics_appointments(directory: Path) -> None:
     forced = ("schedule shortened", "history removed", "deleted while edited", "moved", "unlinked")
-    plan = replace(
-        random_plan(5), actions=150, patients=5, collections=("policies", "visits"), fault_level=0.3
-    )
-    result = run_plan(
-        replace(plan, forced_faults=(*forced, "unlinked", *3 * ["history removed"]), forced_rate=3.0),
-        directory,
-    )
-    assert not result.problems
-    assert all(result.faults[name] for name in forced)
+    missing = set(forced)
+    for seed in range(3, 9):  # the faults that occur depend on the engine's timing
+        plan = replace(random_plan(seed), actions=150, patients=5, collections=("policies", "visits"))
+        faults = (*forced, "unlinked", *3 * ["history removed"])
+        result = run_plan(replace(plan, fault_level=0.3, forced_faults=faults, forced_rate=3.0), directory)
+        assert not result.problems
+        if not (missing := {name for name in missing if not result.faults[name]}):
+            break
+    assert not missing
 
 
 def test_staff_reopen_visits(directory: Path) -> None:

@@ -20,6 +20,7 @@ from medmost.domain.values.maintenance_windows import MOSCOW
 from medmost.features.status.schemas import Status
 from medmost.features.status.warnings import concerns
 from medmost.sync.pairs.working_set import WorkingSet
+from medmost.systems.http.pacing import current_caller
 from medmost.systems.http.transport import HttpResponse
 from simulation import documents
 from simulation.lasting_gateway import Condition, page_size
@@ -439,3 +440,36 @@ def test_visit_that_staff_enter_during_the_wait_is_not_duplicated(tmp_path_facto
 
         site.run(scenario, as_service=True)
         assert site.copies() == Counter(names)
+
+
+@pytest.mark.parametrize("condition", [Condition(per_second=1, burst=5), Condition(seconds=1, connections=2)])
+def test_throttled_create_follows_its_search_closely(tmp_path, condition):
+    searched_at = {}
+    gaps = []
+
+    async def recording(request):
+        if request.url.endswith("/Appointment/_search"):
+            searched_at[id(current_caller())] = site.loop.now
+        elif request.url.endswith("/Appointment"):
+            gaps.append(site.loop.now - searched_at[id(current_caller())])
+        return await site.clinic.transport(request)
+
+    with installation(tmp_path, "fhir") as site:
+        names = [site.add_booking() for _ in range(20)]
+        site.gateways["emias"]._upstream = recording
+        site.gateways["emias"].apply(condition)
+        site.run(lambda: site.until_copied(names, 400), as_service=True)
+    assert len(gaps) == 20
+    assert max(gaps) < 20
+
+
+def test_record_that_is_always_throttled_hides_no_other_deletion(tmp_path):
+    with installation(tmp_path, "file") as site:
+        with_results(site, 12)
+        refs = sorted(site.clinic.system.live_refs("results"))[:3]
+        for ref in refs:
+            site.clinic.system.user_delete("results", ref)
+        site.gateways["emias"].rule = lambda request: 429 if request.url.endswith(f"/{refs[1]}") else None
+        site.loop.jump(1900)
+        site.run(lambda: site.until(lambda: len(site.copies()) <= 10, 500), as_service=True)
+        assert len(site.copies()) == 10

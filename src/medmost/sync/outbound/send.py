@@ -23,8 +23,6 @@ from medmost.systems.http.pacing import current_caller
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
-MAX_SEARCH_AGE_SECONDS = 20.0
-"""After a longer wait for a rate limit, a create searches again, in case staff have entered its record."""
 FATAL_RETRY_SECONDS = 15.0
 
 
@@ -184,9 +182,9 @@ async def _create(
         return Outcome(request=request, result=SendResult.LATE)
     searched_at = now()
 
-    async def is_still_absent() -> bool:
+    async def is_still_absent(max_age_seconds: float) -> bool:
         nonlocal searched_at
-        if now() - searched_at < MAX_SEARCH_AGE_SECONDS:
+        if now() - searched_at < max_age_seconds:
             return True
         try:
             found = await _find_existing(request, system, classify)

@@ -54,6 +54,10 @@ THROTTLED_PAUSE_SECONDS = 0.1
 """The pause after status 429 while other requests succeed. The throttle then finds the right rate."""
 GUARD_SECONDS = 3.0
 """A write that the throttle has delayed for longer passes its guard read once more."""
+MAX_SEARCH_AGE_SECONDS = 20.0
+"""After a longer wait for a rate limit, a create searches again, in case staff have entered its record."""
+MAX_THROTTLED_SEARCH_AGE_SECONDS = 60.0
+"""The same in the throttle's queue. It allows for the lookups that follow the search on a slow system."""
 MAX_REPEATED_SEARCHES = 2
 MAX_WINDOW_SECONDS = 65.0
 """If no request is accepted for this long, the cause is not a per-minute limit."""
@@ -385,11 +389,13 @@ class HttpClient:
         if is_exhausted and not caller.has_written and not await self._chains.take_turn(caller, latest):
             raise error_mapping.local_limit_error(self.side)
         await limits.wait_for_next_window(latest)
-        is_delayed_write = call.operation == "write" and caller in self._chains and caller.needs_check
+        was_throttled = caller in self._chains or caller.rank is not None
+        is_delayed_write = call.operation == "write" and was_throttled and caller.needs_check
+        max_age = MAX_SEARCH_AGE_SECONDS if caller in self._chains else MAX_THROTTLED_SEARCH_AGE_SECONDS
         for _ in range(MAX_REPEATED_SEARCHES):  # the search can use the last request of a window
             if not is_delayed_write or caller.is_still_absent is None:
                 break
-            if not await caller.is_still_absent():
+            if not await caller.is_still_absent(max_age):
                 raise error_mapping.local_limit_error(self.side)
             if not await limits.wait_for_next_window(latest):
                 break

@@ -48,8 +48,9 @@ class Caller:
         has_written: Whether a write has succeeded. Later writes complete it, so they are not checked.
         was_queued: Returns whether the caller may have been queued behind others that have waited.
         delivery: The claim under which the caller writes, if any.
+        rank: The delivery's place among those that wait for a throttled system. The lowest goes first.
         guards: The checks to pass again before a write is repeated.
-        is_still_absent: Repeats the search before a create if it is old, and returns False after a match.
+        is_still_absent: Repeats a create's search if it is older than the given seconds. False after a match.
         cleanups: The functions to call when the work ends, or None after that.
         on_wait: Receives True when the caller starts to wait for the rate limit, and False when it stops.
     """
@@ -65,8 +66,9 @@ class Caller:
     has_written: bool = False
     was_queued: Callable[[], bool] = lambda: False
     delivery: ClaimedDelivery | None = None
+    rank: tuple[float, int] | None = None
     guards: list[Callable[[], Awaitable[object]]] = field(default_factory=list)
-    is_still_absent: Callable[[], Awaitable[bool]] | None = None
+    is_still_absent: Callable[[float], Awaitable[bool]] | None = None
     cleanups: list[Callable[[], object]] | None = field(default_factory=list)
     on_wait: Callable[[bool], None] = lambda _: None
     _wait_count: int = field(default=0, init=False)

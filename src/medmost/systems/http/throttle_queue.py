@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import math
-from bisect import insort
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
+from itertools import count
+from operator import attrgetter
 from typing import Final
 
 from medmost.domain.traffic.throttle import Throttle
@@ -26,9 +28,20 @@ def position_of(caller: Caller, since: float, *, is_write: bool = False) -> floa
     """
     if caller.delivery is not None and caller.has_called:
         return -math.inf if is_write else since - 4 * HEAD_START_SECONDS
+    return _position_by_priority(caller, since)
+
+
+def _position_by_priority(caller: Caller, since: float) -> float:
     if caller.is_urgent:
         return since - 3 * HEAD_START_SECONDS
     return since if caller.is_history else since - HEAD_START_SECONDS
+
+
+@dataclass(eq=False)
+class _Waiter:
+    position: float
+    rank: tuple[float, int] | None  # see `Caller.rank`
+    wakeup: asyncio.Event
 
 
 class ThrottleQueue:
@@ -38,14 +51,17 @@ class ThrottleQueue:
         self._throttle = throttle
         self._clock = clock
         self._used_slots = used_slots
-        self._waiters: list[tuple[float, asyncio.Event]] = []
+        self._waiters: list[_Waiter] = []
+        self._numbers = count()
         self._admitted_at = -math.inf
 
     async def take(self, caller: Caller, position: float, until: float) -> bool:
         """Wait for the request's turn. Return False if it does not come before the monotonic time `until`."""
         wakeup = asyncio.Event()
-        waiter = (position, wakeup)
-        insort(self._waiters, waiter, key=lambda entry: entry[0])
+        if caller.delivery is not None and caller.rank is None:
+            caller.rank = (_position_by_priority(caller, self._clock.monotonic()), next(self._numbers))
+        waiter = _Waiter(position, caller.rank if position > -math.inf else None, wakeup)
+        self._insert(waiter)
         try:
             if self._delay(wakeup) > 0:
                 with caller.waiting():
@@ -57,14 +73,28 @@ class ThrottleQueue:
             self._waiters.remove(waiter)
             self.wake()
 
+    def _insert(self, waiter: _Waiter) -> None:
+        """Add a waiter, and let the deliveries exchange their positions so that they finish in order.
+
+        If all advanced together, their searches would be minutes old at the time of their writes. Other
+        requests keep their positions, and so do not wait for whole deliveries.
+        """
+        self._waiters.append(waiter)
+        deliveries = sorted((other for other in self._waiters if other.rank), key=attrgetter("rank"))
+        positions = sorted(other.position for other in deliveries)
+        for delivery, position in zip(deliveries, positions, strict=True):
+            delivery.position = position
+        self._waiters.sort(key=lambda other: (other.position, other.rank or ()))
+        self.wake()
+
     def wake(self) -> None:
         if self._waiters:
-            self._waiters[0][1].set()
+            self._waiters[0].wakeup.set()
 
     def _delay(self, wakeup: asyncio.Event) -> float:
         """Return the seconds until a waiter's turn, or infinity if that depends on other requests."""
         now = self._clock.monotonic()
-        if self._waiters[0][1] is not wakeup or self._used_slots() >= self._throttle.concurrency(now):
+        if self._waiters[0].wakeup is not wakeup or self._used_slots() >= self._throttle.concurrency(now):
             return math.inf
         return self._admitted_at + 1 / self._throttle.rate(now) - now
 

@@ -473,3 +473,29 @@ def test_record_that_is_always_throttled_hides_no_other_deletion(tmp_path):
         site.loop.jump(1900)
         site.run(lambda: site.until(lambda: len(site.copies()) <= 10, 500), as_service=True)
         assert len(site.copies()) == 10
+
+
+def test_throttled_create_repeats_a_search_that_is_a_minute_old(tmp_path_factory):
+    with installation(tmp_path_factory.mktemp("sample"), "fhir") as site:
+        names = [site.add_booking() for _ in range(3)]
+        site.command("sync")
+        visits = [*site.clinic.server.records["Appointment"].values()]
+    searched = []
+
+    async def entering_after_search(request):
+        response = await site.clinic.transport(request)
+        if request.url.endswith("/Appointment/_search") and not searched:
+            searched.append(request)
+            site.clinic._put(*(visit | {"id": f"staff-{visit['id']}", "identifier": []} for visit in visits))
+            site.gateways["emias"].apply(Condition(seconds=15, connections=2))
+        return response
+
+    with installation(tmp_path_factory.mktemp("limited"), "fhir") as site:
+        assert [site.add_booking() for _ in names] == names
+        gateway = site.gateways["emias"]
+        gateway._upstream = entering_after_search
+        gateway.rule = lambda request: 500 if "/Appointment?" in request.url and page_size(request) else None
+        gateway.apply(Condition(seconds=1, connections=2))
+        site.run(lambda: asyncio.sleep(400), as_service=True)
+        assert searched
+        assert site.copies() == Counter(names)

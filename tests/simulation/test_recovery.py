@@ -442,8 +442,11 @@ def test_visit_that_staff_enter_during_the_wait_is_not_duplicated(tmp_path_facto
         assert site.copies() == Counter(names)
 
 
-@pytest.mark.parametrize("condition", [Condition(per_second=1, burst=5), Condition(seconds=1, connections=2)])
-def test_throttled_create_follows_its_search_closely(tmp_path, condition):
+@pytest.mark.parametrize(
+    ("condition", "seconds"),
+    [(Condition(per_second=2, burst=5), 6), (Condition(seconds=1, connections=2), 16)],
+)
+def test_throttled_create_follows_its_search_closely(tmp_path, condition, seconds):
     searched_at = {}
     gaps = []
 
@@ -460,7 +463,7 @@ def test_throttled_create_follows_its_search_closely(tmp_path, condition):
         site.gateways["emias"].apply(condition)
         site.run(lambda: site.until_copied(names, 400), as_service=True)
     assert len(gaps) == 20
-    assert max(gaps) < 20
+    assert max(gaps) < seconds
 
 
 def test_record_that_is_always_throttled_hides_no_other_deletion(tmp_path):

@@ -54,10 +54,12 @@ THROTTLED_PAUSE_SECONDS = 0.1
 """The pause after status 429 while other requests succeed. The throttle then finds the right rate."""
 GUARD_SECONDS = 3.0
 """A write that the throttle has delayed for longer passes its guard read once more."""
-MAX_SEARCH_AGE_SECONDS = 20.0
-"""After a longer wait for a rate limit, a create searches again, in case staff have entered its record."""
-MAX_THROTTLED_SEARCH_AGE_SECONDS = 60.0
-"""The same in the throttle's queue. It allows for the lookups that follow the search on a slow system."""
+SEARCH_AGE_IN_RESPONSES = 10
+"""A delayed create searches again if its search is this many response times older than `GUARD_SECONDS`.
+
+Staff may have entered its record meanwhile. The allowance is for the lookups that follow the search.
+"""
+MAX_SEARCH_AGE_SECONDS = 60.0
 MAX_REPEATED_SEARCHES = 2
 MAX_WINDOW_SECONDS = 65.0
 """If no request is accepted for this long, the cause is not a per-minute limit."""
@@ -391,11 +393,11 @@ class HttpClient:
         await limits.wait_for_next_window(latest)
         was_throttled = caller in self._chains or caller.rank is not None
         is_delayed_write = call.operation == "write" and was_throttled and caller.needs_check
-        max_age = MAX_SEARCH_AGE_SECONDS if caller in self._chains else MAX_THROTTLED_SEARCH_AGE_SECONDS
+        max_age = GUARD_SECONDS + SEARCH_AGE_IN_RESPONSES * caller.response_seconds
         for _ in range(MAX_REPEATED_SEARCHES):  # the search can use the last request of a window
             if not is_delayed_write or caller.is_still_absent is None:
                 break
-            if not await caller.is_still_absent(max_age):
+            if not await caller.is_still_absent(min(max_age, MAX_SEARCH_AGE_SECONDS)):
                 raise error_mapping.local_limit_error(self.side)
             if not await limits.wait_for_next_window(latest):
                 break
@@ -502,6 +504,7 @@ class HttpClient:
                 self.page_sizes.restore()
             self._is_hanging = False
             throttle.accept(ticket, now)
+            current_caller().response_seconds = now - ticket.sent_at
         elif attempts.failure is Failure.RATE_LIMITED:
             throttle.reject(ticket, now, may_be_outage=False)
         elif attempts.failure is Failure.TIMEOUT:

@@ -41,6 +41,7 @@ class Caller:
         is_urgent: Whether this is a booking or a retraction.
         has_called: Whether any request has been sent.
         response_count: The number of requests that have succeeded.
+        response_seconds: The response time of the last of them.
         is_batch: Whether a call writes several records.
         has_started: Whether giving up would waste earlier calls.
         has_turn: Whether the turn for the next call has already been taken.
@@ -59,6 +60,7 @@ class Caller:
     is_urgent: bool = False
     has_called: bool = False
     response_count: int = 0
+    response_seconds: float = 0.0
     is_batch: bool = False
     has_started: bool = False
     has_turn: bool = False

@@ -34,6 +34,7 @@ from medmost.sync.matching.reassignment import (
     awaits_holder_review,
     defer_until_policy,
     is_correction,
+    is_mix_up,
     reassign_record,
     verify_mismatch,
 )
@@ -104,9 +105,11 @@ def _ingest_admitted(work: UnitOfWork, record: MappedObservation, verdict: Verdi
     if (row := find_or_create_pair(work, record)) is None:
         return _skip(work, observation)
     # If a moved visit names its successor, the pair continues with the successor
-    # (rule: moved-visit-stays-paired).
-    if record.moved_to is not None and follow_moved_visit(
-        work, row, observation, record.moved_to, record.key_index
+    # (rule: moved-visit-stays-paired). Another record's body names that record's successor.
+    if (
+        record.moved_to is not None
+        and not is_mix_up(work, row, record)
+        and follow_moved_visit(work, row, observation, record.moved_to, record.key_index)
     ):
         work.count(observation.side, observation.kind, "unchanged")
         return True

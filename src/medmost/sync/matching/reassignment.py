@@ -16,7 +16,7 @@ from medmost.domain.states import Hold, Presence
 from medmost.store.records import cursors, links, pairs, patients, rechecks
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry import compare
-from medmost.sync.matching.find_pair import match
+from medmost.sync.matching.find_pair import is_for_other_patient, match
 from medmost.sync.matching.restored_records import is_other_document, recently_restored
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.policy_identity import person_on
@@ -72,6 +72,19 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
     if state.current is None:  # for an unlinked patient, only the blind index of the key is stored
         return kind.patient in kind.key or row.key_index == record.key_index
     return same_key_except_patient(kind, state.current, record.reading.fields)
+
+
+def is_mix_up(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a read names another patient, and has another key or no new version to explain that."""
+    if record.reading is None or record.identity_confirmed or not is_for_other_patient(work, row, record):
+        return False
+    observation = record.observation
+    state = row.pair.side(observation.side)
+    if observation.version <= state.version and not observation.may_be_revised:
+        return True
+    if state.current is None:
+        return False
+    return not same_key_except_patient(work.context.kind(row.pair.kind), state.current, record.reading.fields)
 
 
 def _rivals(work: UnitOfWork, row: PairRow, record: MappedObservation) -> list[PairRow]:

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.dispatch import operate
 from medmost.domain.read_purposes import ReadPurpose
@@ -17,10 +18,12 @@ from medmost.mapping import load_mappings
 from medmost.store.controls import stages
 from medmost.store.history import events as event_log
 from medmost.store.records import pairs
+from medmost.sync.commit import finish
 from medmost.sync.inbound import single_record
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.matching.link_checks import report_death
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.patient_links import close_link, read_pending_records
 from support.console.conflicts import listed_conflicts
 from support.memory.app import ManualClock, MemoryEnv, memory_env
@@ -595,6 +598,39 @@ async def test_visit_moved_and_corrected_before_read_reaches_its_patient(tmp_pat
         await env.synchronize()
         assert patients(env, Side.GOSUSLUGI, "visit") == [BORIS]
         assert "quarantined" not in await env.states("visit")
+
+
+@pytest.mark.parametrize(("day", "is_edited"), [("01", False), ("02", False), ("02", True)])
+async def test_pair_does_not_follow_the_move_of_another_patients_visit(tmp_path, day, is_edited):
+    def visit(patient, day):
+        hour = {"starts_at": f"2026-12-{day}T09:00:00+03:00", "ends_at": f"2026-12-{day}T09:12:00+03:00"}
+        return record("visit", Side.EMIAS, policy_number=patient, status="booked", **hour)
+
+    async with memory_env(tmp_path) as env:
+        await register(env, ANNA, BORIS)
+        own = env.emias.put("visit", visit(ANNA, "01"))
+        await env.synchronize()
+        if is_edited:
+            env.emias.edit("visit", own, comment="Уточнено")
+        other = env.emias.put("visit", visit(BORIS, day))
+        successor = env.emias.put("visit", visit(BORIS, "03") | {"movedFrom": other})
+        env.emias.edit("visit", other, status="CANCELLED", movedTo=successor)
+        mixed_up = replace(env.emias.observation("visit", own), doc=env.emias.doc("visit", other))
+
+        def read_before_write(tx):
+            work = UnitOfWork(tx, env.context, "answer")
+            mapped = env.context.map_observation(mixed_up)
+            work.preload("visit", [mapped])
+            single_record.ingest_record(work, mapped)
+            finish(work)
+
+        await env.database.write(read_before_write)
+        assert "quarantined" in await env.states("visit")
+        env.emias.edit("visit", own, status="CANCELLED")
+        await env.synchronize()
+        copies = [env.gosuslugi.doc("visit", ref) for ref in env.gosuslugi.refs("visit")]
+        is_canceled = {copy["Номер полиса"]: copy["Статус записи"] == "Отменена" for copy in copies}
+        assert (len(copies), is_canceled) == (2, {ANNA: True, BORIS: False})
 
 
 async def test_previous_copy_is_deleted_although_its_unconfirmed_update_is_unreadable(tmp_path: Path) -> None:

@@ -75,16 +75,11 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
 
 
 def is_mix_up(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
-    """Return whether a read names another patient, and has another key or no new version to explain that."""
-    if record.reading is None or record.identity_confirmed or not is_for_other_patient(work, row, record):
-        return False
+    """Return whether a read names another patient, although the record cannot have changed."""
     observation = record.observation
-    state = row.pair.side(observation.side)
-    if observation.version <= state.version and not observation.may_be_revised:
-        return True
-    if state.current is None:
-        return False
-    return not same_key_except_patient(work.context.kind(row.pair.kind), state.current, record.reading.fields)
+    is_newer = observation.version > row.pair.side(observation.side).version
+    may_have_changed = is_newer or observation.may_be_revised
+    return not may_have_changed and is_for_other_patient(work, row, record)
 
 
 def _rivals(work: UnitOfWork, row: PairRow, record: MappedObservation) -> list[PairRow]:

@@ -600,20 +600,34 @@ async def test_visit_moved_and_corrected_before_read_reaches_its_patient(tmp_pat
         assert "quarantined" not in await env.states("visit")
 
 
-@pytest.mark.parametrize(("day", "is_edited"), [("01", False), ("02", False), ("02", True)])
-async def test_pair_does_not_follow_the_move_of_another_patients_visit(tmp_path, day, is_edited):
-    def visit(patient, day):
-        hour = {"starts_at": f"2026-12-{day}T09:00:00+03:00", "ends_at": f"2026-12-{day}T09:12:00+03:00"}
-        return record("visit", Side.EMIAS, policy_number=patient, status="booked", **hour)
+def visit_on(patient, day):
+    hour = {"starts_at": f"2026-12-{day}T09:00:00+03:00", "ends_at": f"2026-12-{day}T09:12:00+03:00"}
+    return record("visit", Side.EMIAS, policy_number=patient, status="booked", **hour)
 
+
+@pytest.mark.parametrize("patient", [ANNA, BORIS])
+async def test_visit_that_is_edited_and_moved_twice_before_a_read_has_one_copy(tmp_path, patient):
     async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
-        own = env.emias.put("visit", visit(ANNA, "01"))
+        ref = env.emias.put("visit", visit_on(ANNA, "01"))
         await env.synchronize()
-        if is_edited:
-            env.emias.edit("visit", own, comment="Уточнено")
-        other = env.emias.put("visit", visit(BORIS, day))
-        successor = env.emias.put("visit", visit(BORIS, "03") | {"movedFrom": other})
+        env.emias.edit("visit", ref, **visit_on(patient, "02"))
+        for day in ("03", "04"):
+            successor = env.emias.put("visit", visit_on(patient, day) | {"movedFrom": ref})
+            env.emias.edit("visit", ref, status="CANCELLED", movedTo=successor)
+            ref = successor
+        await env.synchronize()
+        assert patients(env, Side.GOSUSLUGI, "visit") == [patient]
+
+
+@pytest.mark.parametrize("day", ["01", "02"])
+async def test_pair_does_not_follow_the_move_of_another_patients_visit(tmp_path, day):
+    async with memory_env(tmp_path) as env:
+        await register(env, ANNA, BORIS)
+        own = env.emias.put("visit", visit_on(ANNA, "01"))
+        await env.synchronize()
+        other = env.emias.put("visit", visit_on(BORIS, day))
+        successor = env.emias.put("visit", visit_on(BORIS, "03") | {"movedFrom": other})
         env.emias.edit("visit", other, status="CANCELLED", movedTo=successor)
         mixed_up = replace(env.emias.observation("visit", own), doc=env.emias.doc("visit", other))
 

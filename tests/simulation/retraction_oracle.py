@@ -5,6 +5,7 @@ A retraction discloses nothing, so it needs no link. This module imports nothing
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Any
@@ -29,7 +30,7 @@ RecordKey = tuple[str, str, str]
 """(side, collection, ref)"""
 DETAILS = ("Комментарий", "Кем записан")
 UNREAD_SECONDS = 1.0
-"""A visit this new may still be unread when medmost declines the same booking without a search."""
+"""The time in which medmost must ingest a visit. Until then, it may decline the same unlinked booking."""
 
 
 def identity(side: str, collection: str, doc: Doc) -> Any:
@@ -54,6 +55,7 @@ class RecordHistory:
     """All versions of all records, and the records that have ever had each natural key."""
 
     versions: dict[RecordKey, list[Effect]] = field(default_factory=lambda: defaultdict(list))
+    first_served: dict[str, float] = field(default_factory=dict)  # the clinic's, see `SystemModel`
     _by_key: dict[tuple[str, Any], set[RecordKey]] = field(default_factory=lambda: defaultdict(set))
 
     def record(self, effect: Effect) -> None:
@@ -98,7 +100,7 @@ class RecordHistory:
         before = effect.before | {name: effect.after.get(name) for name in cleared}
         return effect.collection == "visits" and (
             (bool(cleared) and not _changed_fields(before, effect.after))
-            or _ends_visit(effect, before, effect.after, sources)
+            or _ends_visit(effect, before, effect.after, sources, self.first_served)
             or _restores_slot(self.versions[record], sources)
         )
 
@@ -195,7 +197,9 @@ def _is_reassignment(effect: Effect) -> bool:
     return effect.by == "person" and len(patients) > 1
 
 
-def _ends_visit(write: Effect, before: Doc, after: Doc, sources: list[list[Effect]]) -> bool:
+def _ends_visit(
+    write: Effect, before: Doc, after: Doc, sources: list[list[Effect]], first_served: dict[str, float]
+) -> bool:
     """Return whether an update only reports a cancellation or a removed booking, or rejects a booking."""
     side = write.side
     changed = _changed_fields(before, after)
@@ -209,7 +213,12 @@ def _ends_visit(write: Effect, before: Doc, after: Doc, sources: list[list[Effec
     if side != "gosuslugi" or changed != {STATUS[side], REASON[side]} or status != "rejected":
         return False
     read_until = write.requested_at - UNREAD_SECONDS
-    known = [source for source in sources if source[0].by == "medmost" or source[0].at < read_until]
+    known = [
+        source
+        for source in sources
+        if source[0].by == "medmost"
+        or max(source[0].at, first_served.get(source[0].ref, math.inf)) < read_until
+    ]
     visits = [doc for source in known if (doc := source[-1].after) is not None]
     return all(natural_key("emias", "visits", doc) != slot_of(side, before) for doc in visits)
 

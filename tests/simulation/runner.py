@@ -829,6 +829,8 @@ class Simulation:
             f"{effect.side} {effect.op} {effect.collection} {effect.ref} v{effect.version} {effect.by}"
         )
         self.record_event(f"{self.loop.now:.6f} {description}")
+        if system.side == "emias":
+            self.log.history.first_served = system.first_served
         self.log.record_effect(system, effect, stored)
         if (
             effect.by == "medmost"

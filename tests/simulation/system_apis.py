@@ -61,6 +61,7 @@ class Emias(SystemModel):
         return self.error_response(412, "VERSION_MISMATCH", "Версия другая")
 
     def serialize(self, collection: str, stored: StoredRecord) -> Doc:
+        self.first_served.setdefault(stored.ref, self._loop_now())
         header: Doc = {"id": stored.ref, "version": stored.version, "updatedAt": iso(stored.stamp)}
         if stored.origin is not None:
             header["originId"] = stored.origin

@@ -111,6 +111,7 @@ class SystemModel:
         self.natural_key = natural_key
         self.records: dict[str, dict[str, StoredRecord]] = {}
         self._order: dict[str, list[tuple[float, str]]] = {}
+        self.first_served: dict[str, float] = {}  # when EMIAS first put a record in a response or a webhook
         self.effects: list[Effect] = []
         self.on_effect: Callable[[SystemModel, Effect, StoredRecord], None] = lambda *_: None
         self.defer: Callable[[Callable[[], object]], object] = lambda call: call()

@@ -102,6 +102,20 @@ def test_idle_system_is_checked_once_a_minute(tmp_path):
         site.run(scenario, as_service=True)
 
 
+@pytest.mark.parametrize("status", [502, 503])
+def test_outage_is_reported_while_the_failed_list_is_still_repeated(tmp_path, status):
+    with installation(tmp_path, "emias") as site:
+
+        async def scenario():
+            await asyncio.sleep(2.5)  # soon after a health check, and long before the next one
+            site.gateways["emias"].rule = lambda _: status
+            site.app.engine.poll_now("emias")
+            await asyncio.sleep(0.3)
+            return site.app.engine.reachable["emias"]
+
+        assert site.run(scenario, as_service=True) is False
+
+
 def test_declared_maintenance_raises_no_alert(tmp_path):
     with installation(tmp_path, "file") as site:
         start, end = (datetime.fromtimestamp(time.time() + seconds, MOSCOW) for seconds in (120, 1320))
@@ -444,7 +458,7 @@ def test_visit_that_staff_enter_during_the_wait_is_not_duplicated(tmp_path_facto
 
 @pytest.mark.parametrize(
     ("condition", "seconds"),
-    [(Condition(per_second=2, burst=5), 6), (Condition(seconds=1, connections=2), 16)],
+    [(Condition(per_second=2, burst=5), 2), (Condition(seconds=1, connections=2), 14)],
 )
 def test_throttled_create_follows_its_search_closely(tmp_path, condition, seconds):
     searched_at = {}
@@ -502,3 +516,29 @@ def test_throttled_create_repeats_a_search_that_is_a_minute_old(tmp_path_factory
         site.run(lambda: asyncio.sleep(400), as_service=True)
         assert searched
         assert site.copies() == Counter(names)
+
+
+@pytest.mark.parametrize("count", [1, 3])
+@pytest.mark.parametrize("clinic", ["emias", "file"])
+def test_visit_that_staff_enter_after_a_rejected_write_is_not_duplicated(tmp_path_factory, clinic, count):
+    with installation(tmp_path_factory.mktemp("sample"), clinic) as site:
+        names = [site.add_booking() for _ in range(count)]
+        site.command("sync")
+        visits = [site.clinic.system.doc("visits", ref) for ref in site.clinic.system.live_refs("visits")]
+    writes = []
+
+    async def rejecting_first_writes(request):
+        if request.method != "POST" or not any(name.encode() in request.body for name in names):
+            return await site.clinic.transport(request)
+        if not writes:
+            for visit in visits:
+                site.clinic.system.user_create("visits", visit)
+        writes.append(site.loop.now)
+        return HttpResponse(429, {"Retry-After": "2"}, b"")
+
+    with installation(tmp_path_factory.mktemp("limited"), clinic) as site:
+        assert [site.add_booking() for _ in names] == names
+        site.gateways["emias"]._upstream = rejecting_first_writes
+        site.run(lambda: asyncio.sleep(60), as_service=True)
+        assert writes[-1] - writes[0] < 1
+        assert site.command("status")[0] == 0

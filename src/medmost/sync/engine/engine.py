@@ -51,6 +51,7 @@ from medmost.sync.rereads.patient_links import read_pending_records
 from medmost.sync.stops.environment import EnvironmentGuard
 from medmost.systems.contract import System
 from medmost.systems.http.page_sizes import PageTimeout
+from medmost.systems.http.repeats import on_first_error
 from medmost.systems.retries import MAX_SMALLER_PAGES
 
 log = structlog.get_logger()
@@ -300,9 +301,10 @@ class Engine:
         if skew_seconds is not None:
             self.context.skews[side] = skew_seconds
         started_at = self.context.clock.now()
-        result = await self.pollers[side].poll_once(
-            kind, leadership=leadership or SoleProcess(), on_progress=on_page
-        )
+        with on_first_error(partial(self.outage_monitor.check_now, side)):
+            result = await self.pollers[side].poll_once(
+                kind, leadership=leadership or SoleProcess(), on_progress=on_page
+            )
         self.on_poll(side, kind, result, self.context.clock.now() - started_at)
         if result.error is not None:
             log.warning("poll stopped", system=side.value, kind=kind, code=result.error.code)

@@ -99,6 +99,12 @@ class OutageMonitor:
         """Renew the webhook subscription at the next check, as after an outage."""
         self._subscribed.discard(side)
 
+    def check_now(self, side: Side) -> None:
+        """Make a health check due, so that the repeats of a request do not delay the report of an outage."""
+        if self.reachable[side]:
+            self._probed_at.pop(side, None)
+            self._wakeup.notify(f"watch.{side}")
+
     async def check(self, side: Side) -> None:
         """Probe the system if a health check is due, and subscribe to its webhooks if necessary.
 

@@ -39,6 +39,7 @@ from medmost.systems.http.repeats import (
     goes_first,
     is_awaited,
     keeps_lookups,
+    report_error,
 )
 from medmost.systems.http.throttle_queue import position_of
 from medmost.systems.http.tokens import TokenManager
@@ -55,10 +56,11 @@ THROTTLED_PAUSE_SECONDS = 0.1
 GUARD_SECONDS = 3.0
 """A write that the throttle has delayed for longer passes its guard read once more."""
 SEARCH_AGE_IN_RESPONSES = 10
-"""A delayed create searches again if its search is this many response times older than `GUARD_SECONDS`.
+"""A delayed create searches again if its search is older than this many response times.
 
 Staff may have entered its record meanwhile. The allowance is for the lookups that follow the search.
 """
+MIN_SEARCH_AGE_SECONDS = 0.5
 MAX_SEARCH_AGE_SECONDS = 60.0
 MAX_REPEATED_SEARCHES = 2
 MAX_WINDOW_SECONDS = 65.0
@@ -204,6 +206,8 @@ class HttpClient:
         caller = current_caller()
         await caller.renew_lease()
         is_throttled = attempts.failure not in (Failure.BRIEF, Failure.TIMEOUT)
+        if not is_throttled:
+            report_error()
         with caller.waiting() if is_throttled else nullcontext():
             step = attempts.timeout_seconds if caller.delivery is not None else None
             while step and seconds > step:
@@ -346,10 +350,13 @@ class HttpClient:
         await caller.renew_lease()
         is_write = call.operation == "write"
         queued_at = self.clock.monotonic()
-        is_chain = attempts.timeout_seconds is not None and keeps_lookups(call)
-        has_missed_window = (
-            is_chain and not attempts.was_guarded_again and await self._await_window(call, attempts)
-        )
+        if attempts.timeout_seconds is not None:
+            latest = min(queued_at + MAX_YIELD_SECONDS, TASK_DEADLINE.get())
+            if keeps_lookups(call) and not attempts.was_guarded_again:
+                await self._await_window(attempts, latest)
+            if is_write:
+                await self._repeat_old_search(attempts, latest)
+        has_missed_window = self.clock.monotonic() - queued_at > GUARD_SECONDS
         is_first = goes_first(call) or IN_HEALTH_CHECK.get()
         breaker = await self.limits.acquire(
             call.operation,
@@ -379,29 +386,29 @@ class HttpClient:
             raise
         return breaker, timeout
 
-    async def _await_window(self, call: Call, attempts: Attempts) -> bool:
-        """Let a chain of lookups wait until the rate limit allows its next request. Return whether it did."""
+    async def _await_window(self, attempts: Attempts, latest: float) -> None:
+        """Let a chain of lookups wait until the rate limit allows its next request."""
         caller = current_caller()
         limits = self.limits
-        started_at = self.clock.monotonic()
-        latest = min(started_at + MAX_YIELD_SECONDS, TASK_DEADLINE.get())
         is_rejected = attempts.rejections > 0 or attempts.waited_seconds > OVERLOAD_SECONDS
         is_window_closed = is_rejected and limits.was_rate_limited() and not self._has_just_responded()
         is_exhausted = is_window_closed or limits.seconds_to_next_window() > OVERLOAD_SECONDS
         if is_exhausted and not caller.has_written and not await self._chains.take_turn(caller, latest):
             raise error_mapping.local_limit_error(self.side)
         await limits.wait_for_next_window(latest)
-        was_throttled = caller in self._chains or caller.rank is not None
-        is_delayed_write = call.operation == "write" and was_throttled and caller.needs_check
-        max_age = GUARD_SECONDS + SEARCH_AGE_IN_RESPONSES * caller.response_seconds
+
+    async def _repeat_old_search(self, attempts: Attempts, latest: float) -> None:
+        """Let a throttled create search again. After a match, it returns to the outbox."""
+        caller = current_caller()
+        was_throttled = caller in self._chains or caller.rank is not None or attempts.waited_seconds > 0
+        if caller.is_still_absent is None or not (was_throttled and caller.needs_check):
+            return
+        max_age = max(MIN_SEARCH_AGE_SECONDS, SEARCH_AGE_IN_RESPONSES * caller.response_seconds)
         for _ in range(MAX_REPEATED_SEARCHES):  # the search can use the last request of a window
-            if not is_delayed_write or caller.is_still_absent is None:
-                break
             if not await caller.is_still_absent(min(max_age, MAX_SEARCH_AGE_SECONDS)):
                 raise error_mapping.local_limit_error(self.side)
-            if not await limits.wait_for_next_window(latest):
+            if not await self.limits.wait_for_next_window(latest):
                 break
-        return self.clock.monotonic() - started_at > GUARD_SECONDS
 
     def _no_response_error(self, error: NoResponse) -> MedmostError:
         if error.obstacle is not None:

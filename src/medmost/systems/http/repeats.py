@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from enum import Enum, auto
+from functools import cache
 from typing import Final, Literal
 
 from medmost.domain.errors import Transient
@@ -29,6 +31,16 @@ MAX_OUTAGE_WAIT_SECONDS: Final = 4.0
 """The same if the system may be down, so that `Retry-After` does not delay the report of an outage."""
 MAX_REMEMBERED: Final = 10_000
 _WAITING: ContextVar[Literal["user", "webhook"] | None] = ContextVar("waiting", default=None)
+_ON_ERROR: ContextVar[Callable[[], None]] = ContextVar("on_error", default=lambda: None)
+
+
+def on_first_error(callback: Callable[[], None]) -> AbstractContextManager[None]:
+    """Call `callback` once if the block repeats a request after an error that may be an outage."""
+    return set_temporarily(_ON_ERROR, cache(callback))
+
+
+def report_error() -> None:
+    _ON_ERROR.get()()
 
 
 def without_repeats(waiting: Literal["user", "webhook"] = "user") -> AbstractContextManager[None]:

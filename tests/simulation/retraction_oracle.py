@@ -31,6 +31,8 @@ RecordKey = tuple[str, str, str]
 DETAILS = ("Комментарий", "Кем записан")
 UNREAD_SECONDS = 1.0
 """The time in which medmost must ingest a visit. Until then, it may decline the same unlinked booking."""
+UNPOLLED_SECONDS = 60.0
+"""The time in which medmost must request a visit whose webhooks are lost."""
 
 
 def identity(side: str, collection: str, doc: Doc) -> Any:
@@ -213,12 +215,11 @@ def _ends_visit(
     if side != "gosuslugi" or changed != {STATUS[side], REASON[side]} or status != "rejected":
         return False
     read_until = write.requested_at - UNREAD_SECONDS
-    known = [
-        source
-        for source in sources
-        if source[0].by == "medmost"
-        or max(source[0].at, first_served.get(source[0].ref, math.inf)) < read_until
-    ]
+
+    def served_at(created: Effect) -> float:
+        return min(max(created.at, first_served.get(created.ref, math.inf)), created.at + UNPOLLED_SECONDS)
+
+    known = [source for source in sources if source[0].by == "medmost" or served_at(source[0]) < read_until]
     visits = [doc for source in known if (doc := source[-1].after) is not None]
     return all(natural_key("emias", "visits", doc) != slot_of(side, before) for doc in visits)
 

@@ -116,6 +116,21 @@ def test_outage_is_reported_while_the_failed_list_is_still_repeated(tmp_path, st
         assert site.run(scenario, as_service=True) is False
 
 
+def test_lists_that_fail_in_quick_succession_share_a_health_check(tmp_path):
+    with installation(tmp_path, "emias") as site:
+        gateway = site.gateways["emias"]
+
+        async def scenario():
+            await asyncio.sleep(10)
+            gateway.requests.clear()
+            for _ in range(8):
+                site.app.engine.outage_monitor.check_now(Side.EMIAS)
+                await asyncio.sleep(1)
+            return len(gateway.requests)
+
+        assert site.run(scenario, as_service=True) == 2
+
+
 def test_declared_maintenance_raises_no_alert(tmp_path):
     with installation(tmp_path, "file") as site:
         start, end = (datetime.fromtimestamp(time.time() + seconds, MOSCOW) for seconds in (120, 1320))

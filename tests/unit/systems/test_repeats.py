@@ -17,7 +17,7 @@ from medmost.systems.http.gateway import health_check
 from medmost.systems.http.limits import CallLimits, request_deadline, request_purpose
 from medmost.systems.http.pacing import Caller, calling_as
 from medmost.systems.http.page_sizes import PageTimeout
-from medmost.systems.http.repeats import without_repeats
+from medmost.systems.http.repeats import on_first_error, without_repeats
 from medmost.systems.http.transport import HttpResponse
 from simulation.lasting_gateway import Condition, Gateway
 from simulation.loop import SimLoop
@@ -181,6 +181,24 @@ def test_batch_is_repeated_only_if_every_write_passes_its_guard(client, passes):
     client.fail(429)
     assert client.run(client.call("write", caller=batch.caller)) == passes
     assert len(client.gateway.requests) == 1 + passes
+
+
+@pytest.mark.parametrize(("status", "expected"), [(502, [1]), (429, [])])
+def test_only_the_first_error_that_may_be_an_outage_is_reported(client, status, expected):
+    reports = []
+    client.fail(status, status, status)
+    with on_first_error(lambda: reports.append(len(client.gateway.requests))):
+        assert client.run(client.call())
+    assert reports == expected
+
+
+def test_batch_with_a_search_for_duplicates_is_not_repeated(client):
+    batch = _Batch("visit", is_history=False)
+    batch.add(Caller(delivery=Delivery()), {}, 20)
+    batch.add(Caller(delivery=Delivery(), is_still_absent=lambda _: asyncio.sleep(0, True)), {}, 20)
+    client.fail(429)
+    assert not client.run(client.call("write", caller=batch.caller))
+    assert len(client.gateway.requests) == 1
 
 
 @pytest.mark.parametrize(("lease_seconds", "timeouts"), [(0, []), (12, [12]), (60, [20])])

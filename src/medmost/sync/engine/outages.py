@@ -80,6 +80,7 @@ class OutageMonitor:
         self.reachable: dict[Side, bool] = dict.fromkeys(BOTH, True)
         self._available_since: dict[Side, float] = dict.fromkeys(BOTH, context.clock.now())
         self._probed_at: dict[Side, float] = {}
+        self._check_requested_at: dict[Side, float] = {}
         self._unreachable_since: dict[Side, float] = {}
         self._subscribed: set[Side] = set()
         self._auth_failed: set[Side] = set()
@@ -101,7 +102,10 @@ class OutageMonitor:
 
     def check_now(self, side: Side) -> None:
         """Make a health check due, so that the repeats of a request do not delay the report of an outage."""
-        if self.reachable[side]:
+        now = self._context.clock.now()
+        was_just_requested = 0 <= now - self._check_requested_at.get(side, 0.0) < PROBE_SECONDS
+        if self.reachable[side] and not was_just_requested:
+            self._check_requested_at[side] = now
             self._probed_at.pop(side, None)
             self._wakeup.notify(f"watch.{side}")
 

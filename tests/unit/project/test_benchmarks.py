@@ -109,12 +109,14 @@ def smoke_test(folder: Path, *arguments: str) -> set[str]:
 
 @pytest.mark.slow
 @pytest.mark.full
+@pytest.mark.release
 def test_each_benchmark_produces_complete_rows(tmp_path: Path) -> None:
     assert smoke_test(tmp_path) == ROWS
 
 
 @pytest.mark.slow
 @pytest.mark.full
+@pytest.mark.release
 @pytest.mark.usefixtures("fresh_postgresql")  # skips the test if PostgreSQL is not installed
 @pytest.mark.parametrize(
     ("group", "rows"),
@@ -130,6 +132,7 @@ def test_selected_benchmark_starts_its_own_server(tmp_path: Path, group: str, ro
 
 @pytest.mark.slow
 @pytest.mark.full
+@pytest.mark.release
 @pytest.mark.usefixtures("fresh_postgresql")  # skips the test if PostgreSQL is not installed
 def test_city_produces_the_results_that_the_sizing_needs(tmp_path: Path) -> None:
     file = tmp_path / "city.json"

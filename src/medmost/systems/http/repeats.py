@@ -36,7 +36,8 @@ _ON_ERROR: ContextVar[Callable[[], None]] = ContextVar("on_error", default=lambd
 
 def on_first_error(callback: Callable[[], None]) -> AbstractContextManager[None]:
     """Call `callback` once if the block repeats a request after an error that may be an outage."""
-    return set_temporarily(_ON_ERROR, cache(callback))
+    call_once: Callable[[], None] = cache(callback)
+    return set_temporarily(_ON_ERROR, call_once)
 
 
 def report_error() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator
-from datetime import date
+from datetime import date, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +14,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from medmost_stand.clock import MOSCOW
 from medmost_stand.traffic import tape
 from medmost_stand.traffic.masking import HIDDEN, Mask, luhn_check, snils_check
 from medmost_stand.traffic.recorder import Recorder
@@ -75,6 +76,16 @@ def test_birth_date_is_masked_consistently_in_both_formats(day: date) -> None:
     masked = date.fromisoformat(MASK.text(day.isoformat(), "birthDate"))
     assert masked != day
     assert MASK.text(f"{day:%d.%m.%Y}", "Дата рождения") == f"{masked:%d.%m.%Y}"
+
+
+def test_masked_date_stays_in_the_past_or_in_the_future() -> None:
+    mask = Mask(b"a key of this test")
+    today = datetime.now(MOSCOW).date()
+    for offset in range(-310, 310):
+        day = today + timedelta(days=offset)
+        masked = date.fromisoformat(mask.text(day.isoformat(), "deleteDate"))
+        assert masked != day
+        assert (masked > today) == (day > today)
 
 
 def test_structure_and_codes_are_not_masked() -> None:

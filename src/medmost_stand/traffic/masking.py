@@ -12,10 +12,12 @@ import hmac
 import re
 import unicodedata
 from contextlib import suppress
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from typing import Any
 
 import orjson
+
+from medmost_stand.clock import MOSCOW
 
 HIDDEN = "***"
 _SECRETS = re.compile(
@@ -53,6 +55,7 @@ class Mask:
     def __init__(self, key: bytes, unmasked: frozenset[str] = frozenset()) -> None:
         self._key = key
         self._unmasked = _UNMASKED_NAMES | unmasked
+        self._today = datetime.now(MOSCOW).date()
 
     def document(self, value: Any, name: str = "") -> Any:
         """Return a JSON value with all personal data replaced. `name` is the field that contains it."""
@@ -130,11 +133,14 @@ class Mask:
         return self._digits(digits)
 
     def _day(self, value: str, year: int, month: int, day: int, *, russian: bool) -> str:
+        """Shift a date, but not across today, because that would reopen or end its record."""
         try:
             known = date(year, month, day)
         except ValueError:
             return self._with_digits(value, self._digits("".join(filter(str.isdigit, value))))
-        result = known + timedelta(days=self._keyed_hash("day", known.isoformat()) % 599 - 300 or 300)
+        shift = timedelta(days=self._keyed_hash("day", known.isoformat()) % 599 - 300 or 300)
+        crosses_today = (known > self._today) != (known + shift > self._today)
+        result = known - shift if crosses_today else known + shift
         return f"{result:%d.%m.%Y}" if russian else result.isoformat()
 
     @staticmethod

@@ -131,6 +131,30 @@ def test_lists_that_fail_in_quick_succession_share_a_health_check(tmp_path):
         assert site.run(scenario, as_service=True) == 2
 
 
+@pytest.mark.parametrize(
+    ("condition", "is_longer"),
+    [
+        (Condition(error_share=0.2), False),
+        (Condition(error_share=0.2, error=503), False),
+        (Condition(error_share=0.2, error=None), False),
+        (Condition(per_second=2, burst=5), True),
+    ],
+)
+def test_rate_limit_lengthens_the_polling_interval_but_errors_do_not(tmp_path, condition, is_longer):
+    with installation(tmp_path, "fhir") as site:
+        site.gateways["emias"].apply(condition)
+
+        async def scenario():
+            intervals = set()
+            for _ in range(4):
+                site.add_result()
+                await asyncio.sleep(300)
+                intervals.update(site.app.engine.schedule.intervals.values())
+            return max(intervals)
+
+        assert (site.run(scenario, as_service=True) > 300) is is_longer
+
+
 def test_declared_maintenance_raises_no_alert(tmp_path):
     with installation(tmp_path, "file") as site:
         start, end = (datetime.fromtimestamp(time.time() + seconds, MOSCOW) for seconds in (120, 1320))

@@ -278,7 +278,7 @@ async def test_no_false_positives_under_load(tmp_path: Path):
         rng = random.Random(5)
         engine_task = asyncio.create_task(env.engine.run(stop))
         activity_task = asyncio.create_task(_simulate_activity(env, stop, rng))
-        reports = [await run_audit(env, *ACTIVE_KINDS, pauses=(0.0, 0.5, 1.5)) for _ in range(2)]
+        reports = [await run_audit(env, *ACTIVE_KINDS, pauses=(0.0, 0.5, 1.5, 5.0)) for _ in range(2)]
         stop.set()
         await activity_task
         await engine_task

@@ -100,11 +100,20 @@ class RecordHistory:
             return is_cancelled and _changed_fields(effect.before, effect.after) == {"Статус"}
         cleared = self.cleared_details(effect)
         before = effect.before | {name: effect.after.get(name) for name in cleared}
+        bookings = sources + self._deleted_before_move(record)
         return effect.collection == "visits" and (
             (bool(cleared) and not _changed_fields(before, effect.after))
-            or _ends_visit(effect, before, effect.after, sources, self.first_served)
+            or _ends_visit(effect, before, effect.after, bookings, self.first_served)
             or _restores_slot(self.versions[record], sources)
         )
+
+    def _deleted_before_move(self, visit: RecordKey) -> list[list[Effect]]:
+        """Return the portal's records of a visit that were deleted before the clinic moved it to this ID."""
+        created = self.versions[visit][0]
+        previous = (created.after or {}).get("movedFrom")
+        related = self.related(("emias", "visits", previous)) if previous else ()
+        copies = [self.versions[other] for other in related if other[0] == "gosuslugi"]
+        return [copy for copy in copies if copy[-1].op == "delete" and copy[-1].at <= created.at]
 
     def _without_other_visits(self, delete: Effect, sources: list[list[Effect]]) -> list[list[Effect]]:
         """Omit a visit that was entered in a deleted booking's last slot and still has its own copy there."""

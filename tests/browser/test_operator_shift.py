@@ -60,10 +60,12 @@ async def test_operator_completes_a_shift_with_few_actions(
     await expect(incident).to_contain_text("2 ч 30 мин")
     assert await finish_task(counter, "what happened at night") == 1
 
+    await page.wait_for_load_state()  # shortcuts work only after the page has loaded
     await page.keyboard.press("g")
     await page.keyboard.press("n")
     await expect(page.locator("[data-total]")).to_have_text("4")
     await expect(page.locator("tbody th").first).to_contain_text(" А.")
+    await page.wait_for_load_state()
     for number in range(3):
         await page.keyboard.press("2")
         await expect(page.locator("tr.done")).to_have_count(number + 1)
@@ -79,7 +81,8 @@ async def test_operator_completes_a_shift_with_few_actions(
     names = sorted(str(emias.doc("policy", ref)["lastName"]) for ref in emias.refs("policy"))
     assert names == ["Ежова"] * 3 + ["Чижова"]
 
-    await page.locator("tr:not(.done) th a").click()
+    async with page.expect_navigation():
+        await page.locator("tr:not(.done) th a").click()
     await page.locator("[name=value]").fill("Стрижова")
     await env.backend.database.write(
         lambda tx: tx.execute("UPDATE console_session SET seen_at = seen_at - ?", (IDLE_TIMEOUT_SECONDS + 1,))
@@ -93,7 +96,8 @@ async def test_operator_completes_a_shift_with_few_actions(
     _, resolved = await env.operate("conflicts.page", state="resolved", limit=20)
     assert sorted(row["how"] for row in resolved["rows"]) == ["emias"] * 2 + ["gosuslugi", "value"]
 
-    await page.locator("#menu").get_by_role("link", name="Отчёт за смену").click()
+    async with page.expect_navigation():
+        await page.locator("#menu").get_by_role("link", name="Отчёт за смену").click()
     await page.evaluate("window.print = () => { document.body.dataset.printed = 'yes' }")
     await page.get_by_role("button", name="Напечатать").click()
     await expect(page.locator("body[data-printed=yes]")).to_be_visible()

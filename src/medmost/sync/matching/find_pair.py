@@ -223,7 +223,7 @@ def follow_moved_visit(
     """Continue the pair of a moved visit with the successor that the old record references.
 
     The old record appears canceled, but that cancellation must not be propagated. Return False if the
-    successor already has a complete pair. The old record is then processed as an ordinary cancellation.
+    successor's pair is complete or is another patient's. The old record is then processed like any other.
     """
     if row.pair.side(observation.side).ref != observation.ref:
         return False
@@ -244,9 +244,7 @@ def follow_moved_visit(
             state.version = gone_version
             work.count_delete(row.pair.id, observation.side)
             work.request_read(observation.kind, observation.side, successor)
-    elif _is_empty(row.pair) or merge_halves(
-        work, row, work.rows[successor_pair_id], except_side=observation.side
-    ):  # the successor was ingested first
+    elif _is_empty(row.pair) or _join_successor(work, row, work.rows[successor_pair_id], observation.side):
         work.bind(observation.kind, observation.side, observation.ref, successor_pair_id)
         state = row.pair.side(observation.side)
         # An earlier record in the chain of moves may have marked this side as present.
@@ -260,6 +258,14 @@ def follow_moved_visit(
     if key is not None:  # a successor with the same key, such as a merged patient, is not a duplicate now
         release_key_duplicates(work, row.pair.kind, key)
     return True
+
+
+def _join_successor(work: UnitOfWork, row: PairRow, successor: PairRow, side: Side) -> bool:
+    """Move a visit's copy to the pair of a successor that was ingested first, and return whether it moved."""
+    patients = (row.patient_index, successor.patient_index)
+    if None not in patients and not work.same_patient(*patients):
+        return False  # rule: patient-stays
+    return merge_halves(work, row, successor, except_side=side)
 
 
 def _is_empty(pair: Pair) -> bool:

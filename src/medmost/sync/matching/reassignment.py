@@ -75,11 +75,13 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
 
 
 def is_mix_up(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
-    """Return whether a read names another patient, although the record cannot have changed."""
+    """Return whether a read names another patient in an unchanged record, or in another record's body."""
+    if not is_for_other_patient(work, row, record):
+        return False
     observation = record.observation
     is_newer = observation.version > row.pair.side(observation.side).version
     may_have_changed = is_newer or observation.may_be_revised
-    return not may_have_changed and is_for_other_patient(work, row, record)
+    return not may_have_changed or bool(_rivals(work, row, record))
 
 
 def _rivals(work: UnitOfWork, row: PairRow, record: MappedObservation) -> list[PairRow]:

@@ -620,6 +620,62 @@ async def test_visit_that_is_edited_and_moved_twice_before_a_read_has_one_copy(t
         assert patients(env, Side.GOSUSLUGI, "visit") == [patient]
 
 
+async def read_visit(env, ref, *, body_of=None):
+    """Ingest one direct read of a visit, possibly with the body of another visit."""
+    observation = replace(env.emias.observation("visit", ref), doc=env.emias.doc("visit", body_of or ref))
+
+    def ingest_read(tx):
+        work = UnitOfWork(tx, env.context, "answer")
+        mapped = env.context.map_observation(observation)
+        work.preload("visit", [mapped])
+        single_record.ingest_record(work, mapped)
+        finish(work)
+
+    await env.database.write(ingest_read)
+
+
+def booked_days(env):
+    copies = [env.gosuslugi.doc("visit", ref) for ref in env.gosuslugi.refs("visit")]
+    booked = [copy for copy in copies if copy["Статус записи"] == "Записан"]
+    return sorted((copy["Номер полиса"], copy["Начало приёма"][:2]) for copy in booked)
+
+
+@pytest.mark.parametrize("first_read", ["original", "successor"])
+async def test_new_version_with_the_body_of_a_moved_visit_affects_neither_patient(tmp_path, first_read):
+    async with memory_env(tmp_path) as env:
+        await register(env, ANNA, BORIS)
+        own = env.emias.put("visit", visit_on(ANNA, "01"))
+        await env.synchronize()
+        (copy,) = env.gosuslugi.refs("visit")
+        other = env.emias.put("visit", visit_on(BORIS, "02"))
+        await read_visit(env, other)
+        successor = env.emias.put("visit", visit_on(BORIS, "03") | {"movedFrom": other})
+        env.emias.edit("visit", other, status="CANCELLED", movedTo=successor)
+        if first_read == "successor":
+            await read_visit(env, successor)
+        env.emias.edit("visit", own, roomNumber="7")
+        await read_visit(env, own, body_of=other)
+        env.gosuslugi.edit("visit", copy, Комментарий="Опоздаю")
+        await env.synchronize()
+        assert set(env.emias.refs("visit")) == {own, other, successor}
+        assert booked_days(env) == [(BORIS, "03"), (ANNA, "01")]
+
+
+@pytest.mark.parametrize("previous_patient", [ANNA, BORIS])
+async def test_copy_does_not_join_a_successor_that_was_read_for_another_patient(tmp_path, previous_patient):
+    async with memory_env(tmp_path) as env:
+        await register(env, ANNA, BORIS)
+        ref = env.emias.put("visit", visit_on(ANNA, "01"))
+        await env.synchronize()
+        successor = env.emias.put("visit", visit_on(BORIS, "03"))
+        env.emias.edit("visit", ref, policyNumber=previous_patient, status="CANCELLED", movedTo=successor)
+        await read_visit(env, successor)
+        await read_visit(env, ref)
+        await env.synchronize()
+        assert set(env.emias.refs("visit")) == {ref, successor}
+        assert booked_days(env) == [(BORIS, "03")]
+
+
 @pytest.mark.parametrize("day", ["01", "02"])
 async def test_pair_does_not_follow_the_move_of_another_patients_visit(tmp_path, day):
     async with memory_env(tmp_path) as env:
@@ -629,16 +685,7 @@ async def test_pair_does_not_follow_the_move_of_another_patients_visit(tmp_path,
         other = env.emias.put("visit", visit_on(BORIS, day))
         successor = env.emias.put("visit", visit_on(BORIS, "03") | {"movedFrom": other})
         env.emias.edit("visit", other, status="CANCELLED", movedTo=successor)
-        mixed_up = replace(env.emias.observation("visit", own), doc=env.emias.doc("visit", other))
-
-        def read_before_write(tx):
-            work = UnitOfWork(tx, env.context, "answer")
-            mapped = env.context.map_observation(mixed_up)
-            work.preload("visit", [mapped])
-            single_record.ingest_record(work, mapped)
-            finish(work)
-
-        await env.database.write(read_before_write)
+        await read_visit(env, own, body_of=other)
         assert "quarantined" in await env.states("visit")
         env.emias.edit("visit", own, status="CANCELLED")
         await env.synchronize()

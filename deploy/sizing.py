@@ -173,7 +173,7 @@ def volumes(people: float, assumptions: Mapping[str, float]) -> dict[str, Volume
 def read_cost(
     records: float, results: float, linked: float, assumptions: Mapping[str, float], *, is_full: bool
 ) -> PassCost:
-    """Return the cost of listing `records`, including `results`, of which `linked` are read with their parts."""
+    """Return the cost of listing `records`, including `results`, of which `linked` are read in full."""
     page_size = assumptions["page_size"]
     if not (values := assumptions["fhir_parts_a_result"]):
         return PassCost(records / page_size, records)
@@ -249,7 +249,9 @@ def verification(people: float, assumptions: Mapping[str, float]) -> dict[str, f
     for name, count in records.items():
         linked = results[name] * assumptions["linked"]
         cost = read_cost(count, results[name], linked, assumptions, is_full=name == "verify_all")
-        seconds = read_seconds(cost, calls_a_second, assumptions["verify_ms_a_record"], assumptions["latency_ms"])
+        seconds = read_seconds(
+            cost, calls_a_second, assumptions["verify_ms_a_record"], assumptions["latency_ms"]
+        )
         load += 2 * seconds / assumptions[name]
     return {"verification load (above 1, it is late)": load} | {
         f"shortest audit.{name}, seconds": math.ceil(load * assumptions[name]) for name in records

@@ -142,6 +142,7 @@ async def test_clerk_reviews_a_double_entry_difference(env: BrowserEnv) -> None:
     await env.open_page(page, "Двойной ввод")
     entry = page.locator(f"[data-entry='{id_}']")
     await expect(entry.locator("mark").first).to_be_visible()
+    await page.wait_for_load_state()
     await entry.get_by_role("button", name="неверно введено на Госуслугах").click()
     await expect(entry.get_by_role("status")).to_have_text("неверно введено на Госуслугах")
     await page.get_by_role("link", name="К исправлению").click()

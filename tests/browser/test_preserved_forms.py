@@ -161,7 +161,8 @@ async def test_overview_continues_without_a_session(console: Console) -> None:
 
 async def test_invalid_value_stays_in_its_field(console: Console) -> None:
     page = await console.open_as("operator", "/tasks?cause=conflict")
-    await page.locator("[data-conflict]", has_text="Дата рождения").get_by_role("link").first.click()
+    async with page.expect_navigation():
+        await page.locator("[data-conflict]", has_text="Дата рождения").get_by_role("link").first.click()
     await page.locator("[name=value]").fill("31.02.1979")
     await page.get_by_label("Основание").fill("по паспорту")
     await page.get_by_role("button", name="Применить", exact=True).click()
@@ -176,7 +177,8 @@ async def test_invalid_value_stays_in_its_field(console: Console) -> None:
 
 async def test_missing_custom_value_preserves_other_input(console: Console) -> None:
     page = await console.open_as("operator", "/tasks?cause=conflict")
-    await page.locator("[data-conflict]", has_text="Дата рождения").get_by_role("link").first.click()
+    async with page.expect_navigation():
+        await page.locator("[data-conflict]", has_text="Дата рождения").get_by_role("link").first.click()
     await page.get_by_label("Ввести другое значение").check()
     await page.get_by_label("Основание").fill("по паспорту")
     await page.get_by_role("button", name="Применить", exact=True).click()
@@ -206,7 +208,8 @@ async def test_shortcuts_work_in_any_keyboard_layout(console: Console) -> None:
 
 async def test_dictionary_field_is_a_dropdown(console: Console) -> None:
     page = await console.open_as("operator", "/tasks?cause=conflict")
-    await page.locator("[data-conflict]", has_text="Вид полиса").get_by_role("link").first.click()
+    async with page.expect_navigation():
+        await page.locator("[data-conflict]", has_text="Вид полиса").get_by_role("link").first.click()
     await page.locator("select[name=value]").select_option("Полис ОМС единого образца")
     await page.get_by_role("button", name="Применить", exact=True).click()
     await expect(page.get_by_role("status")).to_have_text("Конфликт разрешён.")

@@ -159,6 +159,7 @@ async def resolve_ten_conflicts(page: Page) -> None:
 
 async def undo(page: Page) -> None:
     await open_from_menu(page, "Задачи")
+    await page.wait_for_load_state()
     await page.get_by_label("Причина").select_option("resolved")
     await page.locator("[data-conflict] a").first.click()
     await page.locator("#restore button").first.click()

@@ -676,6 +676,24 @@ async def test_copy_does_not_join_a_successor_that_was_read_for_another_patient(
         assert booked_days(env) == [(BORIS, "03")]
 
 
+async def test_copy_joins_a_successor_under_the_patients_new_number(tmp_path):
+    renewed = "7756410834100005"
+    async with memory_env(tmp_path) as env:
+        await register(env, ANNA)
+        ref = env.emias.put("visit", visit_on(ANNA, "01"))
+        await env.synchronize()
+        copies = env.gosuslugi.refs("visit")
+        env.emias.edit("policy", env.emias.refs("policy")[0], policyNumber=renewed)
+        await env.synchronize()
+        successor = env.emias.put("visit", visit_on(renewed, "03"))
+        env.emias.edit("visit", ref, status="CANCELLED", movedTo=successor)
+        await read_visit(env, successor)
+        await read_visit(env, ref)
+        await env.synchronize()
+        assert env.gosuslugi.refs("visit") == copies
+        assert booked_days(env) == [(renewed, "03")]
+
+
 @pytest.mark.parametrize("day", ["01", "02"])
 async def test_pair_does_not_follow_the_move_of_another_patients_visit(tmp_path, day):
     async with memory_env(tmp_path) as env:

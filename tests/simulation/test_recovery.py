@@ -135,6 +135,7 @@ def test_lists_that_fail_in_quick_succession_share_a_health_check(tmp_path):
     ("condition", "is_longer"),
     [
         (Condition(error_share=0.2), False),
+        (Condition(error_share=0.2, error=500), False),
         (Condition(error_share=0.2, error=503), False),
         (Condition(error_share=0.2, error=None), False),
         (Condition(per_second=2, burst=5), True),

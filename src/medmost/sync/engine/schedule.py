@@ -1,6 +1,6 @@
 """Schedule the polling of each kind and system, by default every 5 to 15 minutes depending on load.
 
-Overload (HTTP 429 or 5xx) multiplies the interval by 1.5, and a successful polling cycle shortens it by a
+A rate limit (HTTP 429) multiplies the interval by 1.5, and a successful polling cycle shortens it by a
 tenth of the range. An outage does not affect the interval, because the outage monitor triggers a poll of
 every kind when it ends. A list that fails while its system is reachable is retried with exponential backoff.
 """
@@ -32,9 +32,9 @@ RETRY_SECONDS = 5.0
 
 The delay doubles with each consecutive failure.
 """
-OVERLOAD = ("MM-SYS-LIMIT", "MM-SYS-DOWN", "MM-SYS-BUSY", "MM-SYS-WAIT")
 RATE_LIMIT_CODES = ("MM-SYS-LIMIT", "MM-SYS-BUSY", "MM-SYS-WAIT")
 """Error codes for a remote or local rate limit. The next polling cycle uses the regular interval."""
+RETRY_AFTER_CODES = (*RATE_LIMIT_CODES, "MM-SYS-DOWN")
 ACCESS = ("MM-SYS-TOKEN", "MM-SYS-CREDENTIALS")
 """Authentication error codes. Retries are cheap because no list is requested without a token."""
 
@@ -105,8 +105,10 @@ class PollSchedule:
         `overloaded` is whether the system's responses indicate overload, and `reachable` is whether the
         system is currently available.
         """
-        retry_after = error.retry_after if isinstance(error, Transient) and error.code in OVERLOAD else None
-        is_overloaded = error.code in OVERLOAD if error is not None else overloaded
+        retry_after = (
+            error.retry_after if isinstance(error, Transient) and error.code in RETRY_AFTER_CODES else None
+        )
+        is_overloaded = error.code in RATE_LIMIT_CODES if error is not None else overloaded
         interval = self.intervals.get((side, kind))
         if error is None or is_overloaded:
             base_interval = self.poll_interval.min_seconds if interval is None and is_overloaded else interval

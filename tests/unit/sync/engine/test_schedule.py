@@ -74,6 +74,15 @@ def test_outage_does_not_change_interval() -> None:
     assert scheduler.intervals[Side.EMIAS, "policy"] == 300
 
 
+def test_server_error_does_not_change_interval_but_its_retry_after_applies():
+    scheduler, clock = schedule()
+    scheduler.reschedule(Side.EMIAS, "policy", None, False)
+    error = Transient("MM-SYS-DOWN", "ошибка", "it failed", retry_after=40.0)
+    scheduler.reschedule(Side.EMIAS, "policy", error, False)
+    assert scheduler.intervals[Side.EMIAS, "policy"] == 300
+    assert scheduler.next_poll[Side.EMIAS, "policy"] - clock.at == 40
+
+
 @given(poll_results=st.lists(st.sampled_from([None, limited(), limited(30.0), "slow"]), max_size=60))
 def test_polling_interval_stays_between_5_and_15_minutes(poll_results: list[Any]) -> None:
     scheduler, clock = schedule()

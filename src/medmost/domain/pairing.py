@@ -646,3 +646,25 @@ def confirm_deleted_create(pair: Pair, target: Side) -> None:
     state.baseline = dict(state.sent.fields)
     other.baseline = {**(other.baseline or {}), **state.sent.source}
     state.sent = None
+
+
+def confirm_superseded_create(pair: Pair, kind: Kind, target: Side, stored: Fields) -> None:
+    """Confirm a create whose record is no longer the pair's, such as a visit that has been moved.
+
+    `stored` contains the fields of the created record. They provide only the baselines, so that the merge
+    sees what users have changed since (rule: moved-visit-stays-paired).
+    """
+    state = pair.side(target)
+    other = pair.side(target.other)
+    sent = state.sent
+    assert sent is not None
+    record_dropped_fields(state, stored)
+    for name, sent_value in sent.fields.items():
+        stored_value = stored.get(name)
+        is_as_created = stored_value is None or _is_applied(kind.field(name), sent_value, stored_value)
+        set_baseline(state, name, stored_value if is_as_created else sent_value)
+        set_baseline(other, name, sent.source.get(name))
+        mark_decision_delivered(pair, name, target)
+    state.sent = None
+    state.sent_at = sent.at
+    state.incarnation += 1

@@ -325,6 +325,19 @@ def test_returned_rows_are_not_suspect() -> None:
     assert pair.review_fields == []
 
 
+@pytest.mark.parametrize(
+    ("stored", "baseline", "dropped"),
+    [("b", "b", ()), ("B", "B", ()), ("edited", "b", ()), (None, None, ("f",))],
+)
+def test_superseded_create_sets_only_the_baselines(stored, baseline, dropped) -> None:
+    pair = make_pair(SideState(ref="e8", current={"f": "c"}), write("create", "b", source={"f": "s"}))
+    pairing.confirm_superseded_create(pair, kind(), Side.EMIAS, {"f": stored})
+    state = pair.emias
+    assert (state.ref, state.current, state.sent, state.incarnation) == ("e8", {"f": "c"}, None, 1)
+    assert (state.baseline, pair.gosuslugi.baseline) == ({"f": baseline}, {"f": "s"})
+    assert state.dropped_fields == dropped
+
+
 def test_copy_deleted_by_user_counts_as_previously_in_sync() -> None:
     pair = make_pair(
         SideState(current={"f": "b"}, packed_doc=packed({})), write("create", "b", source={"f": "B"}), g="B"

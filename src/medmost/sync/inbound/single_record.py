@@ -109,7 +109,7 @@ def _ingest_admitted(work: UnitOfWork, record: MappedObservation, verdict: Verdi
     if (
         record.moved_to is not None
         and not is_mix_up(work, row, record)
-        and follow_moved_visit(work, row, observation, record.moved_to, record.key_index)
+        and follow_moved_visit(work, row, record, record.moved_to)
     ):
         work.count(observation.side, observation.kind, "unchanged")
         return True

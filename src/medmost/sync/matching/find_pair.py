@@ -217,16 +217,17 @@ def _by_moved_visit(work: UnitOfWork, record: MappedObservation) -> PairRow | No
     return row
 
 
-def follow_moved_visit(
-    work: UnitOfWork, row: PairRow, observation: Observation, successor: str, key: bytes | None
-) -> bool:
+def follow_moved_visit(work: UnitOfWork, row: PairRow, record: MappedObservation, successor: str) -> bool:
     """Continue the pair of a moved visit with the successor that the old record references.
 
     The old record appears canceled, but that cancellation must not be propagated. Return False if the
     successor's pair is complete or is another patient's. The old record is then processed like any other.
     """
+    observation = record.observation
+    key = record.key_index
     if row.pair.side(observation.side).ref != observation.ref:
         return False
+    _confirm_own_create(work, row.pair, record)
     bound_pair_id, gone_version = work.alias(observation.kind, observation.side, successor)
     successor_pair_id = bound_pair_id or row.pair.id
     if successor_pair_id == row.pair.id:
@@ -258,6 +259,17 @@ def follow_moved_visit(
     if key is not None:  # a successor with the same key, such as a merged patient, is not a duplicate now
         release_key_duplicates(work, row.pair.kind, key)
     return True
+
+
+def _confirm_own_create(work: UnitOfWork, pair: Pair, moved: MappedObservation) -> None:
+    """Confirm the create that produced a moved visit, because the successor may lack its origin ID."""
+    observation = moved.observation
+    sent = pair.side(observation.side).sent
+    if sent is None or sent.op != "create" or moved.reading is None:
+        return
+    if observation.origin == sent.origin and not moved.reading.problems:
+        kind = work.context.kind(pair.kind)
+        pairing.confirm_superseded_create(pair, kind, observation.side, moved.reading.fields)
 
 
 def _join_successor(work: UnitOfWork, row: PairRow, successor: PairRow, side: Side) -> bool:

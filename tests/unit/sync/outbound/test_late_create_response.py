@@ -1,39 +1,128 @@
-"""Staff move a new booking before the response to its create arrives (rule: moved-visit-stays-paired)."""
+"""Users change a new booking before the response to its create arrives (rule: moved-visit-stays-paired)."""
 
+import msgspec
 import pytest
 
+from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from support.memory.app import ManualClock, memory_env
-from support.memory.clinic import ANNA, FIRST, Clinic
+from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
 from support.memory.patients import records, visit, visits
 
+COMMENT = "С ребёнком"
+NEW_COMMENT = "Взять снимок"
 
-@pytest.mark.parametrize("is_read_before_move", [True, False])
-@pytest.mark.parametrize("comment", ["С ребёнком", "Взять снимок"], ids=["same", "edited"])
-async def test_booking_follows_the_move(tmp_path, monkeypatch, is_read_before_move, comment):
+
+class Booking:
+    """A citizen's booking for 13:00, and the steps that can precede the response to its create."""
+
+    def __init__(self, env, clinic):
+        self.env = env
+        self.clinic = clinic
+        self.hour = 13
+        self.visit_ref = None
+        self.ref = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, self.hour, comment=COMMENT))
+
+    async def play(self, steps, response):
+        emias = self.env.emias
+        create = emias.write
+
+        async def create_and_respond_late(write):
+            emias.write = create
+            if response == "late-without-origin":
+                write = msgspec.structs.replace(write, origin=None)
+            created = await create(write)
+            self.visit_ref = created.ref
+            for step in steps.split():
+                await getattr(self, step)()
+            if response == "lost":
+                raise Transient("MM-SYS-LOST", "ответ не получен", "no response")
+            return created
+
+        emias.write = create_and_respond_late
+        await self.clinic.wait_minutes(5)
+
+    async def poll(self):
+        await self.env.engine.pollers[Side.EMIAS].poll_once("visit")
+
+    async def move(self, patient=FIRST):
+        emias = self.env.emias
+        self.hour += 1
+        moved = visit(Side.EMIAS, patient, self.hour, comment=COMMENT) | {"movedFrom": self.visit_ref}
+        successor = emias.put("visit", moved)
+        emias.edit("visit", self.visit_ref, status="CANCELLED", movedTo=successor)
+        self.visit_ref = successor
+
+    async def reassign(self):
+        await self.move(SECOND)
+
+    async def edit(self):
+        self.env.emias.edit(
+            "visit", self.visit_ref, **visit(Side.EMIAS, FIRST, self.hour, comment=NEW_COMMENT)
+        )
+
+    async def cancel(self):
+        self.env.emias.edit("visit", self.visit_ref, status="CANCELLED")
+
+    async def delete(self):
+        self.env.emias.remove("visit", self.visit_ref)
+
+    async def enter(self):
+        self.visit_ref = self.env.emias.put("visit", visit(Side.EMIAS, FIRST, self.hour, comment=COMMENT))
+
+    async def withdraw(self):
+        canceled = visit(Side.GOSUSLUGI, FIRST, 13, "cancelled", comment=COMMENT)
+        self.env.gosuslugi.put("visit", canceled, self.ref)
+        await self.env.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
+
+
+@pytest.fixture
+async def booking(tmp_path):
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
         clinic = Clinic(env, clock)
         await clinic.register(FIRST, ANNA)
+        await clinic.register(SECOND, ZOYA)
         await clinic.link(FIRST)
-        create = env.emias.write
-        poller = env.engine.pollers[Side.EMIAS]
+        yield Booking(env, clinic)
 
-        async def create_and_respond_late(*args, **kwargs):
-            monkeypatch.setattr(env.emias, "write", create)
-            response = await create(*args, **kwargs)
-            (ref,) = env.emias.refs("visit")
-            if is_read_before_move:
-                await poller.poll_once("visit")
-            moved = visit(Side.EMIAS, FIRST, 14, comment=comment) | {"movedFrom": ref}
-            env.emias.edit("visit", ref, status="CANCELLED", movedTo=env.emias.put("visit", moved))
-            await poller.poll_once("visit")
-            return response
 
-        monkeypatch.setattr(env.emias, "write", create_and_respond_late)
-        booking = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 13, comment="С ребёнком"))
-        await clinic.wait_minutes(5)
-        assert visits(env, Side.GOSUSLUGI) == [(FIRST, 14, "booked")]
-        assert env.gosuslugi.refs("visit") == [booking]
-        assert records(env, Side.GOSUSLUGI, "visit")[0]["comment"] == comment
-        assert [write.op for write in env.emias.written("visit")] == ["create"]
+@pytest.mark.parametrize("response", ["late", "lost", "late-without-origin"])
+@pytest.mark.parametrize(
+    ("steps", "hour", "status"),
+    [
+        ("move poll", 14, "booked"),
+        ("poll move poll", 14, "booked"),
+        ("move edit poll", 14, "booked"),
+        ("poll move edit poll", 14, "booked"),
+        ("move move poll", 15, "booked"),
+        ("move cancel poll", 14, "cancelled"),
+        ("move delete poll", 13, "cancelled"),
+        ("poll move poll delete poll", 13, "cancelled"),
+        ("poll delete poll enter poll", 13, "booked"),
+    ],
+)
+async def test_booking_follows_the_clinic(booking, steps, hour, status, response):
+    env = booking.env
+    await booking.play(steps, response)
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, hour, status)]
+    assert env.gosuslugi.refs("visit") == [booking.ref]
+    assert [write.op for write in env.emias.written("visit")] == ["create"]
+    assert await env.states("visit") == {"level": 1}
+    if status == "booked":
+        assert records(env, Side.GOSUSLUGI, "visit")[0]["comment"] == (
+            NEW_COMMENT if "edit" in steps else COMMENT
+        )
+
+
+@pytest.mark.parametrize("response", ["late", "lost"])
+@pytest.mark.parametrize("steps", ["move poll withdraw", "withdraw move poll", "move edit poll withdraw"])
+async def test_citizens_cancellation_reaches_the_moved_visit(booking, steps, response):
+    await booking.play(steps, response)
+    assert visits(booking.env, Side.EMIAS) == [(FIRST, 13, "cancelled"), (FIRST, 14, "cancelled")]
+    assert visits(booking.env, Side.GOSUSLUGI) == [(FIRST, 14, "cancelled")]
+
+
+async def test_visit_moved_to_another_patient_is_shown_as_canceled_once(booking):
+    await booking.play("poll reassign poll", "late")
+    assert visits(booking.env, Side.GOSUSLUGI) == [(FIRST, 13, "cancelled")]

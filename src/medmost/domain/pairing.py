@@ -652,7 +652,7 @@ def confirm_superseded_create(pair: Pair, kind: Kind, target: Side, stored: Fiel
     """Confirm a create whose record is no longer the pair's, such as a visit that has been moved.
 
     `stored` contains the fields of the created record. They provide only the baselines, so that the merge
-    sees what users have changed since (rule: moved-visit-stays-paired).
+    detects later changes (rule: moved-visit-stays-paired).
     """
     state = pair.side(target)
     other = pair.side(target.other)

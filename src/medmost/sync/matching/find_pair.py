@@ -262,7 +262,7 @@ def follow_moved_visit(work: UnitOfWork, row: PairRow, record: MappedObservation
 
 
 def _confirm_own_create(work: UnitOfWork, pair: Pair, moved: MappedObservation) -> None:
-    """Confirm the create that produced a moved visit, because the successor may lack its origin ID."""
+    """Confirm the create that produced a moved visit, because its successor may have no origin ID."""
     observation = moved.observation
     sent = pair.side(observation.side).sent
     if sent is None or sent.op != "create" or moved.reading is None:

@@ -70,7 +70,7 @@ class Booking:
     async def enter(self):
         self.visit_ref = self.env.emias.put("visit", visit(Side.EMIAS, FIRST, self.hour, comment=COMMENT))
 
-    async def withdraw(self):
+    async def cancel_booking(self):
         canceled = visit(Side.GOSUSLUGI, FIRST, 13, "cancelled", comment=COMMENT)
         self.env.gosuslugi.put("visit", canceled, self.ref)
         await self.env.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
@@ -116,7 +116,9 @@ async def test_booking_follows_the_clinic(booking, steps, hour, status, response
 
 
 @pytest.mark.parametrize("response", ["late", "lost"])
-@pytest.mark.parametrize("steps", ["move poll withdraw", "withdraw move poll", "move edit poll withdraw"])
+@pytest.mark.parametrize(
+    "steps", ["move poll cancel_booking", "cancel_booking move poll", "move edit poll cancel_booking"]
+)
 async def test_citizens_cancellation_reaches_the_moved_visit(booking, steps, response):
     await booking.play(steps, response)
     assert visits(booking.env, Side.EMIAS) == [(FIRST, 13, "cancelled"), (FIRST, 14, "cancelled")]
@@ -126,3 +128,35 @@ async def test_citizens_cancellation_reaches_the_moved_visit(booking, steps, res
 async def test_visit_moved_to_another_patient_is_shown_as_canceled_once(booking):
     await booking.play("poll reassign poll", "late")
     assert visits(booking.env, Side.GOSUSLUGI) == [(FIRST, 13, "cancelled")]
+
+
+async def test_successor_without_a_reference_takes_over_the_pairs_values(booking):
+    env = booking.env
+    await booking.play("", "late")
+    successor = env.emias.put("visit", visit(Side.EMIAS, FIRST, 14, comment=COMMENT))
+    env.emias.edit("visit", booking.visit_ref, status="CANCELLED", movedTo=successor)
+    await booking.poll()
+    await booking.cancel_booking()
+    await booking.clinic.wait_minutes(5)
+    assert visits(env, Side.EMIAS) == [(FIRST, 13, "cancelled"), (FIRST, 14, "cancelled")]
+    rows = await env.database.read(lambda tx: env.context.load_pairs(tx, list(range(1, 10))))
+    (closed,) = (row.pair for row in rows.values() if row.pair.closed)
+    assert (closed.emias.baseline, closed.emias.current, closed.emias.doc) == (None, None, None)
+
+
+async def test_moved_visit_that_staff_entered_does_not_confirm_the_create(booking):
+    env = booking.env
+    create = env.emias.write
+
+    async def lose_request(write):
+        env.emias.write = create
+        await booking.enter()
+        await booking.move()
+        env.emias.put("visit", visit(Side.EMIAS, FIRST, 14, comment=None), booking.visit_ref)
+        await booking.poll()
+        raise Transient("MM-SYS-LOST", "ответ не получен", "no response")
+
+    env.emias.write = lose_request
+    await booking.clinic.wait_minutes(5)
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 14, "booked")]
+    assert records(env, Side.GOSUSLUGI, "visit")[0]["comment"] == COMMENT

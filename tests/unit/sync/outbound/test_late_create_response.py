@@ -7,7 +7,7 @@ from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
-from support.memory.patients import records, visit, visits
+from support.memory.patients import records, result, visit, visits
 
 COMMENT = "С ребёнком"
 NEW_COMMENT = "Взять снимок"
@@ -160,3 +160,25 @@ async def test_moved_visit_that_staff_entered_does_not_confirm_the_create(bookin
     await booking.clinic.wait_minutes(5)
     assert visits(env, Side.GOSUSLUGI) == [(FIRST, 14, "booked")]
     assert records(env, Side.GOSUSLUGI, "visit")[0]["comment"] == COMMENT
+
+
+async def test_copy_that_receives_its_previous_id_from_a_restored_system_is_withdrawn(booking):
+    env = booking.env
+    restore = env.gosuslugi.back_up()
+    result_ref = env.emias.put("result", result(FIRST, "lab"))
+    await booking.clinic.sync()
+    (copy_ref,) = env.gosuslugi.refs("result")
+    env.gosuslugi.remove("result", copy_ref)
+    await env.engine.pollers[Side.GOSUSLUGI].poll_once("result")
+    restore()
+    create = env.gosuslugi.write
+
+    async def delete_result_and_create(write):
+        env.emias.remove("result", result_ref)
+        await env.engine.pollers[Side.EMIAS].poll_once("result")
+        return await create(write)
+
+    env.gosuslugi.write = delete_result_and_create
+    await booking.clinic.wait_minutes(5)
+    writes = [(write.op, write.ref) for write in env.gosuslugi.written("result")]
+    assert writes == [("create", copy_ref), ("create", copy_ref), ("delete", copy_ref)]

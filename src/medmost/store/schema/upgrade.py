@@ -39,6 +39,7 @@ RELEASES = {
     "0056": "0.5.0",
     "0058": "0.6.0",
     "0059": "0.7.0",
+    "0061": "0.8.0",
 }
 """The version of each release by its schema revision."""
 UPGRADED_FROM = "upgraded_from"

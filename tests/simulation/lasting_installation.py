@@ -147,6 +147,9 @@ CLINICS = {"emias": EmiasClinic, "file": FileClinic, "fhir": FhirClinic}
 class Installation:
     """medmost between a portal and a clinic, each behind a gateway. The systems send no webhooks."""
 
+    jobs = JOBS
+    max_seconds = 6 * 3600
+
     def __init__(self, loop, directory, clinic):
         self.loop = loop
         self.environ = dict(config_files.ENVIRON)
@@ -170,6 +173,22 @@ class Installation:
         for name, text in zip(("key", "cert"), medmost_process.credentials(), strict=True):
             (directory / f"secrets/gosuslugi.{name}.pem").write_text(text)
 
+    def connect(self, patch):
+        """Send medmost's requests to the gateways."""
+        patch.setattr(
+            connect,
+            "create_transport",
+            lambda settings: self.gateways["emias" if hasattr(settings, "client_id") else "gosuslugi"],
+        )
+
+    async def link_patients(self, numbers=PATIENTS):
+        rows = [
+            {"oid": f"1{number[-9:]}", "policy_number": number, "consent": {"text": "бланк № 17"}}
+            for number in numbers
+        ]
+        assert (await self.operate("sync"))[0] == 0
+        assert (await self.operate(ImportLinks.operation, rows=rows))[0] == 0
+
     def configure_clinic(self, line):
         with (self._directory / "systems.toml").open("a") as file:
             file.write(line + "\n")
@@ -184,7 +203,7 @@ class Installation:
             stop = asyncio.Event()
             tasks = [asyncio.create_task(loop) for loop in self._loops(stop)] if as_service else []
             try:
-                return await asyncio.wait_for(scenario(), 6 * 3600)
+                return await asyncio.wait_for(scenario(), self.max_seconds)
             finally:
                 stop.set()
                 self.app.wakeup.notify_shutdown()
@@ -196,8 +215,8 @@ class Installation:
         app.notifier._enqueue = lambda state, new: self.notifications.extend(new) or enqueue(state, new)
         yield app.engine.run(stop, ALL)
         for job in job_table(app, operation_runner(app), stop, ALL):
-            if job.name.endswith(JOBS):
-                yield run_job(app, replace(job, every=max(job.every, 10)), stop)
+            if job.name.endswith(self.jobs):
+                yield run_job(app, replace(job, every=job.every if callable(job.every) else max(job.every, 10)), stop)
 
     async def operate(self, name, **arguments):
         """Return the exit code and the JSON response of an operation."""
@@ -243,33 +262,27 @@ class Installation:
 
 
 @contextmanager
-def installation(directory, clinic):
-    """Yield an installation in which every patient is linked."""
+def virtual_time():
+    """Yield an event loop whose time all clocks follow, and the `MonkeyPatch` that ends with it."""
     loop = SimLoop(random.Random(0), shuffles=False)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(time, "time", lambda: EPOCH + loop.now)
         patch.setattr(time, "monotonic", loop.time)
         patch.setattr(clock.MachineClock, "now", lambda _: datetime.fromtimestamp(time.time(), UTC))
         patch.setattr(remap, "POLL_SECONDS", 600.0)
-        site = Installation(loop, directory, clinic)
-        patch.setattr(
-            connect,
-            "create_transport",
-            lambda settings: site.gateways["emias" if hasattr(settings, "client_id") else "gosuslugi"],
-        )
         medmost_process.capture_logs(lambda _: None)
-        rows = [
-            {"oid": f"1{number[-9:]}", "policy_number": number, "consent": {"text": "бланк № 17"}}
-            for number in PATIENTS
-        ]
-
-        async def link():
-            assert (await site.operate("sync"))[0] == 0
-            assert (await site.operate(ImportLinks.operation, rows=rows))[0] == 0
-
         try:
-            site.run(link)
-            yield site
+            yield loop, patch
         finally:
             loop.close_tasks()
             loop.close()
+
+
+@contextmanager
+def installation(directory, clinic):
+    """Yield an installation in which every patient is linked."""
+    with virtual_time() as (loop, patch):
+        site = Installation(loop, directory, clinic)
+        site.connect(patch)
+        site.run(site.link_patients)
+        yield site

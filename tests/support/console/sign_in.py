@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import sqlite3
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from pathlib import Path
 
 import aiohttp
@@ -43,7 +43,7 @@ class SignInEnv:
             yield client
 
     def journal(self) -> list[tuple[str, str]]:
-        with sqlite3.connect(self.state) as connection:
+        with closing(sqlite3.connect(self.state)) as connection:
             entries = [
                 orjson.loads(row[0]) for row in connection.execute("SELECT entry FROM journal ORDER BY seq")
             ]

@@ -18,7 +18,8 @@ import socket
 import sys
 import tempfile
 import threading
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, get_args
 
@@ -130,44 +131,62 @@ def _serve(requests: socket.socket) -> tuple[dict[str, Any], list[int]] | None:
     Returns:
         In a child, the request and its standard streams. In the server, None after the last request.
     """
-    children: dict[int, tuple[int, socket.socket]] = {}  # by process file descriptor
-    with selectors.DefaultSelector() as selector:
+    children: dict[int, socket.socket] = {}  # the client's connection, by process ID
+    with selectors.DefaultSelector() as selector, _child_exits() as exits:
         selector.register(requests, selectors.EVENT_READ)
+        selector.register(exits, selectors.EVENT_READ)
         while True:
             key, _ = selector.select()[0]  # handling one event can invalidate the others
-            if key.fd in children:
-                pid, replies = children.pop(key.fd)
-                selector.unregister(key.fd)
-                os.close(key.fd)
-                with suppress(KeyError):
-                    selector.unregister(replies)
-                with replies:
-                    _reply(replies, os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+            if key.fileobj is exits:
+                exits.recv(4096)
+                _report_exits(children, selector)
             elif key.fileobj is not requests:
                 selector.unregister(key.fileobj)
                 os.kill(key.data, signal.SIGKILL)
             else:
                 request, streams, _, _ = socket.recv_fds(requests, MAX_REQUEST_BYTES, 4)
                 if not request:
-                    for pid, _ in children.values():
+                    for pid in children:
                         os.kill(pid, signal.SIGKILL)
                     return None
                 replies = socket.socket(fileno=streams.pop())
                 pid = os.fork()
                 if pid == 0:
-                    for descriptor, (_, other_replies) in children.items():
-                        os.close(descriptor)
+                    for other_replies in children.values():
                         other_replies.close()
                     requests.close()
                     replies.close()
                     return json.loads(request), streams
                 for descriptor in streams:
                     os.close(descriptor)
-                process = os.pidfd_open(pid)
-                children[process] = (pid, replies)
-                selector.register(process, selectors.EVENT_READ)
+                children[pid] = replies
                 selector.register(replies, selectors.EVENT_READ, pid)
                 _reply(replies, pid)
+
+
+@contextmanager
+def _child_exits() -> Iterator[socket.socket]:
+    """Yield a socket that becomes readable when a child exits. Not every Python has `os.pidfd_open`."""
+    reader, writer = socket.socketpair()
+    with reader, writer:
+        writer.setblocking(False)
+        signal.set_wakeup_fd(writer.fileno())
+        signal.signal(signal.SIGCHLD, lambda *_: None)
+        try:
+            yield reader
+        finally:
+            signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+            signal.set_wakeup_fd(-1)
+
+
+def _report_exits(children: dict[int, socket.socket], selector: selectors.BaseSelector) -> None:
+    for pid in list(children):
+        exited, status = os.waitpid(pid, os.WNOHANG)
+        if exited:
+            with children.pop(pid) as replies:
+                with suppress(KeyError):
+                    selector.unregister(replies)
+                _reply(replies, os.waitstatus_to_exitcode(status))
 
 
 def _reply(replies: socket.socket, number: int) -> None:

@@ -36,10 +36,11 @@ async def in_thread(function: Callable[..., T], *arguments: Any, **keywords: Any
     """Like `asyncio.to_thread`, but a cancellation waits for the call, so the database can then be closed."""
     call = asyncio.ensure_future(asyncio.to_thread(function, *arguments, **keywords))
     try:
-        return await asyncio.shield(call)
+        await asyncio.wait([call])
     except asyncio.CancelledError:
         await asyncio.gather(call, return_exceptions=True)
         raise
+    return call.result()
 
 
 class ScratchDb:

@@ -49,8 +49,9 @@ from medmost.systems.gosuslugi.events import StatusEvents, load_event_codes
 from medmost.systems.gosuslugi.smev3 import Smev3
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
 from medmost.systems.signing.signer import signer_from_settings
-from medmost.systems.soap.client import SoapClient
+from medmost.systems.soap.client import SMEV, SoapClient
 from medmost.systems.soap.envelope import Templates
+from medmost.translation import Message
 
 if TYPE_CHECKING:
     from medmost.features.documents.drafts import DraftBuilder
@@ -158,10 +159,10 @@ async def connect_exchanges(
     return systems
 
 
-def soap_client(config: Config, url: str) -> SoapClient:
-    """Return a client for a Gosuslugi SOAP service that uses the same proxy as the exchange."""
+def soap_client(config: Config, service: Message, url: str) -> SoapClient:
+    """Return a client for a federal SOAP service that uses the same proxy as the exchange."""
     settings = config.systems.gosuslugi
-    return SoapClient(Side.GOSUSLUGI, url, create_transport(settings), settings.deadline)
+    return SoapClient(service, url, create_transport(settings), settings.deadline)
 
 
 def status_events(config: Config, context: Context, database: Database) -> StatusEvents | None:
@@ -172,7 +173,7 @@ def status_events(config: Config, context: Context, database: Database) -> Statu
         return None
     signer = signer_from_settings(settings)
     exchange = Smev3(
-        settings.smev3, soap_client(config, settings.smev3.url), signer, Templates(templates_dir)
+        settings.smev3, soap_client(config, SMEV, settings.smev3.url), signer, Templates(templates_dir)
     )
     find_rejected = partial(rejected_events, database)
     return StatusEvents(

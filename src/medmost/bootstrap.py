@@ -86,6 +86,7 @@ from medmost.systems.channels import EXCHANGE_CHANNELS, ChannelRouter, KindChann
 from medmost.systems.connect import SecretsCallback
 from medmost.systems.contract import HandsOverDocuments, System
 from medmost.systems.signing.signer import signer_from_settings
+from medmost.systems.soap.client import FER
 from medmost.systems.soap.envelope import Templates
 from medmost.translation import gettext as _
 
@@ -409,7 +410,7 @@ def fer_channel(config: Config, context: Context, database: Database, emias: Sys
     """
     gosuslugi = config.systems.gosuslugi
     templates_dir = config.folder / TEMPLATES_DIR
-    client = soap_client(config, gosuslugi.fer.hub_url) if gosuslugi.fer.hub_url else None
+    client = soap_client(config, FER, gosuslugi.fer.hub_url) if gosuslugi.fer.hub_url else None
     hub = Hub(client, Templates(templates_dir), load_codes(templates_dir))
 
     def fields_of(kind: str, doc: Doc) -> Fields:

@@ -51,9 +51,9 @@ class TimedOut(Transient):
     """A request that the system or its gateway (status 504) did not complete in time."""
 
 
-def system_title(side: Side) -> Message:
-    """Return the display name of the system on `side`."""
-    return SYSTEM_NAMES[side]
+def system_title(side: Side | Message) -> Message:
+    """Return the display name of the system on `side`. A federal service passes its own name instead."""
+    return side if isinstance(side, Message) else SYSTEM_NAMES[side]
 
 
 def error_for_status(
@@ -147,7 +147,7 @@ def rejection_error(side: Side, remote_error: RemoteError) -> Refused:
     )
 
 
-def unreachable_error(side: Side, cause: str) -> Transient:
+def unreachable_error(side: Side | Message, cause: str) -> Transient:
     """Return the error for a failed connection attempt. The request cannot have taken effect."""
     return Transient(
         "MM-SYS-UNREACHABLE",
@@ -169,7 +169,7 @@ def missing_api_error(side: Side, status: int) -> Transient:
     )
 
 
-def lost_response_error(side: Side, cause: str, *, is_timeout: bool = False) -> Transient:
+def lost_response_error(side: Side | Message, cause: str, *, is_timeout: bool = False) -> Transient:
     """Return the error for a request that was sent but got no complete response. It may have taken effect."""
     error_class = TimedOut if is_timeout else Transient
     return error_class(
@@ -216,7 +216,7 @@ def breaker_open_error(side: Side, seconds: float) -> Transient:
     )
 
 
-def local_limit_error(side: Side) -> Transient:
+def local_limit_error(side: Side | Message) -> Transient:
     """Return the error for a request that local limits delayed past its deadline. Nothing was sent."""
     return Transient(
         "MM-SYS-BUSY",
@@ -225,7 +225,7 @@ def local_limit_error(side: Side) -> Transient:
     )
 
 
-def rate_limit_error(side: Side, retry_after: float | None) -> Transient:
+def rate_limit_error(side: Side | Message, retry_after: float | None) -> Transient:
     """Return the error for a request that exceeds the system's rate limit."""
     return Transient(
         "MM-SYS-LIMIT",

@@ -10,14 +10,13 @@ from pathlib import Path
 
 from lxml import etree
 
-from medmost.domain.record import Side
 from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.documents.remd.callbacks import RemdEndpoint
 from medmost.features.documents.remd.client import RemdClient, load_error_actions
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import RemdSettings
 from medmost.systems.signing.signer import make_signer
-from medmost.systems.soap.client import SoapClient
+from medmost.systems.soap.client import REMD, SoapClient
 from medmost.systems.soap.envelope import (
     IncomingCall,
     SoapMessage,
@@ -68,7 +67,7 @@ class Register:
         signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
         return RemdClient(
             settings,
-            SoapClient(Side.GOSUSLUGI, ADDRESS, self, 5.0),
+            SoapClient(REMD, ADDRESS, self, 5.0),
             signer,
             Templates(),
             load_error_actions(),

@@ -17,7 +17,6 @@ from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from lxml import etree
 
 from medmost.domain.errors import Refused, Transient
-from medmost.domain.record import Side
 from medmost.systems.gosuslugi.events import (
     StatusEvents,
     event_message_id,
@@ -28,7 +27,7 @@ from medmost.systems.gosuslugi.smev3 import Smev3, Smev3Response, signed_form
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import Smev3Settings
 from medmost.systems.signing.signer import make_signer
-from medmost.systems.soap.client import SoapClient
+from medmost.systems.soap.client import SMEV, SoapClient
 from medmost.systems.soap.envelope import Templates, build_envelope, canonical
 from support.paths import SHARED
 from support.signing_keys import ecdsa_files
@@ -73,9 +72,7 @@ def events(
     key, certificate = ecdsa_files(tmp_path)
     signer = make_signer("ecdsa", str(key), str(certificate), (), ())
     full_settings = Smev3Settings(**{"url": "https://smev.example/ws", "env": "SVCDEV", **settings})
-    exchange = Smev3(
-        full_settings, SoapClient(Side.GOSUSLUGI, full_settings.url, transport, 5.0), signer, Templates()
-    )
+    exchange = Smev3(full_settings, SoapClient(SMEV, full_settings.url, transport, 5.0), signer, Templates())
 
     async def known(messages: Any) -> set[str]:
         return rejected & set(messages)

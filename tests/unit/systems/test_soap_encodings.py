@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from lxml import etree
 
 from medmost.domain.limits import MAX_XML_BYTES
-from medmost.domain.record import Side
-from medmost.systems.soap.client import not_soap_error
+from medmost.systems.soap.client import REMD
 from medmost.systems.soap.envelope import InvalidEnvelope, Templates, fault, read_message
+from medmost.systems.soap.failures import not_soap_error
 
 XML = (
     '<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body><m>{}</m></s:Body></s:Envelope>'
@@ -97,4 +97,4 @@ def test_forbidden_character_still_separates_words() -> None:
 
 
 def test_error_names_the_actual_status() -> None:
-    assert "status 200" in not_soap_error(Side.GOSUSLUGI, 200).en
+    assert "status 200" in not_soap_error(REMD, 200).en

@@ -37,12 +37,12 @@ class Hub:
         self._codes = codes
 
     async def report_status(self, booking: str, status: str, comment: str = "") -> None:
-        """Report a visit's status. Raise Transient if the hub does not respond, or Refused on an error."""
+        """Report a visit's status. Raise Transient after a temporary failure, or Refused on a rejection."""
         if self._client is None:
             return
         code = self._codes.statuses[status]
         body = self._templates.fill("fer-update", booking=booking, status=code, comment=comment)
-        response = await self._client.call(build_envelope(str(body)), UPDATE)
+        response = await self._client.call(build_envelope(str(body)), UPDATE, _error_code)
         if error := _error_in(response):
             raise error
 
@@ -51,9 +51,14 @@ class Hub:
             await self._client.close()
 
 
+def _error_code(response: SoapMessage) -> str:
+    return "".join(response.all("errorCode")[:1])
+
+
 def _error_in(response: SoapMessage) -> Refused | None:
     """Return the service error or SOAP fault in a response, or None if it succeeded."""
-    code, text = ("".join(response.all(name)[:1]) for name in ("errorCode", "errorMessage"))
+    code = _error_code(response)
+    text = "".join(response.all("errorMessage")[:1])
     if response.name == "Fault":
         code = code or "Fault"
         text = text or "".join(response.all("faultstring")[:1])

@@ -13,6 +13,7 @@ from medmost.features.booking.directory import Directory
 from medmost.features.booking.endpoint import FerEndpoint
 from medmost.features.booking.posts import load_posts
 from medmost.features.booking.protocol import ResponseRenderer
+from medmost.systems.soap.client import BOOKING_SERVICE
 from medmost.systems.soap.envelope import Templates
 
 SWEEP_SECONDS: Final = 2.0
@@ -40,7 +41,9 @@ class BookingRunner:
             app.wakeup,
             basis=app.config.legal.booking_basis,
         )
-        self._forward = soap_client(app.config, self.settings.forward) if self.settings.forward else None
+        self._forward = (
+            soap_client(app.config, BOOKING_SERVICE, self.settings.forward) if self.settings.forward else None
+        )
         self.endpoint = FerEndpoint(
             app.context,
             app.database,

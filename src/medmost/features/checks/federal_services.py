@@ -7,16 +7,16 @@ from uuid import uuid4
 
 from medmost.app import App, soap_client, status_events
 from medmost.domain.errors import MedmostError, Refused
-from medmost.domain.record import Side
 from medmost.features.checks.findings import general_finding
 from medmost.features.checks.schemas import CheckFinding
 from medmost.features.documents.remd.client import Search
 from medmost.features.documents.remd.connect import remd_client
 from medmost.features.documents.visibility import document_kinds, visibility_warnings
 from medmost.features.insurance.client import create_ferzl_client
-from medmost.systems.error_mapping import RemoteError, error_for_status
 from medmost.systems.signing import gost
+from medmost.systems.soap.client import BOOKING_SERVICE, FER
 from medmost.systems.soap.envelope import CONTENT_TYPES, build_envelope
+from medmost.systems.soap.failures import ServerFault, not_soap_error
 from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 
@@ -87,11 +87,11 @@ async def _check_remd(app: App) -> list[CheckFinding]:
     edition = next(iter(app.drafts.editions_of(kinds[0])), "")
     try:
         await remd.search(Search(organization=organization, edition=edition, since=now - 1, until=now), now)
-    except Refused as error:
-        message = _("REMD rejected the test search: {error}").format(error=error)
-        advice = _("check url, client_entity_id and organizations under gosuslugi.remd in systems.toml")
-        return [general_finding("MM-CHECK-REMD", message, "warning", advice)]
     except MedmostError as error:
+        if isinstance(error, Refused | ServerFault) or error.code == "MM-SYS-LIMIT":
+            message = _("REMD rejected the test search: {error}").format(error=error)
+            advice = _("check url, client_entity_id and organizations under gosuslugi.remd in systems.toml")
+            return [general_finding("MM-CHECK-REMD", message, "warning", advice)]
         message = _("check url under gosuslugi.remd in systems.toml; documents stay queued")
         return [
             general_finding(
@@ -142,14 +142,13 @@ async def _check_booking_services(app: App) -> list[CheckFinding]:
     for name, url in (("hub_url", settings.fer.hub_url), ("forward", settings.fer.forward)):
         if not url:
             continue
-        client = soap_client(app.config, url)
+        service = FER if name == "hub_url" else BOOKING_SERVICE
+        client = soap_client(app.config, service, url)
         title = f"КУ ФЭР ({name})"
         try:
             response = await client.send(build_envelope("<ping/>"), {"Content-Type": CONTENT_TYPES["1.1"]})
             if response.status in _UNAVAILABLE:
-                raise error_for_status(
-                    Side.GOSUSLUGI, response.status, RemoteError(str(response.status), ""), None
-                )
+                raise not_soap_error(service, response.status)
         except MedmostError as error:
             message = _("check {name} under gosuslugi.fer in systems.toml").format(name=name)
             findings.append(

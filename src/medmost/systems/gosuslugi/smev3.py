@@ -21,6 +21,7 @@ from medmost.systems.settings import Smev3Settings
 from medmost.systems.signing.signer import Signer
 from medmost.systems.soap.client import SoapClient
 from medmost.systems.soap.envelope import SoapMessage, Templates, build_envelope, canonical, text_of
+from medmost.systems.soap.failures import fault_detail
 from medmost.translation import gettext as _
 
 TRANSIENT_FAULTS: Final = frozenset({"DestinationOverflow", "QuoteLimitExceeded", "SMEVFailure"})
@@ -115,7 +116,7 @@ class Smev3:
             digest_algorithm=self._signer.xml_digest,
             **values,
         )
-        return await self._client.call(build_envelope(await self._sign(body)), f"urn:{action}")
+        return await self._client.call(build_envelope(await self._sign(body)), f"urn:{action}", fault_detail)
 
     async def _sign(self, text: str) -> str:
         """Fill in the digest and the signature value for the element that the signature references."""
@@ -169,5 +170,4 @@ def _fault_name(message: SoapMessage) -> str:
     """Return the name of the SOAP fault in a response, or an empty string if there is no fault."""
     if message.name != "Fault":
         return ""
-    detail = next(message.element.iterfind("{*}detail/*"), None)
-    return "Fault" if detail is None else str(etree.QName(detail).localname)
+    return fault_detail(message) or "Fault"

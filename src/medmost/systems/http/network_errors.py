@@ -12,8 +12,8 @@ from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.systems.error_mapping import system_title
 from medmost.systems.http.client_certificates import days_left
+from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
-from medmost.translation import verbatim
 
 _HOSTNAME_MISMATCH = (62, 64)
 _OUTSIDE_VALIDITY_PERIOD = (9, 10)
@@ -37,7 +37,7 @@ class ConnectionProblem(msgspec.Struct, frozen=True):
     en: str
     arrived: bool = False
 
-    def error(self, side: Side) -> Transient:
+    def error(self, side: Side | Message) -> Transient:
         """Return the error for a request to `side`. It is transient, so work resumes after the fix."""
         return Transient(
             self.code,

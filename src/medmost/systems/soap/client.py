@@ -3,51 +3,43 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Final
 
-from medmost.domain.errors import Transient
-from medmost.domain.record import SYSTEM_NAMES, Side
 from medmost.systems import error_mapping
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, Transport
-from medmost.systems.soap.envelope import CONTENT_TYPES, InvalidEnvelope, SoapMessage, read_message
+from medmost.systems.soap.envelope import CONTENT_TYPES, SoapMessage
+from medmost.systems.soap.failures import CodeReader, checked_message
+from medmost.translation import Message
 from medmost.translation import gettext as _
 
 _ACCEPT = "text/xml, application/soap+xml, multipart/related"
 
-
-def not_soap_error(side: Side, status: int) -> Transient:
-    """Return the error for a response that is not a SOAP message. The request may have been processed."""
-    message = SYSTEM_NAMES[side]
-    return Transient(
-        "MM-SYS-DOWN",
-        _("{reason} responded with status {status} but not with the expected SOAP message").format(
-            reason=message, status=status
-        ),
-    )
+REMD: Final = _("REMD")
+FER: Final = _("FER")
+SMEV: Final = _("SMEV 3")
+BOOKING_SERVICE: Final = _("the existing booking service")
 
 
 class SoapClient:
     """A client for one SOAP endpoint.
 
     Args:
-        side: The system that failures of this service are attributed to.
+        service: The name of the service in error messages.
         deadline: The request timeout in seconds.
     """
 
-    def __init__(self, side: Side, url: str, transport: Transport, deadline: float) -> None:
-        self._side = side
+    def __init__(self, service: Message, url: str, transport: Transport, deadline: float) -> None:
+        self._service = service
         self._url = url
         self._transport = transport
         self._timeout_seconds = deadline
 
-    async def call(self, envelope: bytes, action: str) -> SoapMessage:
-        """Send a SOAP 1.1 envelope and parse the response. Raise Transient if there is no SOAP response."""
+    async def call(self, envelope: bytes, action: str, error_code: CodeReader) -> SoapMessage:
+        """Send a SOAP 1.1 envelope and parse the response. Raise Transient after a temporary failure."""
         response = await self.send(
             envelope, {"Content-Type": CONTENT_TYPES["1.1"], "SOAPAction": f'"{action}"'}
         )
-        try:
-            return read_message(response.body, response.headers)
-        except InvalidEnvelope:
-            raise not_soap_error(self._side, response.status) from None
+        return checked_message(self._service, response, error_code)
 
     async def send(self, body: bytes, headers: Mapping[str, str]) -> HttpResponse:
         """Send a raw request body and return the raw response. Raise Transient if there is no response."""
@@ -62,9 +54,9 @@ class SoapClient:
             return await self._transport(request)
         except NoResponse as error:
             if error.obstacle is not None:
-                raise error.obstacle.error(self._side) from None
+                raise error.obstacle.error(self._service) from None
             raise (error_mapping.lost_response_error if error.arrived else error_mapping.unreachable_error)(
-                self._side, str(error)
+                self._service, str(error)
             ) from None
 
     async def close(self) -> None:

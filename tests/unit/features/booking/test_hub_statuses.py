@@ -8,11 +8,10 @@ import pytest
 from lxml import etree
 
 from medmost.domain.errors import Fatal, Refused
-from medmost.domain.record import Side
 from medmost.features.booking.channel import Hub
 from medmost.features.booking.codes import load_codes
 from medmost.systems.http.transport import HttpRequest, HttpResponse
-from medmost.systems.soap.client import SoapClient
+from medmost.systems.soap.client import FER, SoapClient
 from medmost.systems.soap.envelope import Templates, build_envelope
 
 TABLE = "status,code\nbooked,1\narrived,2\nfulfilled,3\nnoshow,4\ncancelled,5\nrejected,5\n"
@@ -34,7 +33,7 @@ class FakeTransport:
 
 
 def make_hub(transport: FakeTransport, overrides: Path | None = None) -> Hub:
-    client = SoapClient(Side.GOSUSLUGI, "https://hub.example/fer", transport, 5.0)
+    client = SoapClient(FER, "https://hub.example/fer", transport, 5.0)
     return Hub(client, Templates(overrides), load_codes(overrides))
 
 

@@ -22,7 +22,6 @@ from lxml import etree
 from markupsafe import Markup
 
 from medmost.domain.errors import Refused, Transient
-from medmost.domain.record import Side
 from medmost.domain.traffic.rate_limits import CallWindow
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.documents.cda.parse import DocumentCard, card_values, organization_and_patient
@@ -30,18 +29,17 @@ from medmost.systems import error_mapping
 from medmost.systems.http.pacing import current_caller
 from medmost.systems.settings import RemdSettings
 from medmost.systems.signing.signer import Signer
-from medmost.systems.soap.client import SoapClient, not_soap_error
+from medmost.systems.soap.client import REMD, SoapClient
 from medmost.systems.soap.envelope import (
     BUILTIN_TEMPLATES_DIR,
     CONTENT_TYPES,
     Addressing,
-    InvalidEnvelope,
     SoapMessage,
     Templates,
     build_signed_envelope,
-    read_message,
     text_of,
 )
+from medmost.systems.soap.failures import UnknownMethod, checked_message
 from medmost.translation import gettext as _
 from medmost.translation import verbatim
 
@@ -55,12 +53,15 @@ RETRY_DELAY_SECONDS: Final = 60.0
 DAY: Final = 86_400.0
 MAX_RATE_LIMIT_WAIT_SECONDS: Final = 5.0
 """The maximum number of seconds that a delivery waits for the rate limiter before it yields to others."""
-HTTP_SERVER_ERROR: Final = 500
 _REGISTER: Final = "registerDocument"
 _NOT_FOUND_CODE: Final = "REGISTRY_ITEM_NOT_FOUND"
 """The error code that РЭМД returns for a search without results."""
 _NOT_ATTACHED: Final = re.compile(r"не\s+привязана\s+к\s+РМИС", re.IGNORECASE)
 """РЭМД reports an organization that is not attached to its system under the generic `VALIDATION_ERROR`."""
+_NO_SUCH_METHOD: Final = re.compile(
+    r"no such (method|operation)|not (implemented|supported)|не (поддерживается|реализован)", re.IGNORECASE
+)
+"""Some servers report a missing method as their own fault."""
 _EMDR_ID = re.compile(r"\b\d+(?:\.\d+){3,4}\b")
 BAD_SIGNATURE: Final = "MM-REMD-SIGNATURE"
 OTHER_PATIENT: Final = "MM-REMD-PATIENT"
@@ -144,17 +145,17 @@ class RemdClient:
         self._soap = soap
         self._signer = signer
         self._rate_limiter = CallWindow(settings.per_minute)
+        self._retry_at = 0.0  # the monotonic time that the last `Retry-After` specified
         self._templates = templates
         self._advice = advice
 
     async def register(self, card: DocumentCard, message_id: str, now: float) -> RemdResponse:
         """Submit a document's card. Raise Transient if there is no response. Signer errors propagate."""
         body = self._templates.fill("remd-register", system=self.settings.system, **card_values(card))
-        message, status = await self._request(_REGISTER, body, message_id, now)
-        if message is None:
-            raise not_soap_error(Side.GOSUSLUGI, status)
+        message = await self._request(_REGISTER, body, message_id, now)
         if message.name == "Fault":
-            raise error_mapping.explained(not_soap_error(Side.GOSUSLUGI, status), "Fault", message.fault_text)
+            fault = Transient("MM-SYS-DOWN", _("REMD responded with a SOAP fault"))
+            raise error_mapping.explained(fault, "Fault", message.fault_text)
         return parse_response(message, self._advice)
 
     async def search(
@@ -178,9 +179,9 @@ class RemdClient:
             until=until.isoformat(timespec="seconds"),
             snils=search.snils,
         )
-        message, status = await self._request("searchRegistryItem", body, str(uuid4()), now, longest)
-        if message is None and status >= HTTP_SERVER_ERROR:
-            raise not_soap_error(Side.GOSUSLUGI, status)
+        message = None
+        with contextlib.suppress(UnknownMethod):
+            message = await self._request("searchRegistryItem", body, str(uuid4()), now, longest)
         if message is None or message.name == "Fault":
             raise _rejection(_FALLBACK_CODE, "", _SEARCH_REJECTED_ADVICE)
         numbers = {
@@ -209,10 +210,17 @@ class RemdClient:
         return None if number is None else RemdResponse("registered", number)
 
     async def _wait_for_rate_limit(self, max_wait_seconds: float) -> None:
-        """Wait until the per-minute rate limit allows a request. Raise Transient if the wait is too long."""
-        while (wait_seconds := self._rate_limiter.wait(time.monotonic())) > 0:
+        """Wait for the per-minute limit and for `Retry-After`. Raise Transient if the wait is too long."""
+        while True:
+            now = time.monotonic()
+            requested_seconds = self._retry_at - now
+            wait_seconds = max(self._rate_limiter.wait(now), requested_seconds)
+            if wait_seconds <= 0:
+                break
+            if requested_seconds > max_wait_seconds:
+                raise error_mapping.rate_limit_error(REMD, requested_seconds)
             if wait_seconds > max_wait_seconds:
-                raise error_mapping.local_limit_error(Side.GOSUSLUGI)
+                raise error_mapping.local_limit_error(REMD)
             current_caller().has_waited = True
             await asyncio.sleep(wait_seconds)
         self._rate_limiter.take(time.monotonic())
@@ -224,8 +232,8 @@ class RemdClient:
         message_id: str,
         now: float,
         max_wait_seconds: float = MAX_RATE_LIMIT_WAIT_SECONDS,
-    ) -> tuple[SoapMessage | None, int]:
-        """Send a signed request. Return the response (None if it is not SOAP) and its HTTP status."""
+    ) -> SoapMessage:
+        """Send a signed request. Raise Transient after a temporary failure."""
         await self._wait_for_rate_limit(max_wait_seconds)
         addressing = Addressing(
             client_entity_id=self.settings.client_entity_id,
@@ -238,15 +246,22 @@ class RemdClient:
             self._templates, body, addressing, self._signer, datetime.fromtimestamp(now, UTC)
         )
         if action == _REGISTER and not await current_caller().may_write():
-            raise error_mapping.local_limit_error(Side.GOSUSLUGI)
+            raise error_mapping.local_limit_error(REMD)
         response = await self._soap.send(envelope, {"Content-Type": CONTENT_TYPES["1.2"]})
         try:
-            return read_message(response.body, response.headers), response.status
-        except InvalidEnvelope:
-            return None, response.status
+            # The gateway may have passed a card on, and the registry then asks for its file.
+            return checked_message(REMD, response, _error_code, fault_may_apply=True)
+        except Transient as error:
+            if error.code == "MM-SYS-LIMIT" and error.retry_after:
+                self._retry_at = max(self._retry_at, time.monotonic() + error.retry_after)
+            raise
 
     async def close(self) -> None:
         await self._soap.close()
+
+
+def _error_code(message: SoapMessage) -> str:
+    return "NoSuchMethod" if _NO_SUCH_METHOD.search(message.fault_text) else "".join(message.all("code")[:1])
 
 
 def _matches(message: SoapMessage) -> list[etree._Element]:

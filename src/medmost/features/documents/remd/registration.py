@@ -24,6 +24,7 @@ from medmost.store.database import Database
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import Write
+from medmost.systems.soap.failures import AccessDenied, ServerFault
 from medmost.translation import gettext as _
 
 FIRST_SEARCH_SECONDS: Final = 600.0
@@ -121,7 +122,9 @@ class Registration:
             )
         except Refused as error:
             log.warning("РЭМД rejected the search for an unconfirmed document", code=error.said)
-            return None
+        except (AccessDenied, ServerFault) as error:  # it may concern only the search
+            log.warning("РЭМД failed the search for an unconfirmed document", code=error.code)
+        return None
 
     async def search_unconfirmed(self, kind: str) -> None:
         """Search РЭМД for unconfirmed documents, with exponential backoff for each document."""

@@ -138,10 +138,11 @@ def test_lists_that_fail_in_quick_succession_share_a_health_check(tmp_path):
         (Condition(error_share=0.2, error=500), False),
         (Condition(error_share=0.2, error=503), False),
         (Condition(error_share=0.2, error=None), False),
-        (Condition(per_second=2, burst=5), True),
+        (Condition(per_second=2, burst=5), False),
+        (Condition(error_share=1, error=429), True),
     ],
 )
-def test_rate_limit_lengthens_the_polling_interval_but_errors_do_not(tmp_path, condition, is_longer):
+def test_only_a_cycle_that_a_rate_limit_ends_lengthens_the_polling_interval(tmp_path, condition, is_longer):
     with installation(tmp_path, "fhir") as site:
         site.gateways["emias"].apply(condition)
 
@@ -582,3 +583,29 @@ def test_visit_that_staff_enter_after_a_rejected_write_is_not_duplicated(tmp_pat
         site.run(lambda: asyncio.sleep(60), as_service=True)
         assert writes[-1] - writes[0] < 1
         assert site.command("status")[0] == 0
+
+
+def test_create_is_not_sent_if_its_repeated_search_fails(tmp_path_factory):
+    with installation(tmp_path_factory.mktemp("sample"), "emias") as site:
+        name = site.add_booking()
+        site.command("sync")
+        (visit,) = (site.clinic.system.doc("visits", ref) for ref in site.clinic.system.live_refs("visits"))
+    failed = []
+
+    async def failing_first_write_and_next_search(request):
+        is_write = request.method == "POST" and name.encode() in request.body
+        if is_write and not failed:
+            failed.append("write")
+            site.clinic.system.user_create("visits", visit)
+            return HttpResponse(429, {"Retry-After": "2"}, b"")
+        if failed == ["write"] and current_caller().delivery is not None and not is_write:
+            failed.append("search")
+            return HttpResponse(500, {}, b"")
+        failed.extend(["second write"] * is_write)
+        return await site.clinic.transport(request)
+
+    with installation(tmp_path_factory.mktemp("limited"), "emias") as site:
+        assert site.add_booking() == name
+        site.gateways["emias"]._upstream = failing_first_write_and_next_search
+        site.run(lambda: asyncio.sleep(60), as_service=True)
+        assert (failed, site.copies()) == (["write", "search"], Counter([name]))

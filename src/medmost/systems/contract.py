@@ -218,7 +218,7 @@ class Health(msgspec.Struct, frozen=True, kw_only=True):
     warning_en: str | None = None
     # The environment that the system reports (stand, test or production). Real systems may not report one.
     environment: str | None = None
-    overloaded: bool = False  # the system is rejecting calls because of load, so polls are less frequent
+    overloaded: bool = False  # a custom class, which has no throttle, asks for less frequent polls
     rate_limited: bool = False  # the system has recently returned status 429
     retries_per_minute: int = 0
     retries_held_back: int = 0  # retries suppressed by the retry budget since startup

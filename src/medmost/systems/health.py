@@ -44,7 +44,6 @@ class HealthView:
             client_certificate_days=days_left(self._client_certificate),
             calls_per_minute=self._http.limits.calls_per_minute(),
             last_ok=last_ok.strftime("%Y-%m-%dT%H:%M:%SZ") if last_ok is not None else None,
-            overloaded=self._http.limits.overloaded(),
             rate_limited=self._http.limits.was_rate_limited(),
             retries_per_minute=self._http.limits.count_recent_retries(),
             retries_held_back=self._http.limits.traffic.denied_retries,

@@ -20,8 +20,8 @@ LIST_DELAYS: tuple[float, ...] = (0.5, 0.5, 1.0, 2.0, 3.0)
 RECORD_DELAYS: tuple[float, ...] = (0.25, 0.25, 0.5, 1.5)
 """The seconds between attempts without progress. A failing record delays the others, so it gets less time."""
 MIN_ATTEMPTS: Final = 3
-MAX_DELAY_SECONDS = 60.0
-"""The longest wait for `Retry-After`. A per-minute rate limit resets within this time."""
+MAX_DELAY_SECONDS = 300.0
+"""The longest total wait for `Retry-After` without progress. A job that must wait longer gives up at once."""
 MAX_SMALLER_PAGES: Final = 12
 _THROTTLED: Final = ("MM-SYS-LIMIT", "MM-SYS-BUSY")
 
@@ -33,11 +33,13 @@ class Retries:
         self._delays = LIST_DELAYS if delays is None else delays
         self._failed_at: list[float] = []
         self._smaller_pages = 0
+        self._requested_seconds = 0.0
         self._has_progressed = False
 
     def record_progress(self) -> None:
         self._has_progressed = True
         self._failed_at.clear()
+        self._requested_seconds = 0.0
         self._smaller_pages = 0
 
     async def wait(self, error: MedmostError | None) -> bool:
@@ -51,7 +53,8 @@ class Retries:
         delays = self._delays_after(error)
         is_out_of_time = self._failed_at[-1] - self._failed_at[0] > sum(delays)
         has_timed_out = is_out_of_time and attempts >= MIN_ATTEMPTS and error.retry_after is None
-        if attempts > len(delays) or has_timed_out:
+        self._requested_seconds += error.retry_after or 0.0
+        if attempts > len(delays) or has_timed_out or self._requested_seconds > MAX_DELAY_SECONDS:
             return False
         await asyncio.sleep(min(error.retry_after or delays[attempts - 1], MAX_DELAY_SECONDS))
         return True

@@ -19,6 +19,7 @@ from medmost.systems.http.pacing import Caller, calling_as
 from medmost.systems.http.page_sizes import PageTimeout
 from medmost.systems.http.repeats import on_first_error, without_repeats
 from medmost.systems.http.transport import HttpResponse
+from medmost.systems.retries import with_retries
 from simulation.lasting_gateway import Condition, Gateway
 from simulation.loop import SimLoop
 
@@ -324,3 +325,63 @@ def test_page_timeout_is_reported_at_once_and_an_outage_restores_the_size(client
     with health_check(), without_repeats():
         assert [client.run(client.call()), client.run(client.call())] == [False, True]
     assert client.http.page_sizes.limit("list", 400) == 400
+
+
+def test_closed_limit_gets_one_request_at_a_time_with_growing_pauses(client):
+    async def scenario():
+        assert await client.call()
+        client.gateway.rule = lambda _: 429
+        reads = asyncio.gather(*(client.call(path=f"/{number}") for number in range(30)))
+        await asyncio.sleep(5)
+        client.gateway.requests.clear()
+        await asyncio.sleep(55)
+        assert len(client.gateway.requests) <= 8
+        client.gateway.rule = lambda _: None
+        assert all(await reads)
+        assert client.monotonic() < 90
+
+    client.run(scenario())
+
+
+def test_record_that_is_always_rejected_does_not_close_the_limit(client):
+    async def scenario():
+        client.gateway.rule = lambda request: 429 if request.url == "/broken" else None
+        assert await client.call()
+        broken = asyncio.ensure_future(client.call(path="/broken"))
+        for _ in range(3):
+            await asyncio.sleep(45)
+            started_at = client.monotonic()
+            assert await client.call()
+            assert client.monotonic() - started_at < 1.2
+        assert not await broken
+
+    client.run(scenario())
+
+
+@pytest.mark.parametrize(("silent_seconds", "is_repeated"), [(0, True), (41, False)])
+def test_timed_out_lookup_is_repeated_while_the_system_serves_others(client, silent_seconds, is_repeated):
+    assert client.run(client.call())
+    client.run(asyncio.sleep(silent_seconds))
+    client.fail(504, 504, 504)
+    assert client.run(client.call(caller=Caller(delivery=Delivery()))) is is_repeated
+
+
+def test_create_searches_again_after_a_timed_out_lookup(client):
+    caller = Caller(delivery=Delivery(), is_still_absent=lambda _: asyncio.sleep(0, False))
+    assert client.run(client.call(caller=caller))
+    client.fail(504)
+    assert client.run(client.call(caller=caller))
+    assert not client.run(client.call("write", caller=caller))
+
+
+@pytest.mark.parametrize(("retry_after", "expected"), [(120, [0, 120, 240]), (600, [0])])
+def test_job_waits_as_asked_or_gives_up_at_once(client, retry_after, expected):
+    times = []
+
+    async def read():
+        times.append(client.monotonic())
+        raise Transient("MM-SYS-DOWN", "", "", retry_after=retry_after)
+
+    with pytest.raises(Transient):
+        client.run(with_retries(read))
+    assert (times, client.monotonic()) == (expected, expected[-1])

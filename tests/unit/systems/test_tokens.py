@@ -16,12 +16,14 @@ class Issuer:
     def __init__(self, life: float = 3600) -> None:
         self.life = life
         self.issued = 0
+        self.requests = 0
         self.running = 0
         self.max_concurrent = 0
         self.failure: Exception | None = None
         self.release: asyncio.Event | None = None
 
     async def obtain(self) -> IssuedToken:
+        self.requests += 1
         self.running += 1
         self.max_concurrent = max(self.max_concurrent, self.running)
         try:
@@ -214,3 +216,22 @@ async def test_one_of_many_processes_renews() -> None:
     assert await processes[0].replace("t3") == "t4"
     assert await processes[1].replace("t3") == "t4"  # reuses the token that the other process obtained
     assert (issuer.issued, issuer.max_concurrent, lock.holder) == (4, 1, None)
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+async def test_rejected_sign_ins_back_off_with_the_same_error(is_replaced: bool) -> None:
+    issuer = Issuer()
+    issuer.failure = Fatal("MM-SYS-CREDENTIALS", "нет", "no")
+    clock = ManualSystemClock()
+    tokens = make_manager(issuer, clock)
+    for _ in range(1200):
+        clock.seconds += 1
+        with pytest.raises(Fatal, match="MM-SYS-CREDENTIALS: no"):
+            await tokens.token()
+    assert issuer.requests == 25
+    issuer.failure = None
+    if is_replaced:
+        tokens.renew_secrets(issuer.obtain)
+    else:
+        clock.seconds += 60
+    assert await tokens.token() == "t1"

@@ -4,6 +4,8 @@ Nothing is limited until the system rejects a request with status 429 or 503. If
 flight than it has recently accepted, the concurrency is limited. Other rejections limit the rate, but only if
 they are too frequent to be chance. Such a limit doubles every few seconds, unless more rejections confirm it.
 Successes and time raise both limits until they are gone.
+
+A limit that accepts no request is closed. It gets one request at a time, because it may count rejections too.
 """
 
 from __future__ import annotations
@@ -45,6 +47,7 @@ class Ticket:
     route: str
     sent_at: float
     is_counted: bool  # this or an earlier attempt has counted toward a lower rate
+    request: int = 0  # a key that all attempts at one request share
     accepted_peers: int = 0
     is_rejected: bool = False
     is_outdated: bool = False  # the rate was lowered after it was sent
@@ -79,6 +82,8 @@ class Throttle:
         self._recent: deque[Ticket] = deque()
         self._rejected_routes: dict[str, tuple[float, int]] = {}  # since when, and how often in a row
         self._broken_routes: set[str] = set()
+        self._limited_requests: set[int] = set()  # some that got status 429 since the last success
+        self._limited_at = -math.inf
         self.reset()
 
     def reset(self) -> None:
@@ -103,15 +108,24 @@ class Throttle:
 
     def concurrency(self, now: float) -> float:
         """Return the permitted requests in flight. It grows with time, because some of them may hang."""
+        if self.is_closed(now):
+            return 1
         age = now - self._capped_at
         return self._concurrency + age // self._step_seconds if age < LIMIT_SECONDS else math.inf
 
     def is_limited(self, now: float) -> bool:
-        return now - self._capped_at < LIMIT_SECONDS or self.rate(now) < math.inf
+        return now - self._capped_at < LIMIT_SECONDS or self.rate(now) < math.inf or self.is_closed(now)
 
-    def start(self, route: str, now: float, *, is_counted: bool = False) -> Ticket:
+    def is_closed(self, now: float) -> bool:
+        """Return whether several different requests got status 429, and none is being served."""
+        if len(self._limited_requests) < MIN_REJECTIONS or now - self._limited_at >= LIMIT_SECONDS:
+            return False
+        has_slow_request = bool(self.in_flight) and now - self.in_flight[0].sent_at >= OVERLOAD_SECONDS
+        return not has_slow_request and now - self.accepted_at >= OVERLOAD_SECONDS
+
+    def start(self, route: str, now: float, *, is_counted: bool = False, request: int = 0) -> Ticket:
         """Record a request. The caller must pass the ticket to `finish`, after `accept` or `reject`."""
-        ticket = Ticket(route, now, is_counted)
+        ticket = Ticket(route, now, is_counted, request)
         self.in_flight.append(ticket)
         self._recent.append(ticket)
         while self._recent[0].sent_at <= now - SAMPLE_SECONDS:
@@ -134,6 +148,7 @@ class Throttle:
             self._concurrency = concurrency + 1
             self._step_seconds = 1.0
         self.accepted_at = now
+        self._limited_requests.clear()
         self._rejected_routes.pop(ticket.route, None)
         self._broken_routes.discard(ticket.route)
         self._sample.concurrency = max(self._sample.concurrency, concurrency)
@@ -143,6 +158,10 @@ class Throttle:
     def reject(self, ticket: Ticket, now: float, *, may_be_outage: bool) -> bool:
         """Record a rejection, and return whether load explains it. Status 503 `may_be_outage`."""
         ticket.is_rejected = True
+        if not may_be_outage:
+            self._limited_at = now
+            if len(self._limited_requests) < MIN_REJECTIONS:
+                self._limited_requests.add(ticket.request)
         if ticket.route in self._broken_routes:
             return False
         peers = self.in_flight.index(ticket) + ticket.accepted_peers

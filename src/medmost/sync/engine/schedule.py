@@ -1,6 +1,6 @@
 """Schedule the polling of each kind and system, by default every 5 to 15 minutes depending on load.
 
-A rate limit (HTTP 429) multiplies the interval by 1.5, and a successful polling cycle shortens it by a
+A cycle that a rate limit (HTTP 429) ends multiplies the interval by 1.5, and a complete one shortens it by a
 tenth of the range. An outage does not affect the interval, because the outage monitor triggers a poll of
 every kind when it ends. A list that fails while its system is reachable is retried with exponential backoff.
 """
@@ -102,7 +102,7 @@ class PollSchedule:
     ) -> None:
         """Schedule the next poll of a kind after a successful or failed polling cycle.
 
-        `overloaded` is whether the system's responses indicate overload, and `reachable` is whether the
+        `overloaded` is whether a custom class reports overload, and `reachable` is whether the
         system is currently available.
         """
         retry_after = (

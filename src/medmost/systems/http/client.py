@@ -40,6 +40,7 @@ from medmost.systems.http.repeats import (
     is_awaited,
     keeps_lookups,
     report_error,
+    request_key,
 )
 from medmost.systems.http.throttle_queue import position_of
 from medmost.systems.http.tokens import TokenManager
@@ -66,7 +67,7 @@ MAX_REPEATED_SEARCHES = 2
 MAX_WINDOW_SECONDS = 65.0
 """If no request is accepted for this long, the cause is not a per-minute limit."""
 REPEAT_PAUSE_SECONDS = 1.0
-"""The pause after a repeated request. It does not grow, because the system may reject only that one."""
+"""The pause after a repeated request. It grows only if the system rejects other requests too."""
 ENVIRONMENT_HEADER = "X-Environment"
 """The response header that identifies a system's environment. Real systems may omit it."""
 _FAILURES = {
@@ -199,12 +200,14 @@ class HttpClient:
     async def _wait_to_repeat(self, call: Call, attempts: Attempts, error: Transient) -> bool:
         """Wait without a slot until the request may be sent again, or return False if it may not."""
         now = self.clock.monotonic()
-        has_just_responded = self._has_just_responded()
-        seconds = self._repeats.delay(call, attempts, error, now=now, has_just_responded=has_just_responded)
+        seconds = self._repeats.delay(
+            call, attempts, error, now=now, served_at=self.limits.throttle.accepted_at
+        )
         if seconds is None:
             return False
         caller = current_caller()
         await caller.renew_lease()
+        caller.has_timed_out |= attempts.failure is Failure.TIMEOUT
         is_throttled = attempts.failure not in (Failure.BRIEF, Failure.TIMEOUT)
         if not is_throttled:
             report_error()
@@ -238,8 +241,10 @@ class HttpClient:
         """Return how long status 429 without `Retry-After` pauses other requests, or None for a backoff."""
         if attempts.timeout_seconds is not None and self._has_just_responded():
             return THROTTLED_PAUSE_SECONDS
-        is_quota_used_up = self.clock.monotonic() - self.limits.throttle.accepted_at > MAX_WINDOW_SECONDS
-        return REPEAT_PAUSE_SECONDS if attempts.is_repeat and not is_quota_used_up else None
+        now = self.clock.monotonic()
+        throttle = self.limits.throttle
+        rejects_all = throttle.is_closed(now) or now - throttle.accepted_at > MAX_WINDOW_SECONDS
+        return REPEAT_PAUSE_SECONDS if attempts.is_repeat and not rejects_all else None
 
     def _has_just_responded(self) -> bool:
         return self.clock.monotonic() - self.limits.throttle.accepted_at < OVERLOAD_SECONDS
@@ -313,7 +318,9 @@ class HttpClient:
         throttle = self.limits.throttle
         now = self.clock.monotonic()
         is_probe = breaker.state(now) != "closed"
-        ticket = throttle.start(f"{call.method} {call.route}", now, is_counted=attempts.is_counted)
+        ticket = throttle.start(
+            f"{call.method} {call.route}", now, is_counted=attempts.is_counted, request=request_key(call)
+        )
         record_result = partial(self._record_result, call, attempts, breaker, ticket, is_probe=is_probe)
         exchange = Exchange(call, token)
         if (trace := TRACE.get()) is not None:
@@ -398,10 +405,11 @@ class HttpClient:
         await limits.wait_for_next_window(latest)
 
     async def _repeat_old_search(self, attempts: Attempts, latest: float) -> None:
-        """Let a throttled create search again. After a match, it returns to the outbox."""
+        """Let a delayed create search again. After a match, it returns to the outbox."""
         caller = current_caller()
         was_throttled = caller in self._chains or caller.rank is not None or attempts.waited_seconds > 0
-        if caller.is_still_absent is None or not (was_throttled and caller.needs_check):
+        was_delayed = was_throttled or caller.has_timed_out
+        if caller.is_still_absent is None or not (was_delayed and caller.needs_check):
             return
         max_age = max(MIN_SEARCH_AGE_SECONDS, SEARCH_AGE_IN_RESPONSES * caller.response_seconds)
         for _ in range(MAX_REPEATED_SEARCHES):  # the search can use the last request of a window

@@ -46,6 +46,7 @@ class Caller:
         has_started: Whether giving up would waste earlier calls.
         has_turn: Whether the turn for the next call has already been taken.
         has_waited: Whether a rate limit has delayed any of the calls.
+        has_timed_out: Whether a call was repeated after a timeout.
         has_written: Whether a write has succeeded. Later writes complete it, so they are not checked.
         was_queued: Returns whether the caller may have been queued behind others that have waited.
         delivery: The claim under which the caller writes, if any.
@@ -65,6 +66,7 @@ class Caller:
     has_started: bool = False
     has_turn: bool = False
     has_waited: bool = False
+    has_timed_out: bool = False
     has_written: bool = False
     was_queued: Callable[[], bool] = lambda: False
     delivery: ClaimedDelivery | None = None
@@ -81,7 +83,7 @@ class Caller:
 
     @property
     def needs_check(self) -> bool:
-        return not self.has_written and (self.has_waited or self.was_queued())
+        return not self.has_written and (self.has_waited or self.has_timed_out or self.was_queued())
 
     def finish(self) -> None:
         for cleanup in self.cleanups or ():

@@ -12,6 +12,7 @@ from functools import cache
 from typing import Final, Literal
 
 from medmost.domain.errors import Transient
+from medmost.domain.traffic.throttle import OVERLOAD_SECONDS
 from medmost.systems.http.calls import Call
 from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.limits import PURPOSE, TASK_DEADLINE
@@ -22,6 +23,7 @@ MAX_DELAY_SECONDS: Final = 10.0
 MAX_FAILURES = 7
 """The attempts after errors that load does not explain. Their delays add up to three seconds."""
 MAX_TIMEOUTS: Final = 2
+"""A delivery would lose its other lookups, so it gives up only if nothing was served for so many timeouts."""
 MAX_REJECTIONS = 24
 MAX_WAIT_SECONDS = 150.0
 """The longest total delay of one request. It outlasts two windows of a per-minute rate limit."""
@@ -111,11 +113,18 @@ class Repeats:
             self._exhausted -= _scopes(call)
 
     def delay(
-        self, call: Call, attempts: Attempts, error: Transient, *, now: float, has_just_responded: bool
+        self, call: Call, attempts: Attempts, error: Transient, *, now: float, served_at: float
     ) -> float | None:
-        """Count a failed attempt, and return the seconds until the next one, or None to give up."""
+        """Count a failed attempt, and return the seconds until the next one, or None to give up.
+
+        `served_at` is the time at which the system last served any request.
+        """
         failure = attempts.failure
         if attempts.timeout_seconds is None or not _is_repeatable(call, failure):
+            return None
+        is_delivery = current_caller().delivery is not None
+        is_hanging = failure is Failure.TIMEOUT and now - served_at >= MAX_TIMEOUTS * attempts.timeout_seconds
+        if is_delivery and is_hanging:  # it must free its slot
             return None
         if failure is Failure.RATE_LIMITED:
             self._rejected_since = min(self._rejected_since, now)
@@ -128,7 +137,7 @@ class Repeats:
         self._excuse_wait(attempts, now)
         attempts.is_repeat |= was_sent
         attempts.errors += is_error
-        attempts.timeouts += failure is Failure.TIMEOUT
+        attempts.timeouts += failure is Failure.TIMEOUT and not is_delivery
         attempts.rejections += not is_error and failure is not Failure.PAUSED
         seconds = max(_backoff(attempts, is_error=is_error), error.retry_after or 0.0)
         attempts.waited_seconds += seconds
@@ -136,7 +145,7 @@ class Repeats:
         must_return_to_outbox = has_waited_long and _yields_to_outbox(call, failure)
         if must_return_to_outbox or now + seconds >= TASK_DEADLINE.get():
             return None
-        may_be_down = is_error and not has_just_responded
+        may_be_down = is_error and now - served_at >= OVERLOAD_SECONDS
         has_attempts = attempts.errors < MAX_FAILURES and attempts.rejections < MAX_REJECTIONS
         has_time = attempts.waited_seconds <= MAX_WAIT_SECONDS
         delays_report = may_be_down and (error.retry_after or 0.0) * attempts.errors > MAX_OUTAGE_WAIT_SECONDS
@@ -179,8 +188,8 @@ def _is_repeatable(call: Call, failure: Failure) -> bool:
     is_delivery = current_caller().delivery is not None
     if call.operation == "write":
         return is_delivery and failure in _RATE_LIMITED
-    if failure is Failure.TIMEOUT:  # a page gets smaller instead, and a delivery must free its slot
-        return not (call.is_page or is_delivery)
+    if failure is Failure.TIMEOUT:  # a page gets smaller instead
+        return not call.is_page
     if failure is Failure.OWN_LIMIT:
         return not is_delivery
     return failure is not Failure.OTHER
@@ -195,4 +204,8 @@ def _backoff(attempts: Attempts, *, is_error: bool) -> float:
 
 def _scopes(call: Call) -> set[int]:
     """Return the keys of a request's operation class, of its route and of the request itself."""
-    return {hash(call.operation), hash((call.method, call.route)), hash((call.method, call.path, call.body))}
+    return {hash(call.operation), hash((call.method, call.route)), request_key(call)}
+
+
+def request_key(call: Call) -> int:
+    return hash((call.method, call.path, call.body))

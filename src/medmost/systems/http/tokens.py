@@ -9,8 +9,10 @@ from typing import Protocol
 
 import msgspec
 
-from medmost.domain.errors import Transient
+from medmost.domain.errors import Fatal, Transient
+from medmost.domain.traffic.rate_limits import Backoff
 from medmost.systems.clock import Clock
+from medmost.translation import Message
 
 
 class TokenLease(Protocol):
@@ -54,8 +56,18 @@ class _CachedToken(msgspec.Struct):
     since: float  # monotonic
 
 
+class _Denial(msgspec.Struct):
+    """The consecutive rejections of the current credentials."""
+
+    error: Fatal
+    count: int
+    until: float  # monotonic
+
+
 LEASE_POLL_SECONDS = 0.2
 """The interval between checks for a token that another process has renewed."""
+SIGN_IN_BACKOFF = Backoff(base=1.0, cap=60.0)
+"""The pause after rejected credentials, because a system may lock an account that keeps trying."""
 
 
 def renewal_margin(life: float) -> float:
@@ -92,10 +104,12 @@ class TokenManager:
         self._loaded = False
         self._lock = asyncio.Lock()
         self._not_before = 0.0
+        self._denial: _Denial | None = None
 
     def renew_secrets(self, obtain: Callable[[], Awaitable[IssuedToken]]) -> None:
         """Use new credentials for the next token. The current token stays in use until it expires."""
         self._obtain = obtain
+        self._denial = None
 
     def ready(self) -> str | None:
         """Return the cached token, or None if it is missing or due for renewal."""
@@ -187,10 +201,26 @@ class TokenManager:
 
     async def _fetch_token(self) -> str:
         since = self._clock.monotonic()
-        grant = await self._obtain()
+        grant = await self._sign_in()
         self._cached = _CachedToken(grant.value, grant.life, since)
         await self._save(msgspec.json.encode(_StoredToken(grant.value, grant.life, self._clock.now())))
         return grant.value
+
+    async def _sign_in(self) -> IssuedToken:
+        """Request a token. During the pause after a rejection, raise the same error without a request."""
+        denial = self._denial
+        obtain = self._obtain
+        if denial is not None and self._clock.monotonic() < denial.until:
+            raise Fatal(denial.error.code, Message.of(denial.error))
+        try:
+            grant = await obtain()
+        except Fatal as error:
+            if error.code == "MM-SYS-CREDENTIALS" and obtain is self._obtain:
+                count = denial.count + 1 if denial else 1
+                self._denial = _Denial(error, count, self._clock.monotonic() + SIGN_IN_BACKOFF.window(count))
+            raise
+        self._denial = None
+        return grant
 
     async def _load_stored_token(self) -> _CachedToken | None:
         secret = await self._load()

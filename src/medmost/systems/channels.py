@@ -74,7 +74,7 @@ class RegistryChannel(Protocol):
     """A channel whose records are not considered delivered until a registry confirms them."""
 
     async def compare_with_register(self, kind: str) -> list[RegistryDifference]:
-        """Query the registry and return the differences. Raise `Transient` if it does not respond."""
+        """Return the differences. Raise `Transient` if the registry fails, or `Refused` if it has no search."""
         ...
 
     async def register_again(self, kind: str, ref: str) -> bool:

@@ -12,6 +12,9 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
+import structlog
+
+from medmost.domain.errors import Refused, Transient
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import PairState
@@ -47,6 +50,7 @@ from medmost.store.records.pair_queries import count_at_side
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 
+log = structlog.get_logger()
 Progress = Callable[[str, int, int | None], None]
 """A callback that receives the kind, the number of records read and the total, if the systems report one."""
 DIGEST_VERSION = 3
@@ -66,6 +70,7 @@ async def audit(
     pauses: Sequence[float] = CONFIRMATION_DELAYS,
     memory: int = 512,
     notes: Path | None = None,
+    starts_ms: Mapping[tuple[str, Side], int] | None = None,
 ) -> AuditReport:
     """Compare both systems, one kind at a time.
 
@@ -77,12 +82,13 @@ async def audit(
         memory: The memory limit of the scratch database, in megabytes.
         notes: The file that caches the digests of records that need no consent, so that the next audit maps
             only changed records.
+        starts_ms: The first modification time of each list that is not read in full, by kind and side.
     """
     with await in_thread(ScratchDb, memory, notes) as scratch_db:
         auditor = _Audit(context, database, systems, progress, scratch_db)
         auditor.report.mapping = mapping
         for kind in kinds:
-            await auditor.compare(context.kind(kind), pauses)
+            await auditor.compare(context.kind(kind), pauses, starts_ms or {})
     return await auditor.confirm(pauses)
 
 
@@ -140,7 +146,16 @@ class Classifier:
         """Compare the documents of a kind with their registry, and reserved slots with their visits."""
         for finding in await leaked_slot_findings(self._systems, kind):
             self.report.find(finding)
-        for finding in await document_findings(self._context, self._database, self._systems, kind):
+        try:
+            findings = await document_findings(self._context, self._database, self._systems, kind)
+        except (Refused, Transient) as error:
+            log.warning("the registry search failed, so the audit skips the comparison", code=error.code)
+            is_temporary = isinstance(error, Transient)
+            self.report.kinds[kind].increment(
+                "registry_unavailable" if is_temporary else "registry_unsearchable"
+            )
+            return
+        for finding in findings:
             if finding.what == "document_unknown":  # the clinic's other software may have registered it
                 self.report.kinds[kind].increment(finding.what)
                 self.report.list_foreign(finding)
@@ -271,7 +286,9 @@ class _Audit(Classifier):
         self._scratch_db = scratch_db
         self._comparisons: dict[str, SqlComparison] = {}
 
-    async def compare(self, kind: Kind, pauses: Sequence[float]) -> None:
+    async def compare(
+        self, kind: Kind, pauses: Sequence[float], starts_ms: Mapping[tuple[str, Side], int]
+    ) -> None:
         """Read and compare all records of one kind."""
         cipher = self._context.cipher
         rules = digest_cache_key(self._context, kind)
@@ -291,7 +308,7 @@ class _Audit(Classifier):
             partial(SqlComparison, self._scratch_db, digester, name=name, temporary=kind.personal)
         )
         self._comparisons[kind.name] = comparison
-        await reader.load_into(comparison, digester)
+        await reader.load_into(comparison, digester, starts_ms)
         await in_thread(comparison.classify, self._context.clock.now())
         counts = self.report.kinds[kind.name] = _initial_counts(kind, comparison)
         counts.recalled = reader.cache_hits

@@ -1,4 +1,4 @@
-"""Record when each range of modification times was last audited, and choose the ranges for the next audit."""
+"""Record when each range of modification times was last audited, and where each rotation continues."""
 
 from __future__ import annotations
 
@@ -21,30 +21,32 @@ def mark_verified(tx: Transaction, kind: str, side: Side, *, since_ms: int, unti
     values = (kind, side.value, since_ms, until_ms)
     rows = tx.execute(f"SELECT since_ms, until_ms, verified_at {overlapping}", values).fetchall()
     tx.execute(f"DELETE {overlapping}", values)
-    ranges = [(start, since_ms, time) for start, _, time in rows if start < since_ms]
-    ranges += [(until_ms, end, time) for _, end, time in rows if end > until_ms]
+    kept = [(start, since_ms, time) for start, _, time in rows if start < since_ms]
+    kept += [(until_ms, end, time) for _, end, time in rows if end > until_ms]
     tx.executemany(
         "INSERT INTO audit_coverage (kind, side, since_ms, until_ms, verified_at) VALUES (?,?,?,?,?) "
         "ON CONFLICT DO NOTHING",
-        [(kind, side.value, *entry) for entry in (*ranges, (since_ms, until_ms, at))],
+        [(kind, side.value, *entry) for entry in (*kept, (since_ms, until_ms, at))],
     )
 
 
-def verified_slices(tx: Transaction, kinds: Sequence[str]) -> list[VerifiedSlice]:
-    """Return the ranges of each list in order, including the gaps that have never been audited."""
+def ranges(tx: Transaction, kind: str, side: Side) -> list[tuple[int, int, float | None]]:
+    """Return the ranges of a list in order, each with the time of its audit, or None if it has had none."""
     query = (
         "SELECT since_ms, until_ms, verified_at FROM audit_coverage WHERE kind = ? AND side = ? ORDER BY 1"
     )
-    result = []
-    for kind in kinds:
-        for side in Side:
-            reached = 0
-            for since_ms, until_ms, verified_at in tx.execute(query, (kind, side.value)):
-                if reached < since_ms:
-                    result.append(_slice(kind, side, reached, since_ms, None))
-                result.append(_slice(kind, side, since_ms, until_ms, verified_at))
-                reached = until_ms
+    result: list[tuple[int, int, float | None]] = []
+    reached = 0
+    for since_ms, until_ms, verified_at in tx.execute(query, (kind, side.value)):
+        if reached < since_ms:
+            result.append((reached, since_ms, None))
+        result.append((since_ms, until_ms, verified_at))
+        reached = until_ms
     return result
+
+
+def verified_slices(tx: Transaction, kinds: Sequence[str]) -> list[VerifiedSlice]:
+    return [_slice(kind, side, *entry) for kind in kinds for side in Side for entry in ranges(tx, kind, side)]
 
 
 def _slice(kind: str, side: Side, since_ms: int, until_ms: int, verified_at: float | None) -> VerifiedSlice:

@@ -98,6 +98,8 @@ _LABELS: Final[dict[str, Message]] = {
     "from_list": _("Checked by the version in the list"),
     "unlisted": _("Counted but not listed by the system"),
     "skipped": _("Skipped as unreadable"),
+    "registry_unavailable": _("Not compared with REMD, which is unavailable"),
+    "registry_unsearchable": _("Not compared with REMD, which rejects searches"),
     "findings": _("Unknown differences"),
     # Manual actions during double entry
     "enter_gosuslugi": _("enter in Gosuslugi"),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from datetime import UTC, datetime
 from functools import partial
 
 import msgspec
@@ -20,9 +21,9 @@ from medmost.store.database import Database
 from medmost.store.records import links
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.systems.contract import Page, System
+from medmost.systems.contract import Page, System, reading
 from medmost.systems.http.limits import PURPOSE
-from medmost.systems.retries import read_everything
+from medmost.systems.retries import read_changes, read_everything
 
 PAIR_PAGE_SIZE = 10_000
 CACHE_BATCH_LIMITS = (3_000, 10_000)
@@ -64,14 +65,18 @@ class RecordLoader:
         self.from_list = 0
         """The number of records whose details were not fetched, because the listed version is stored."""
 
-    async def load_into(self, comparison: SqlComparison, digester: Digester) -> None:
+    async def load_into(
+        self, comparison: SqlComparison, digester: Digester, starts_ms: Mapping[tuple[str, Side], int]
+    ) -> None:
         """Read both systems into `comparison`. Transient errors are retried before they are propagated."""
         if digester.kind.releases_key:
             await self._bind_existing_pairs(comparison, digester.kind.name)
         try:
             async with asyncio.TaskGroup() as group:
                 for side in self._systems:
-                    group.create_task(self._read_side(side, comparison, digester))
+                    since_ms = starts_ms.get((digester.kind.name, side), 0)
+                    with reading(is_verifying=bool(since_ms)):
+                        group.create_task(self._read_side(side, comparison, digester, since_ms))
         except ExceptionGroup as errors:
             raise errors.exceptions[0] from None
 
@@ -85,7 +90,9 @@ class RecordLoader:
             if not after:
                 return
 
-    async def _read_side(self, side: Side, comparison: SqlComparison, digester: Digester) -> None:
+    async def _read_side(
+        self, side: Side, comparison: SqlComparison, digester: Digester, since_ms: int
+    ) -> None:
         """Read one system's list. A record that is read twice after an error is counted once."""
         self._read_counts[side] = 0
         self.totals[side] = None
@@ -96,7 +103,7 @@ class RecordLoader:
             if comparison.cached_count
             else 1
         )
-        async for page in prefetch_pages(read_everything(self._systems[side], digester.kind.name)):
+        async for page in prefetch_pages(_pages_since(self._systems[side], digester.kind.name, since_ms)):
             self.skipped += page.skipped
             batch += await self._with_stored_details(side, page.observations)
             if len(batch) >= batch_size:
@@ -193,7 +200,7 @@ class RecordLoader:
 
     def _report_progress(self, side: Side, page: Page) -> None:
         self._read_counts[side] += len(page.observations)
-        if page.total is not None:  # a resumed list has none
+        if page.total is not None:  # a resumed or partial list has none
             self.totals[side] = page.total
         reported = [total for system in self._systems if (total := self.totals.get(system)) is not None]
         # If one system reports no total, assume that it has as many records as the other.
@@ -201,6 +208,14 @@ class RecordLoader:
         self._on_progress(
             done, max(sum(reported) * len(self._systems) // len(reported), done) if reported else None
         )
+
+
+def _pages_since(system: System, kind: str, since_ms: int) -> AsyncIterator[Page]:
+    """Return the pages of a list. A partial list has no total, because a system may count all records."""
+    if not since_ms:
+        return read_everything(system, kind)
+    pages = read_changes(system, kind, system.position_at(datetime.fromtimestamp(since_ms / 1000, UTC)))
+    return (msgspec.structs.replace(page, total=None) async for page in pages)
 
 
 async def prefetch_pages(pages: AsyncIterator[Page]) -> AsyncIterator[Page]:

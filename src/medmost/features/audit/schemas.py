@@ -92,6 +92,9 @@ class VerifiedSlice(msgspec.Struct, kw_only=True):
     verified_at: str | None
 
 
+REGISTRY_REMARKS = ("registry_unavailable", "registry_unsearchable")
+
+
 class KindCounts(msgspec.Struct, kw_only=True):
     """The number of objects of one kind in each category.
 
@@ -130,6 +133,8 @@ class KindCounts(msgspec.Struct, kw_only=True):
     from_list: int = 0  # details not fetched, because the listed version matches the stored version
     unlisted: int = 0  # records included in a system's total but not returned
     skipped: int = 0  # rows of a list that could not be read
+    registry_unavailable: int = 0  # 1 if a temporary failure prevented the comparison with the registry
+    registry_unsearchable: int = 0  # 1 if the registry rejects searches
     by_field: dict[str, int] = {}  # the number of differing objects by field, including known differences
     said: dict[str, int | None] = {}
     listed: dict[str, int] = {}
@@ -190,7 +195,13 @@ class AuditReport(msgspec.Struct, kw_only=True):
 
     @property
     def healthy(self) -> bool:
-        return not any(counts.findings or counts.unlisted or counts.skipped for counts in self.kinds.values())
+        return not self.has_differences and not any(
+            counts.registry_unavailable for counts in self.kinds.values()
+        )
+
+    @property
+    def has_differences(self) -> bool:
+        return any(counts.findings or counts.unlisted or counts.skipped for counts in self.kinds.values())
 
     def find(self, finding: AuditFinding) -> None:
         """Count and list a newly found difference."""
@@ -229,7 +240,11 @@ class AuditReport(msgspec.Struct, kw_only=True):
                 "level": counts.level + counts.rejected,
                 "findings": counts.findings,
             }
-            | {what: count for what in (*get_args(What), "skipped") if (count := getattr(counts, what))}
+            | {
+                what: count
+                for what in (*get_args(What), "skipped", *REGISTRY_REMARKS)
+                if (count := getattr(counts, what))
+            }
             for kind, counts in self.kinds.items()
         }
         totals = {
@@ -318,6 +333,8 @@ class AuditNow(WriteOperation[AuditResult]):
     scope: Scope = "full"
 
     def exit_code(self, response: AuditResult) -> int:
+        if any(counts.registry_unavailable for counts in response.kinds.values()):
+            return 1
         repaired = response.repaired if response.findings else None
         return int(bool(repaired.left or repaired.pending) if repaired else not response.healthy)
 

@@ -52,7 +52,7 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditRes
     target = check_target(Path(request.report)) if request.report else None
     async with hold_run_lease(app, "audit", request), track_run(app, "audit", request, progress) as run:
         if request.scope == "full":
-            report = await audit_in_full(app, kinds, run)
+            report = await audit_in_full(app, kinds, run, skips_ended=request.actor == SCHEDULE)
         else:
             report = await audit_in_slices(app, kinds, request.scope, run)
         for item in await app.database.read_long(lambda tx: changed_around_restore(tx, app.context, kinds)):
@@ -182,6 +182,8 @@ def _record_result(
     for kind, counts in report.kinds.items():
         if stages[kind].stage == Stage.FULL:
             failed = counts.unlisted or counts.skipped or kind in out_of_sync
+            if counts.registry_unavailable and not failed:  # a lost document may still be missing
+                continue
             events.add_event(
                 tx, now, "audit" if failed else "audit-ok", system="", kind=kind, code="MM-AUDIT-APART"
             )

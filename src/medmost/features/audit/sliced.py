@@ -7,8 +7,7 @@ ranges, are always compared in full.
 
 from __future__ import annotations
 
-import math
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import product
 from typing import Final
@@ -16,6 +15,7 @@ from typing import Final
 import msgspec
 
 from medmost.app import App
+from medmost.config.system_files import systems_of
 from medmost.config.validation import MIN_AUDIT_MEMORY_MB
 from medmost.domain.errors import Transient
 from medmost.domain.record import BOTH, Side
@@ -24,6 +24,7 @@ from medmost.features.audit import coverage
 from medmost.features.audit.compare import Classifier, audit
 from medmost.features.audit.documents import registry_for
 from medmost.features.audit.reservations import reserving_system
+from medmost.features.audit.rotation import Rotation
 from medmost.features.audit.schemas import AuditFinding, AuditReport, KindCounts, Scope
 from medmost.features.audit.scratch_db import DIGEST_CACHE_FILE
 from medmost.features.audit.verify_range import RangeVerifier
@@ -36,6 +37,7 @@ from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import Progress, no_progress
 from medmost.store.records import counts, pair_queries, pairs
 from medmost.store.transaction import Transaction
+from medmost.sync.rereads.list_ranges import scheduled_start_ms
 from medmost.translation import gettext as _
 
 SLICE_RECORDS = 50_000
@@ -50,7 +52,12 @@ PAIRS_PER_MB = 10_000
 
 
 async def audit_in_full(
-    app: App, kinds: Sequence[str], progress: Progress, min_memory_mb: int = MIN_AUDIT_MEMORY_MB
+    app: App,
+    kinds: Sequence[str],
+    progress: Progress,
+    min_memory_mb: int = MIN_AUDIT_MEMORY_MB,
+    *,
+    skips_ended: bool = False,
 ) -> AuditReport:
     """Compare all records of these kinds in this process.
 
@@ -69,10 +76,12 @@ async def audit_in_full(
         mapping=app.mapping_hash,
         memory=min(app.config.audit.memory, needed_mb),
         notes=app.config.folder / DIGEST_CACHE_FILE,
+        starts_ms=await _scheduled_starts(app, kinds) if skips_ended else {},
     )
 
     def record(tx: Transaction) -> None:
         for kind, side in product(kinds, BOTH):
+            coverage.set_rotation_start(tx, kind, side, 0)
             coverage.mark_verified(
                 tx, kind, side, since_ms=0, until_ms=_system_time_ms(app, side, started_at), at=started_at
             )
@@ -127,7 +136,8 @@ async def audit_in_slices(app: App, kinds: Sequence[str], scope: Scope, run: Run
     if scope == "nightly":
         report.partial = [kind for kind in kinds if any(part.kind == kind and part.side for part in finished)]
         await _confirm_earlier_findings(app, report)
-    await database.write(partial(_record_coverage, parts=finished, scope=scope, at=started_at))
+    skipped = await _scheduled_starts(app, report.partial)
+    await database.write(partial(_record_coverage, parts=finished, skipped=skipped, at=started_at))
     report.slices = await database.read(partial(coverage.verified_slices, kinds=kinds))
     report.finished = coverage.iso_time(clock.now())
     return report
@@ -170,9 +180,7 @@ async def _plan(app: App, kinds: Sequence[str], scope: Scope) -> list[Slice]:
             in_full.append(name)
             continue
         for side in sides:
-            # The receiving system has no copies of the records of unlinked patients.
-            size = total - (by_state.get(PairState.NO_CONSENT, 0) if kind.source is side.other else 0)
-            for since_ms, until_ms in await _ranges(app, name, side, None if scope == "sliced" else size):
+            for since_ms, until_ms in await _ranges(app, name, side, scope):
                 planned += [part async for part in _split(app, name, side, since_ms, until_ms)]
         has_registry = registry_for(app.systems, name) is not None
         if reserving_system(app.systems, name) or (
@@ -183,30 +191,41 @@ async def _plan(app: App, kinds: Sequence[str], scope: Scope) -> list[Slice]:
 
 
 async def _is_registry_due(app: App, kind: str, planned: Sequence[Slice]) -> bool:
-    """Return whether to compare the registry: once per rotation, and for as long as a document is lost."""
+    """Return whether to compare the registry: once per rotation, and until it responds and lacks no document."""
     if any(part.kind == kind and not part.since_ms for part in planned):
         return True
+    for run in await app.database.read(partial(runs.newest, what="audit", limit=runs.MAX_REPORTS)):
+        if summary := run.summary.get("kinds", {}).get(kind):
+            if summary.get("registry_unavailable"):
+                return True
+            break
     earlier = await app.database.read(partial(_latest_findings, kinds=[kind]))
     return any(finding.what == "document_lost" for finding in earlier)
 
 
-async def _ranges(app: App, kind: str, side: Side, list_size: int | None) -> list[tuple[int, int]]:
-    """Return the rotating and the recent range of a list, or its entire range if `list_size` is None."""
-    now_ms = _system_time_ms(app, side, app.context.clock.now())
-    if list_size is None:
+async def _ranges(app: App, kind: str, side: Side, scope: Scope) -> list[tuple[int, int]]:
+    """Return the rotating and the recent range of a list, or its entire range."""
+    now = app.context.clock.now()
+    now_ms = _system_time_ms(app, side, now)
+    if scope == "sliced":
         return [(0, now_ms)]
-    share = max(1, math.ceil(list_size / app.config.audit.rotation_days))
+    since_ms = await app.database.read(partial(scheduled_start_ms, context=app.context, kind=kind, side=side))
+    days = app.config.audit.rotation_days
+    rotation = Rotation(kind=kind, side=side, days=days, now=now, since_ms=since_ms, until_ms=now_ms)
+    return await app.database.read(rotation.ranges)
 
-    def query(tx: Transaction) -> list[tuple[int, int]]:
-        recent = coverage.recent_since(tx, kind, side, now_ms)
-        start = coverage.rotation_start(tx, kind, side)
-        start = start if start < recent else 0
-        return [
-            (start, pair_queries.end_after(tx, kind, side, since_ms=start, until_ms=recent, size=share)),
-            (recent, now_ms),
-        ]
 
-    return await app.database.read(query)
+async def _scheduled_starts(app: App, kinds: Sequence[str]) -> dict[tuple[str, Side], int]:
+    """Return the first modification time of each list whose ended records a scheduled audit skips."""
+    starts = {}
+    for kind in (kind for kind in kinds if app.context.kind(kind).expires):
+        for side, system in systems_of(app.config).items():
+            definition = system.for_kind(kind)
+            if definition.lists_changes and not definition.python:
+                start = partial(scheduled_start_ms, context=app.context, kind=kind, side=side)
+                if since_ms := await app.database.read(start):
+                    starts[kind, side] = since_ms
+    return starts
 
 
 async def _split(app: App, kind: str, side: Side, since_ms: int, until_ms: int) -> AsyncIterator[Slice]:
@@ -229,7 +248,9 @@ async def _split(app: App, kind: str, side: Side, since_ms: int, until_ms: int) 
 async def execute_slice(app: App, part: Slice, progress: Progress = no_progress) -> None:
     """Audit one slice and set its result to the report."""
     if part.task == "compare":
-        report = await audit_in_full(app, part.kind.split(), progress)
+        report = await audit_in_full(
+            app, part.kind.split(), progress, skips_ended=await _is_nightly(app, part)
+        )
     elif part.task == "documents":
         classifier = Classifier(app.context, app.database, app.systems)
         classifier.report.kinds[part.kind] = KindCounts()
@@ -240,11 +261,15 @@ async def execute_slice(app: App, part: Slice, progress: Progress = no_progress)
     part.result = msgspec.to_builtins(report)
 
 
+async def _is_nightly(app: App, part: Slice) -> bool:
+    run = await app.database.read(partial(runs.by_id, id_=part.run))
+    return run is None or run.wish.get("scope") == "nightly"
+
+
 async def _verify(app: App, part: Slice) -> AuditReport:
     """Audit one range of a list."""
     side = Side(part.side)
-    run = await app.database.read(partial(runs.by_id, id_=part.run))
-    covers_all = run is not None and run.wish.get("scope") != "nightly"
+    covers_all = not await _is_nightly(app, part)
     classifier = Classifier(app.context, app.database, app.systems)
     verifier = RangeVerifier(
         app.context, app.database, app.systems[side], classifier, part, covers_all=covers_all
@@ -282,16 +307,20 @@ def _latest_findings(tx: Transaction, kinds: Sequence[str]) -> list[AuditFinding
     return findings
 
 
-def _record_coverage(tx: Transaction, parts: Sequence[Slice], scope: Scope, at: float) -> None:
-    """Store the verified ranges, advance the rotation of each list and delete the slices."""
+def _record_coverage(
+    tx: Transaction, parts: Sequence[Slice], skipped: Mapping[tuple[str, Side], int], at: float
+) -> None:
+    """Store the verified and the skipped ranges, advance each rotation and delete the slices."""
+    for (kind, side), until_ms in skipped.items():
+        coverage.mark_verified(tx, kind, side, since_ms=0, until_ms=until_ms, at=at)
     ranges: dict[tuple[str, Side], list[tuple[int, int]]] = {}
     for part in parts:
         if part.task == "verify" and part.until_ms is not None:
             ranges.setdefault((part.kind, Side(part.side)), []).append((part.since_ms, part.until_ms))
     for (kind, side), verified in ranges.items():
         joined = list(_join(verified))
-        if scope == "nightly":  # a share that has reached the recent range completes the rotation
-            coverage.set_rotation_start(tx, kind, side, joined[0][1] if len(joined) > 1 else 0)
+        # A range that has reached the present completes the rotation.
+        coverage.set_rotation_start(tx, kind, side, joined[0][1] if len(joined) > 1 else 0)
         for since_ms, until_ms in joined:
             coverage.mark_verified(tx, kind, side, since_ms=since_ms, until_ms=until_ms, at=at)
     slices.delete(tx, slices.of_audit(parts[0].run))

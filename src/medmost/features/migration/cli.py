@@ -9,7 +9,9 @@ from typing import Annotated
 
 import typer
 
+from medmost.features.audit.report_text import LABELS
 from medmost.features.audit.schemas import (
+    REGISTRY_REMARKS,
     WRONG_COPIES,
     AuditNow,
     AuditResult,
@@ -25,6 +27,7 @@ from medmost.terminal.options import Config, Json, Kind
 from medmost.terminal.output import err, lang, localized, out, print_localized
 from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
+from medmost.translation import verbatim
 
 
 def migrate(
@@ -128,6 +131,10 @@ def print_migration(result: MigrationResult) -> None:
         print_localized(_("Audit skipped: no data type is in stage full yet"))
     elif compared.healthy:
         print_localized(_("Audit: no new differences"))
+    elif not compared.findings and any(
+        "registry_unavailable" in counts for counts in compared.kinds.values()
+    ):
+        print_localized(LABELS["registry_unavailable"])
     else:
         print_localized(_("Audit: differences found, see medmost audit"))
     run = result.run
@@ -241,7 +248,10 @@ def _print_repaired(result: AuditResult) -> None:
 
 
 def print_coverage(result: AuditResult) -> None:
-    """Print when the oldest slice was verified, for each kind that was audited only in part."""
+    """Print the omitted comparisons, and when the oldest slice of each partial audit was verified."""
+    for kind, counts in result.kinds.items():
+        for remark in (LABELS[name] for name in REGISTRY_REMARKS if getattr(counts, name)):
+            print_localized(verbatim("{name}. {remark}").format(name=display_name(kind), remark=remark))
     for kind in result.partial:
         times = [part.verified_at for part in result.slices if part.kind == kind]
         if None in times:

@@ -93,6 +93,8 @@ AUDIT_LABELS: Final = Choices(
         "orphan": Label("refer to a missing record"),
         "recalled": Label("unchanged since the last audit"),
         "rejected": Label("rejected"),
+        "registry_unavailable": Label("not compared with REMD, which is unavailable"),
+        "registry_unsearchable": Label("not compared with REMD, which rejects searches"),
         "unlisted": Label("not listed by the system"),
     }
 )

@@ -8,12 +8,17 @@ from typing import Final, Protocol
 
 from msgspec.structs import replace
 
-from medmost.domain.record import Observation
+from medmost.domain.record import Observation, Side
+from medmost.store.records import pair_queries
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
 from medmost.systems.contract import Cursor, Page, System
 from medmost.systems.retries import read_changes
 
 ROUNDING_MS: Final = 1000
 """The margin at both ends of a range, because some responses omit fractions of a second."""
+EXPIRING_MARGIN_MS: Final = 7 * 24 * 3600 * 1000
+"""An upcoming slot that polling has missed can be older than every stored one."""
 
 
 class ListRange(Protocol):
@@ -22,6 +27,20 @@ class ListRange(Protocol):
     kind: str
     since_ms: int
     until_ms: int | None
+
+
+def scheduled_start_ms(tx: Transaction, context: Context, kind: str, side: Side) -> int:
+    """Return the modification time before which scheduled reads skip a list, because its records have ended.
+
+    Nothing is skipped if ended records still matter: personal ones stay visible, and parents are referred to.
+    """
+    definition = context.kind(kind)
+    is_parent = any(kind in mapping.kind.parents.values() for mapping in context.mappings.values())
+    if not definition.expires or definition.personal or is_parent or not definition.is_remote(side):
+        return 0
+    now = context.clock.now()
+    oldest_ms = min(pair_queries.oldest_unexpired_ms(tx, kind, side, now), context.system_time_ms(side, now))
+    return max(0, oldest_ms - EXPIRING_MARGIN_MS)
 
 
 def start_of(part: ListRange, system: System, overlap_seconds: float) -> Cursor | None:

@@ -168,8 +168,8 @@ class ChangeFeed:
         is_verifying_reports = cycle.type == REPORT and read_options().is_verifying
         async for page in self._joined_reports(cycle) if is_verifying_reports else self._listed(cycle):
             yield page
-        if is_verifying_reports and "deletes" in cycle.cursor:
-            return  # the pass reads the stored results that this list omits by their IDs
+        if cycle.type in (REPORT, "Slot") and read_options().is_verifying and "deletes" in cycle.cursor:
+            return  # the caller reads the stored records that this list omits by their IDs
         since = instant(cycle.cursor.get("history") or cycle.cursor.get("deletes") or cycle.cursor["started"])
         assert since is not None
         has_parts = self._reader.has_parts(cycle.type)

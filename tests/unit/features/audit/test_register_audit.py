@@ -14,6 +14,8 @@ from medmost.features.audit.schemas import AuditReport
 from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
+from medmost.systems.http.transport import HttpResponse
+from medmost.systems.soap.envelope import fault
 from support.documents.clinic import clinic, deliver, record, sign_all
 from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv
@@ -115,3 +117,26 @@ async def test_registry_without_search_reports_no_lost_documents(tmp_path: Path)
         clock.at += 1000
         register.searches = False
         assert (await run_audit(env)).healthy
+        assert (await run_audit(env)).kinds["result"].registry_unsearchable == 1
+
+
+@pytest.mark.parametrize(("status", "failures"), [(429, 99), (500, 99), (403, 99), (502, 1)])
+async def test_failed_search_is_repeated_and_then_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, status: int, failures: int
+) -> None:
+    monkeypatch.setattr("medmost.systems.retries.RECORD_DELAYS", (0.0, 0.0))
+    register = Register()
+    clock = ManualClock()
+    responses = [HttpResponse(status, {}, fault("error").replace(b"Client", b"Server"))] * failures
+    search = register._search
+    register._search = lambda message: responses.pop() if responses else search(message)
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        await register.work()
+        clock.at += 1000
+        report = await run_audit(env)
+        assert (report.healthy, report.findings) == (failures == 1, [])
+        assert report.kinds["result"].registry_unavailable == (failures > 1)

@@ -7,8 +7,6 @@ from functools import partial
 from itertools import product
 from typing import Final, NamedTuple
 
-import structlog
-
 from medmost.domain.errors import Refused
 from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.documents.remd.client import DAY, RemdClient, Search
@@ -18,8 +16,9 @@ from medmost.store.erasure import is_erased_document
 from medmost.store.records import links
 from medmost.sync.pairs.context import Context
 from medmost.systems.channels import RegistryDifference
+from medmost.systems.retries import with_retries
+from medmost.systems.soap.failures import ServerFault
 
-log = structlog.get_logger()
 PAGE: Final = 500
 INDEXING_DELAY_SECONDS: Final = 900.0
 """Seconds that it may take for a registered document to appear in search results."""
@@ -50,7 +49,7 @@ class RegistryComparison:
         self._settings = remd.settings
 
     async def compare(self, kind: str, editions: Sequence[str]) -> list[RegistryDifference]:
-        """Return the lost and unknown documents. Raise Transient if РЭМД does not respond."""
+        """Return the lost and unknown documents. Raise the errors of `RemdClient.search`."""
         since = self._context.clock.now() - self._settings.search_days * DAY
         local = await self._load_registered(kind, since)
         remote_uids: set[str] = set()
@@ -61,11 +60,7 @@ class RegistryComparison:
                 remote_uids |= await self._search_by_organization(organization, edition, since)
         missing = {uid: document for uid, document in local.items() if uid not in remote_uids}
         for organization, edition, snils in sorted({document[1:4] for document in missing.values()}):
-            try:
-                remote_uids |= await self._search(organization, edition, since, snils=snils)
-            except Refused as error:
-                log.warning("РЭМД rejected the document search; skipping the comparison", code=error.said)
-                return []
+            remote_uids |= await self._search(organization, edition, since, snils=snils)
         known_uids = await self._database.read(partial(documents.known_uids, uids=sorted(remote_uids)))
         lost = [
             document.ref
@@ -119,7 +114,7 @@ class RegistryComparison:
             start = since + day * DAY
             try:
                 remote_uids |= await self._search(organization, edition, start, start + DAY)
-            except Refused:
+            except (Refused, ServerFault):
                 break
         return remote_uids
 
@@ -130,4 +125,6 @@ class RegistryComparison:
         search = Search(
             organization=organization, edition=edition, since=since, until=until or now + DAY, snils=snils
         )
-        return set(await self._remd.search(search, now, longest=DAY))
+        return set(
+            await with_retries(lambda: self._remd.search(search, self._context.clock.now(), longest=DAY))
+        )

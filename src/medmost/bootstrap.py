@@ -263,12 +263,19 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
     is_simulator = config.environment.name == "stand"
     drafts = DraftBuilder(context, editions, remd.editions, remd.organizations, samples=is_simulator)
     system_renewals: list[SecretsCallback] = []
-    systems = await _connect(
-        config, context, database, leaders=leaders, drafts=drafts, renewals=system_renewals
-    )
-    wakeup = Wakeup()
     metrics = Metrics(context.mappings)
     throughput = Throughput()
+    count_writes = write_metrics_callback(metrics, throughput, context.clock)
+    systems = await _connect(
+        config,
+        context,
+        database,
+        leaders=leaders,
+        drafts=drafts,
+        renewals=system_renewals,
+        count_writes=count_writes,
+    )
+    wakeup = Wakeup()
     queue = create_queue(
         config.queue.address, prefix=config.queue.prefix, ca=config.queue.ca, sasl=config.queue.sasl
     )
@@ -290,7 +297,7 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
             Side.EMIAS: min(config.deliver.in_flight, system_settings.emias.in_flight),
         },
         subscribe=subscribe,
-        on_results=write_metrics_callback(metrics, throughput, context.clock),
+        on_results=count_writes,
         on_poll=poll_metrics_callback(metrics, throughput),
         environment_guard=EnvironmentGuard(
             context, database, systems, canaries_of(config, context.mappings), config.environment.name
@@ -345,6 +352,7 @@ async def _connect(
     leaders: Leaders,
     drafts: DraftBuilder,
     renewals: list[SecretsCallback],
+    count_writes: Callable[[list[Outcome]], None],
 ) -> dict[Side, System]:
     """Create the clients of both systems, and route kinds with a dedicated Gosuslugi channel through it."""
     systems = await connect_exchanges(config, context, database, leaders, renewals)
@@ -361,7 +369,12 @@ async def _connect(
         registration = None
         if settings.remd.url:
             registration = Registration(
-                context, database, drafts.dictionary_cache, remd_client(config), apply_result
+                context,
+                database,
+                drafts.dictionary_cache,
+                remd_client(config),
+                apply_result,
+                on_registered=count_writes,
             )
         emias = systems[Side.EMIAS] if settings.remd.documents == "emias" else None
         if emias is not None and not isinstance(emias, HandsOverDocuments):

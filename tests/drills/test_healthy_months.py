@@ -136,7 +136,7 @@ def test_healthy_months_raise_no_alarm(tmp_path):
 
 @pytest.mark.parametrize("clinic", ["emias", "fhir"])
 def test_only_a_manual_audit_lists_the_slots_that_ended_long_ago(tmp_path, clinic):
-    ended = iso(MIDNIGHT + DAY + 8 * HOUR).encode()
+    ended = iso(MIDNIGHT + DAY + 8 * HOUR + 3 * MINUTE).encode()  # a health check lists the first slot
     bodies = []
 
     async def recording(request):

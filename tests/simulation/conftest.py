@@ -1,4 +1,4 @@
-"""Restore the webhook clock and the logging configuration, which a simulation replaces globally."""
+"""Restore the webhook clock, the logging and the system titles, which a simulation replaces globally."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from collections.abc import Iterator
 import pytest
 import structlog
 from standardwebhooks import webhooks
+
+from medmost.i18n.system_titles import set_system_titles
 
 CLOCK = webhooks.datetime
 LOG_CONFIG = structlog.get_config()
@@ -19,3 +21,4 @@ def _restore_clock_and_logging() -> Iterator[None]:
     yield
     webhooks.datetime = CLOCK  # type: ignore[misc]  # the library has no injectable clock
     structlog.configure(**LOG_CONFIG)
+    set_system_titles({})

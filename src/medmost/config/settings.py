@@ -370,8 +370,8 @@ class AuditSettings(_Section, frozen=True, kw_only=True):
         at: A window in Moscow time. One audit runs each time it opens. If empty, audits run only on demand.
         memory: The memory limit for the comparison in megabytes, regardless of the number of records.
         repair: Whether to repair findings automatically.
-        rotation_days: The number of scheduled audits in which every record is verified once. Each covers this
-            fraction of the records, in addition to recent changes. With 1, each compares everything.
+        rotation_days: The number of days within which scheduled audits verify every record. Each covers a
+            part of the records, in addition to recent changes. With 1, each compares everything.
         verify_share: The share of the clinic system's rate limit for background verification. 0 disables it.
         verify_upcoming: The seconds within which verification notices a change to an upcoming appointment.
         verify_recent: The same for the other personal records that changed in the last `recent_days` days.

@@ -74,7 +74,7 @@ class RegistryChannel(Protocol):
     """A channel whose records are not considered delivered until a registry confirms them."""
 
     async def compare_with_register(self, kind: str) -> list[RegistryDifference]:
-        """Return the differences. Raise `Transient` if the registry fails, or `Refused` if it has no search."""
+        """Return the differences. Raise `Transient` if the registry fails, or `Refused` without a search."""
         ...
 
     async def register_again(self, kind: str, ref: str) -> bool:

@@ -191,7 +191,7 @@ async def _plan(app: App, kinds: Sequence[str], scope: Scope) -> list[Slice]:
 
 
 async def _is_registry_due(app: App, kind: str, planned: Sequence[Slice]) -> bool:
-    """Return whether to compare the registry: once per rotation, and until it responds and lacks no document."""
+    """Return whether to compare the registry: once per rotation, and after a failure or a lost document."""
     if any(part.kind == kind and not part.since_ms for part in planned):
         return True
     for run in await app.database.read(partial(runs.newest, what="audit", limit=runs.MAX_REPORTS)):

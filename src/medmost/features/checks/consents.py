@@ -5,16 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from medmost.crypto.cipher import Cipher
+from medmost.domain.consent import Suspension
 from medmost.domain.errors import Fatal
+from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.record import Side
 from medmost.features.checks.schemas import CheckFinding, Severity
 from medmost.features.citizen.consent import is_version_reused
 from medmost.features.links.consent_template import load_template
 from medmost.features.links.consent_terms import SERVICES, UNNAMED_RECIPIENT, Terms, find_gaps
 from medmost.features.links.earlier_consents import recreated_links
+from medmost.store.records import links
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.authorization import expiry_of
+from medmost.sync.pairs.context import Context
 from medmost.translation import Message
 from medmost.translation import gettext as _
+
+EXPIRY_WARNING_DAYS = 30
+LINKS_PER_READ = 1000
 
 
 def check_consents(tx: Transaction, terms: Terms) -> list[CheckFinding]:
@@ -40,6 +48,23 @@ def check_recreated_links(tx: Transaction, cipher: Cipher) -> list[CheckFinding]
             "MM-LINK-RECREATED", message.format(count=len(ids), ids=", ".join(map(str, ids))), todo, "problem"
         )
     ]
+
+
+def check_expiring_consents(tx: Transaction, context: Context) -> list[CheckFinding]:
+    """Warn about the consents whose term ends soon."""
+    now = context.clock.now()
+    soon = now + EXPIRY_WARNING_DAYS * DAY_SECONDS
+    count = 0
+    after = 0
+    while batch := links.age_limited(tx, context.cipher, after, LINKS_PER_READ):
+        valid = (link for link in batch if expiry_of(link, context.ages, now) is None)
+        count += sum(expiry_of(link, context.ages, soon) is Suspension.EXPIRED for link in valid)
+        after = batch[-1].id
+    if not count:
+        return []
+    message = _("consents that expire within {days} days: {count}")
+    todo = _("collect new consents and import them before the last day, or sending will stop")
+    return [_finding("MM-LINK-EXPIRING", message.format(days=EXPIRY_WARNING_DAYS, count=count), todo)]
 
 
 def _check_template(tx: Transaction, terms: Terms) -> Iterator[CheckFinding]:

@@ -13,7 +13,7 @@ from medmost.config.system_files import systems_of
 from medmost.features.checks.access import check_broker, check_client_certificates, check_sign_in
 from medmost.features.checks.clinic_api import check_clinic_api
 from medmost.features.checks.connectivity import check
-from medmost.features.checks.consents import check_consents, check_recreated_links
+from medmost.features.checks.consents import check_consents, check_expiring_consents, check_recreated_links
 from medmost.features.checks.federal_services import check_services
 from medmost.features.checks.findings import general_finding
 from medmost.features.checks.schemas import CheckedSystems, CheckFinding, CheckSystems
@@ -76,6 +76,7 @@ async def _check_systems(app: App, progress: Progress) -> CheckedSystems:
     terms = terms_of(app.config, app.context.mappings)
     report.findings += await app.database.read_long(partial(check_consents, terms=terms))
     report.findings += await app.database.read_long(partial(check_recreated_links, cipher=app.context.cipher))
+    report.findings += await app.database.read_long(partial(check_expiring_consents, context=app.context))
     report.findings += await app.database.read(partial(_in_person_findings, app=app))
     if not app.config.legal.operator:
         report.findings.append(

@@ -146,8 +146,7 @@ NOTIFICATIONS: Final = {
         NotificationText("links need review ({count})"),
         NotificationText(
             "Since {since}, links were suspended or stopped covering a policy: {count} ({code}).\n"
-            "A policy describes another person or was deleted, a death was reported, or a "
-            "representative's consent has ended. Personal records are not sent.\n"
+            "{link_cause}. Personal records are not sent.\n"
             "What to do: `medmost link list --state suspended` shows the reasons, and `medmost records "
             "list` shows the held records."
         ),

@@ -241,8 +241,8 @@ class Notifier:
             self._owns_state = True
             state, notifications = self._rules.event(await self._current_state(), event)
             self._state = self._enqueue(state, notifications)
-            # Rejections can arrive by the thousand, so their count is saved on the next tick.
-            if event.kind != "refused":
+            # Rejections and expired consents can arrive by the thousand, so the next tick saves their count.
+            if event.kind not in ("refused", "link"):
                 await self._save_if_changed()
 
     async def tick(self) -> None:

@@ -22,6 +22,11 @@ _CERTIFICATE_EXPIRY: Final = {
     "MM-CERTIFICATE-MONTH": NotificationText("Expires within 30 days"),
     "MM-CERTIFICATE-WEEK": NotificationText("Expires within 7 days"),
 }
+_LINK_CAUSES: Final = {
+    "MM-LINK-EXPIRED": NotificationText("The consents have expired, so new ones are required"),
+    "MM-LINK-AGE": NotificationText("The patients' age requires the consent of another person"),
+    "": NotificationText("A policy describes another person or was deleted, or a death was reported"),
+}
 
 
 def render_test_notification(at: datetime, lang: Lang) -> Notification:
@@ -53,6 +58,7 @@ def render_notification(
         "code": mask(event.code or "–"),
         "cert": expiry.text(lang),
         "drift": DRIFTS.get(event.code or "", DRIFTS["MM-DRIFT-LOST"]).text(lang),
+        "link_cause": _LINK_CAUSES.get(event.code or "", _LINK_CAUSES[""]).text(lang),
         "count": count,
         "place": f"{system_name(event.system, lang)}: " if event.system else "",
         "why": reason.text(lang),

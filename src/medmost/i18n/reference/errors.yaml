@@ -710,6 +710,20 @@ linking:
       ru:
         - Пациент отозвал согласие или его данные уничтожены, а согласие в списке не новее.
         - Удалите строку, укажите номер и дату нового согласия или выполните `medmost link add`.
+    MM-LINK-EXPIRING:
+      en:
+        - The term of some consents ends within 30 days.
+        - Collect new consents and import them before the last day.
+      ru:
+        - Срок некоторых согласий истекает в течение 30 дней.
+        - Получите новые согласия и загрузите их до окончания срока.
+    MM-LINK-EXPIRED:
+      en:
+        - Links were suspended because their consents have expired.
+        - Import new consents. `medmost link list --state suspended` lists the links.
+      ru:
+        - Подключения приостановлены, так как срок согласий истёк.
+        - Загрузите новые согласия. Список подключений выводит `medmost link list --state suspended`.
     MM-LINK-RECREATED:
       en:
         - An import by an earlier release recreated a link after a withdrawal or an erasure.

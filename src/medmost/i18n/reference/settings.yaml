@@ -281,8 +281,8 @@ audit.repair:
   en: Whether scheduled audits automatically repair the differences that they find
   ru: Исправлять ли автоматически расхождения, найденные плановой сверкой
 audit.rotation_days:
-  en: The number of scheduled audits in which every record is verified once. Each checks this fraction of the records and all recent changes. With 1, each compares all records
-  ru: За сколько плановых сверок каждая запись проверяется один раз. Каждая сверка проверяет такую долю записей и все недавние изменения. При значении 1 каждый раз сверяются все записи
+  en: The number of days within which scheduled audits verify every record. Each checks a part of the records and all recent changes. With 1, each compares all records
+  ru: За сколько дней плановые сверки проверяют все записи. Каждая сверка проверяет часть записей и все недавние изменения. При значении 1 каждый раз сверяются все записи
 audit.verify_share:
   en: The share of the clinic system's rate limit for [background verification](systems.md#unannounced-changes), up to 0.5. `0` leaves only the scheduled audit
   ru: Доля лимита запросов к системе клиники для [фоновой проверки](systems.md#необъявленные-изменения), не более 0,5. При `0` остаётся только плановая сверка

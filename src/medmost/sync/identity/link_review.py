@@ -47,6 +47,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 SUSPENDED: Final = "MM-LINK-SUSPENDED"
 NEEDS_CONSENT: Final = "MM-LINK-AGE"
+CONSENT_EXPIRED: Final = "MM-LINK-EXPIRED"
 POLICY_DROPPED: Final = "MM-LINK-POLICY-DROPPED"
 _NEEDS_OPERATOR: Final = frozenset({Suspension.OTHER_PERSON, Suspension.DECEASED, Suspension.UNVERIFIED})
 """Suspensions that remain after their cause is gone, because records may have been misfiled meanwhile."""
@@ -135,7 +136,8 @@ class LinkReview:
         self.work.add_journal_note("links", f"{new.id} {result}")
         if new.suspension not in (None, old.suspension):
             code = NEEDS_CONSENT if new.suspension in AGE_SUSPENSIONS else SUSPENDED
-            self.work.emit_event("link", "", POLICY, code)
+            code = CONSENT_EXPIRED if new.suspension == Suspension.EXPIRED else code
+            self.work.emit_event("link", "", POLICY, code, subject=new.id)
             if new.suspension == Suspension.IDENTITY_CHANGED:  # one review covers the link and its policy
                 self.work.drop_event("link", "", POLICY, NUMBER_REUSED)
 
@@ -242,7 +244,7 @@ class LinkReview:
         link.confirmed.pop(id_, None)
         self.dropped.append(row)
         work.add_journal_note("links", f"{link.id} dropped {id_}")
-        work.emit_event("link", "", POLICY, POLICY_DROPPED)
+        work.emit_event("link", "", POLICY, POLICY_DROPPED, subject=link.id)
         return False
 
     def _compare(self, link: StoredLink, row: PairRow) -> Same:

@@ -451,3 +451,92 @@ async def test_minimal_result_callback_is_accepted(tmp_path: Path, names: str) -
         assert await env.states("result") == {"level": 1}
         (registered,) = await in_state(env, DocumentState.REGISTERED)
         assert bool(registered.contents.emdr_id) == (names == "the message alone")
+
+
+@pytest.mark.parametrize("fault_name", ["result twice", "result lost"])
+async def test_document_counts_once_when_it_is_registered(tmp_path: Path, fault_name: str) -> None:
+    register = Register()
+    register.has_fault = lambda name: name == fault_name
+    clock = ManualClock()
+    counted = []
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        registration = env.engine.deliverers[Side.GOSUSLUGI].system.registry_channel("result")._registration
+        for receiver in (registration, register.endpoint):
+            receiver._on_registered = counted.extend
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        assert counted == []
+        await register.work()
+        clock.at += 700
+        await registration.search_unconfirmed("result")
+        assert [outcome.result for outcome in counted] == ["ok"]
+
+
+async def test_document_is_resent_although_the_search_has_a_server_fault(tmp_path: Path) -> None:
+    register = Register()
+    register.has_fault = lambda name: name == "card forgotten"
+    register._search = lambda _: HttpResponse(500, {}, fault("error").replace(b"Client", b"Server"))
+    clock = ManualClock()
+    remd = register.at(tmp_path)
+    async with clinic(tmp_path, clock=clock, remd=remd) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        clock.at += remd.settings.patience + 1
+        await deliver(env)
+        assert len(register.received) == 2
+
+
+@pytest.mark.parametrize("is_correction", [False, True])
+async def test_server_fault_that_never_ends_fails_the_delivery(tmp_path: Path, is_correction: bool) -> None:
+    async def failing(_request: HttpRequest) -> HttpResponse:
+        return HttpResponse(500, {}, fault("error").replace(b"Client", b"Server"))
+
+    register = Register()
+    clock = ManualClock()
+    remd = register.at(tmp_path)
+    async with clinic(tmp_path, clock=clock, remd=remd) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        if is_correction:
+            await sign_all(env, tmp_path)
+            await register.work()
+            env.emias.edit("result", ref, conclusion="Исправлено")
+            await deliver(env)
+        remd._soap._transport = failing
+        await sign_all(env, tmp_path)
+        for _ in range(5):
+            clock.at += 86400
+            await deliver(env)
+        remd._soap._transport = register
+        states = await env.database.read(lambda tx: tx.execute("SELECT state FROM delivery").fetchall())
+        assert states == [("dead",)]
+
+
+async def test_correction_that_is_registered_despite_a_fault_is_not_sent_again(tmp_path: Path) -> None:
+    async def failing(request: HttpRequest) -> HttpResponse:
+        await register(request)
+        return HttpResponse(500, {}, fault("error").replace(b"Client", b"Server"))
+
+    register = Register()
+    clock = ManualClock()
+    remd = register.at(tmp_path)
+    async with clinic(tmp_path, clock=clock, remd=remd) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        await register.work()
+        env.emias.edit("result", ref, conclusion="Исправлено")
+        await deliver(env)
+        remd._soap._transport = failing
+        await sign_all(env, tmp_path)
+        await register.work()
+        remd._soap._transport = register
+        clock.at += 3600
+        await deliver(env)
+        assert (await env.states("result"), len(register.received)) == ({"level": 1}, 2)

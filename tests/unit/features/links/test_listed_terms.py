@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
 from medmost.domain.consent import Suspension
+from medmost.features.checks.consents import check_expiring_consents
 from medmost.features.links.bulk_import_service import import_links, link_waiting
 from medmost.features.links.consent_file import read_consents
 from medmost.features.links.row_validation import listed_request
 from medmost.features.links.schemas import ImportLinks, Linked
+from medmost.features.notifications.state import Event
+from medmost.features.notifications.texts import render_notification
 from medmost.store.records import links
 from medmost.sync.commit import review_links
 from medmost.sync.engine.recovery import withdraw_durably
@@ -514,3 +518,21 @@ async def test_corrected_early_renewal_can_only_shorten_the_term(
     result = await run_import(clinic, file, DATED, current, renewal.replace("31.12.2027", listed))
     assert bool(result.refused) == (listed == "31.12.2028")
     assert (await clinic.stored()).consent["last_day"] == stored
+
+
+async def test_expiring_consents_are_announced_and_then_counted(clinic: Clinic, file: Path) -> None:
+    async def warnings() -> list[str]:
+        findings = await clinic.env.database.read(lambda tx: check_expiring_consents(tx, clinic.env.context))
+        return [finding.en for finding in findings]
+
+    await run_import(
+        clinic, file, DATED, *(f"{number};№ 1;01.01.2026;31.12.2026" for number in (MOTHER, CHILD))
+    )
+    assert await warnings() == []
+    clinic.clock.at += 20 * DAY
+    assert await warnings() == ["consents that expire within 30 days: 2"]
+    clinic.clock.at += 30 * DAY
+    await clinic.env.database.write(lambda tx: review_links(tx, clinic.env.context, [1, 2]))
+    assert (await warnings(), await clinic.events()) == ([], ["MM-LINK-EXPIRED"] * 2)
+    event = Event(kind="link", at=datetime.now(UTC), system="", code="MM-LINK-EXPIRED")
+    assert "have expired" in render_notification("link", "refused", event, at=event.at, lang="en").body

@@ -17,7 +17,11 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.features.documents.remd.blocked_organizations import FIRST_PROBE_SECONDS
 from medmost.features.documents.remd.client import ErrorAction, RemdResponse, normalize_id, parse_response
 from medmost.features.documents.remd.outcomes import as_observation, can_serve_file, store_response
-from medmost.features.documents.remd.registration import document_id_from_message
+from medmost.features.documents.remd.registration import (
+    AppliedResult,
+    RegistrationCounter,
+    document_id_from_message,
+)
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
@@ -72,10 +76,12 @@ class RemdEndpoint:
         *,
         allow: Sequence[str] = (),
         trusted: Sequence[bytes] = (),
+        on_registered: RegistrationCounter = lambda _: None,
     ) -> None:
         self._context = context
         self._database = database
         self._wake_up = wake_up
+        self._on_registered = on_registered
         self._templates = templates
         self._advice = advice
         self._allowed_networks = NetworkAllowlist(allow)
@@ -140,15 +146,19 @@ class RemdEndpoint:
             response = RemdResponse("registered")
         related_id = message.text("relatesToMessage") or message.header("RelatesTo")
         ids = normalize_id(message.text("localUid")), normalize_id(related_id)
-        if await self._database.write(
+        applied = await self._database.write(
             partial(apply_result, context=self._context, about=ids, response=response)
-        ):
+        )
+        self._on_registered(applied.registered)
+        if applied.is_delivery_due:
             self._wake_up()
         return self._templates.fill("remd-heard")
 
 
-def apply_result(tx: Transaction, context: Context, about: tuple[str, str], response: RemdResponse) -> bool:
-    """Apply a result from РЭМД to a document and its delivery. Return whether a delivery is now due.
+def apply_result(
+    tx: Transaction, context: Context, about: tuple[str, str], response: RemdResponse
+) -> AppliedResult:
+    """Apply a result from РЭМД to a document and its delivery.
 
     `about` contains the document's UID and the ID of the message that the result refers to. A rejection
     applies only if it refers to the latest message, because the document may have been resent since.
@@ -158,16 +168,18 @@ def apply_result(tx: Transaction, context: Context, about: tuple[str, str], resp
         documents.by_uid(tx, context.cipher, uid) if uid else _document_for_message(tx, context, related_id)
     )
     if document is None or response.what == "taken":
-        return False
+        return AppliedResult(False, [])
     if response.what != "registered" and (
         document.state is not DocumentState.SENT or related_id not in ("", document.contents.message)
     ):
-        return False
+        return AppliedResult(False, [])
+    was_registered = document.state is DocumentState.REGISTERED
     document = store_response(tx, context, document, response)
     if document is None:
-        return False
+        return AppliedResult(False, [])
     if document.state is DocumentState.REGISTERED:
-        return complete_write(tx, context, document, SendResult.OK, observation=as_observation(document))
+        applied = complete_write(tx, context, document, SendResult.OK, observation=as_observation(document))
+        return applied._replace(registered=[]) if was_registered else applied
     if response.what == "stopped":
         return complete_write(tx, context, document, SendResult.UNREADY)
     result = SendResult.REFUSED if isinstance(response.error, Refused) else SendResult.WAIT
@@ -189,7 +201,7 @@ def complete_write(
     *,
     observation: Observation | None = None,
     error: Transient | Refused | None = None,
-) -> bool:
+) -> AppliedResult:
     """Complete a document's write as if its request had just received this response.
 
     If that write has finished or was superseded, the response only updates the known remote state.
@@ -228,4 +240,5 @@ def complete_write(
     )
     unready = Unready(WaitReason.ORGANIZATION, FIRST_PROBE_SECONDS) if what is SendResult.UNREADY else None
     outcome = Outcome(request=request, result=what, observation=observation, error=error, unready=unready)
-    return Side.GOSUSLUGI in apply_results(tx, context, [outcome])
+    due_sides = apply_results(tx, context, [outcome])
+    return AppliedResult(Side.GOSUSLUGI in due_sides, [outcome] if what is SendResult.OK else [])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 from uuid import UUID, uuid4
 
 import structlog
@@ -22,9 +22,10 @@ from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
+from medmost.sync.outbound.send import Outcome
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import Write
-from medmost.systems.soap.failures import AccessDenied, ServerFault
+from medmost.systems.soap.failures import RETRY_SECONDS, AccessDenied, ServerFault
 from medmost.translation import gettext as _
 
 FIRST_SEARCH_SECONDS: Final = 600.0
@@ -49,7 +50,15 @@ def document_id_from_message(message: str) -> int | None:
         return None
 
 
-ResultHandler = Callable[[Transaction, Context, tuple[str, str], RemdResponse], bool]
+class AppliedResult(NamedTuple):
+    """The effect of a result. `registered` has the write that it has completed, unless it is a duplicate."""
+
+    is_delivery_due: bool
+    registered: list[Outcome]
+
+
+RegistrationCounter = Callable[[list[Outcome]], None]
+ResultHandler = Callable[[Transaction, Context, tuple[str, str], RemdResponse], AppliedResult]
 """A function that applies a РЭМД result to a document's delivery (see `callbacks.apply_result`)."""
 
 
@@ -66,12 +75,15 @@ class Registration:
         dictionary_cache: DictionaryCache,
         remd: RemdClient,
         handle_result: ResultHandler,
+        *,
+        on_registered: RegistrationCounter = lambda _: None,
     ) -> None:
         self.remd = remd
         self._context = context
         self._database = database
         self._dictionary_cache = dictionary_cache
         self._apply_result = handle_result
+        self._on_registered = on_registered
         self._search_window_seconds = remd.settings.search_days * DAY
         self._next_search_at: dict[str, dict[int, float]] = {}  # kind -> document ID -> Unix timestamp
 
@@ -95,6 +107,10 @@ class Registration:
                 await self._database.write(
                     partial(outcomes.unmark_sent, context=self._context, document=document)
                 )
+            elif isinstance(error, ServerFault) and write is not None and write.ref is not None:
+                # The document's state records the doubt. A read-back would only restart the retry period.
+                error.arrived = False
+                error.retry_after = error.retry_after or RETRY_SECONDS
             raise
 
     async def resubmit(self, document: StoredDocument) -> None:
@@ -152,11 +168,14 @@ class Registration:
                 return
             if response is not None:
                 del next_search_at[id_]
-                await self._database.write(
+                applied = await self._database.write(
                     partial(self._record_result, about=(document.uid, ""), response=response)
                 )
+                self._on_registered(applied.registered)
 
-    def _record_result(self, tx: Transaction, about: tuple[str, str], response: RemdResponse) -> bool:
+    def _record_result(
+        self, tx: Transaction, about: tuple[str, str], response: RemdResponse
+    ) -> AppliedResult:
         return self._apply_result(tx, self._context, about, response)
 
     def _build_card(self, tx: Transaction, document: StoredDocument) -> DocumentCard:

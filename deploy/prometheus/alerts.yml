@@ -43,6 +43,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.system }} не отвечает / is not responding"
+      - alert: MedmostRouteStalled
+        expr: max by (route, system, code) (medmost_route_stalled) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.route }} {{ $labels.system }}, {{ $labels.code }}: длительный сбой / lasting failure"
       - alert: MedmostCommitsStalled
         expr: max by (code) (medmost_commits_stalled) == 1
         for: 5m

@@ -40,6 +40,18 @@ tests:
           - {labels: '{alertname="MedmostWorkersAbsent",role="deliver"}', value: 1}
           - {labels: '{alertname="MedmostDeliveriesOverdue",system="emias"}', value: 1}
 
+  - name: a stalled route raises one alert that names it, until it recovers
+    interval: 1m
+    input_series:
+      - {series: 'medmost_route_stalled{route="remd",system="gosuslugi",code="MM-SYS-DOWN",instance="a"}', values: 1x10 stale}
+      - {series: 'medmost_route_stalled{route="remd",system="gosuslugi",code="MM-SYS-DOWN",instance="b"}', values: 1x10 stale}
+    promql_expr_test:
+      - expr: &routes 'count by (alertname, route, code) (ALERTS{alertstate="firing",route!=""})'
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="MedmostRouteStalled",route="remd",code="MM-SYS-DOWN"}', value: 1}
+      - {expr: *routes, eval_time: 13m, exp_samples: []}
+
   - name: no process is discovered at all
     interval: 1m
     promql_expr_test:

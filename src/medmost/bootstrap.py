@@ -82,7 +82,7 @@ from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from medmost.sync.rereads.promises import stated_times
 from medmost.sync.stops.environment import EnvironmentGuard, verify_environment, verify_rules
 from medmost.systems.adapter.record import own_members
-from medmost.systems.channels import EXCHANGE_CHANNELS, ChannelRouter, KindChannel, NoChannel
+from medmost.systems.channels import EXCHANGE_CHANNELS, ChannelRouter, FederalRouter, KindChannel, NoChannel
 from medmost.systems.connect import SecretsCallback
 from medmost.systems.contract import HandsOverDocuments, System
 from medmost.systems.signing.signer import signer_from_settings
@@ -222,6 +222,7 @@ def _build_context(
         ignored_entry_fields=frozenset(config.gate.set_aside),
         writer=database.writer,
         booking_enabled=config.systems.gosuslugi.channels.get("visit") == "fer",
+        uses_ferzl=bool(config.systems.ferzl.url),
         normalized_kinds=frozenset(
             mappings.keys() & {"result", "vaccination"} if systems[Side.EMIAS].fhir else ()
         ),
@@ -403,7 +404,8 @@ async def _connect(
     if channels := _dedicated_channels(config):
         instances = {channel: factories[channel]() for channel in sorted(set(channels.values()))}
         by_kind = {kind: instances[channel] for kind, channel in channels.items()}
-        systems[Side.GOSUSLUGI] = ChannelRouter(systems[Side.GOSUSLUGI], by_kind)
+        router = ChannelRouter if context.uses_exchange else FederalRouter
+        systems[Side.GOSUSLUGI] = router(systems[Side.GOSUSLUGI], by_kind)
     return systems
 
 

@@ -7,6 +7,7 @@ passes it to the components that need it.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 
@@ -19,6 +20,7 @@ from prometheus_client import (
     generate_latest,
 )
 
+from medmost.domain.routes import RouteName
 from medmost.domain.states import DeliveryState, PairState, SendResult
 from medmost.i18n.safety_stops import REASONS
 
@@ -37,9 +39,11 @@ LABELS: Final[dict[str, frozenset[str]]] = {
     "delivery": frozenset(DeliveryState),
     "brake": frozenset(REASONS),
     "stall": frozenset(("MM-STATE-STANDBY", "MM-STATE-CONTENDED", "MM-STATE-SERVER", "MM-STATE-STALLED")),
+    "route": frozenset((*RouteName, "access")),
     "group": frozenset(("upcoming", "recent", "all")),
     "breaker": frozenset(("closed", "half-open", "open")),
 }
+_ERROR_CODE: Final = re.compile(r"MM(-[A-Z]+)+|ESIA-\d{6}")
 _SECONDS: Final = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2, 5, 10, 30, 60, 300, 900)
 
 
@@ -85,9 +89,12 @@ class Metrics:
             "unverified_limit_seconds", "The stated limit for that age", ["kind", "group"]
         )
         self._roles = self._gauge("role", "1 for each role of this process", ["role"])
-        self._reachable = self._gauge("system_reachable", "1 if the last request received a response", system)
+        self._reachable = self._gauge("system_reachable", "1 if the system responds", system)
         self._maintenance = self._gauge("system_maintenance", "1 during a maintenance window", system)
         self._stalled = self._gauge("commits_stalled", "1 for the cause if commits have stopped", ["code"])
+        self._routes = self._gauge(
+            "route_stalled", "1 for each route whose work keeps failing", ["route", "system", "code"]
+        )
         self._broker = self._gauge("broker_failing", "1 if this process cannot publish to the broker", [])
         self._breaker = self._gauge("breaker", "1 for the current circuit breaker state", [*system, "state"])
         self._token = self._gauge("token_seconds", "Seconds until the access token expires", system)
@@ -139,8 +146,19 @@ class Metrics:
         self._safety_stops.clear()
         for safety_stop in status.brakes:
             self._safety_stops.labels(label("brake", safety_stop.code)).inc()
+        self._set_routes(status)
         self._outdated.set(status.tasks.outdated_copies)
         self._decided.set(status.decided_conflicts)
+
+    def _set_routes(self, status: Status) -> None:
+        stalled = [(entry.route, entry.system, entry.code) for entry in status.stalled_routes]
+        stalled += [
+            ("access", name, system.denied) for name, system in status.systems.items() if system.denied
+        ]
+        self._routes.clear()
+        for route, system, code in stalled:
+            known_code = code if _ERROR_CODE.fullmatch(code) else OTHER
+            self._routes.labels(label("route", route), system and label("system", system), known_code).set(1)
 
     def set_coverage(self, visible: int, total: int) -> None:
         _set(self._visible, ("gosuslugi",), visible / total if total else None)

@@ -36,7 +36,14 @@ from support.memory import fhir, fhir_clinic
 
 PATIENTS = [f"77564108341{number:05d}" for number in range(10)]
 DOCTOR = documents.DOCTORS[0]
-JOBS = ("forward_events", "check_ages", "verify_records", "confirm_suspicions", "reread_held_records")
+JOBS = (
+    "forward_events",
+    "review_routes",
+    "check_ages",
+    "verify_records",
+    "confirm_suspicions",
+    "reread_held_records",
+)
 LEGAL = '[legal]\noperator = "Стенд"\npolicy_basis = "пример"\nbooking_basis = "пример"\n'
 
 
@@ -216,7 +223,9 @@ class Installation:
         yield app.engine.run(stop, ALL)
         for job in job_table(app, operation_runner(app), stop, ALL):
             if job.name.endswith(self.jobs):
-                yield run_job(app, replace(job, every=job.every if callable(job.every) else max(job.every, 10)), stop)
+                yield run_job(
+                    app, replace(job, every=job.every if callable(job.every) else max(job.every, 10)), stop
+                )
 
     async def operate(self, name, **arguments):
         """Return the exit code and the JSON response of an operation."""

@@ -1,12 +1,15 @@
-"""Settings for a custom system that replaces EMIAS. Only those that its definition file uses are required."""
+"""The credentials that an installation needs: those that its clinic system and its channels use."""
 
 from __future__ import annotations
 
 import base64
 import secrets
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from medmost.config.settings import known_kinds
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.templates import names_in_body
 
@@ -48,4 +51,29 @@ def fill_missing_credentials(values: dict[str, Any], folder: Path) -> None:
         return
     for name in ("client_id", "client_secret", "api_key"):
         table.setdefault(name, "")
-    table.setdefault("webhook_secret", "whsec_" + base64.b64encode(secrets.token_bytes(24)).decode())
+    table.setdefault("webhook_secret", _random_webhook_secret())
+
+
+def needs_exchange(channels: object, folder: Path) -> bool:
+    """Return whether the unvalidated `gosuslugi.channels` leave any kind on the exchange API."""
+    kinds = {*known_kinds(folder), *(path.stem for path in folder.glob("systems/*/kinds/*.y*ml"))}
+    return not isinstance(channels, dict) or any(
+        channels.get(kind) not in ("fer", "remd", "none") for kind in kinds
+    )
+
+
+@contextmanager
+def ignoring_unused_exchange(values: dict[str, Any], folder: Path) -> Iterator[None]:
+    """Hide the secrets of an unused exchange API within the block, and then fill in placeholders."""
+    table = values["systems"].get("gosuslugi")
+    if not isinstance(table, dict) or needs_exchange(table.get("channels"), folder):
+        yield
+        return
+    table.pop("api_key", None)
+    table.pop("webhook_secret", None)
+    yield
+    table.update(api_key="", webhook_secret=_random_webhook_secret())
+
+
+def _random_webhook_secret() -> str:
+    return "whsec_" + base64.b64encode(secrets.token_bytes(24)).decode()

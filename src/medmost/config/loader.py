@@ -9,7 +9,7 @@ from typing import Any, get_origin
 
 import msgspec
 
-from medmost.config.custom_system import fill_missing_credentials
+from medmost.config.custom_system import fill_missing_credentials, ignoring_unused_exchange
 from medmost.config.errors import ConfigErrors, Key, Source
 from medmost.config.secrets import ReferenceResolver
 from medmost.config.settings import Config, Systems
@@ -35,7 +35,8 @@ def load_config(folder: Path, environ: Mapping[str, str]) -> Config:
     raw.errors.raise_if_any()
     raw.override()
     references = ReferenceResolver(raw.folder, environ, raw.locate, raw.errors)
-    references.resolve(raw.values)
+    with ignoring_unused_exchange(raw.values, raw.folder):
+        references.resolve(raw.values)
     emias = raw.values["systems"].get("emias")
     explicit_settings = frozenset(emias) if isinstance(emias, dict) else frozenset()
     fill_missing_credentials(raw.values, raw.folder)

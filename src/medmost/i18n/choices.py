@@ -157,6 +157,17 @@ EVENT_LABELS: Final = Choices(
         "still": Label("a run has stalled"),
         "token": Label("access denied"),
         "unreachable": Label("system not responding"),
+        "writes": Label("writes keep failing"),
+        "remd": Label("documents do not reach REMD"),
+        "fer": Label("visit statuses do not reach FER"),
+        "smev3": Label("request statuses do not reach SMEV 3"),
+        "signer": Label("the signing program keeps failing"),
+        "fer-bookings": Label("bookings through FER keep failing"),
+        "fer-forward": Label("the existing booking service keeps failing"),
+        "fer-address": Label("FER calls from an address that is not allowed"),
+        "ferzl": Label("policy checks in FERZL keep failing"),
+        "scheduled-audit": Label("the scheduled audit has failed"),
+        "notifications": Label("notifications are not delivered"),
     }
 )
 """The events and groups of events that cause notifications."""
@@ -173,6 +184,7 @@ ADVICE_LABELS: Final = Choices(
             "These records are sent without a missing or unusable value. The clinic can correct it."
         ),
         "withheld": Label("These records are restricted, or a doctor must communicate them in person."),
+        "denied": Label("Waiting does not help. Check the key, secret and certificate with medmost check."),
         "outage": Label("Changes are queued and will be sent when the system responds."),
         "paused": Label("An operator paused sending. Changes are queued."),
         "proposed": Label("Another user must approve it."),

@@ -112,7 +112,7 @@ def decode(request: type[R], args: dict[str, Any]) -> R:
 class Attention(TypedDict, total=False):
     """A warning about the service. It contains no patient data."""
 
-    what: str  # approval, certificate, consent, outage, paused, proposed or stale
+    what: str  # approval, certificate, consent, denied, outage, paused, proposed, stale or stalled
     kind: str  # policy, visit, …
     system: str  # gosuslugi | emias
     code: str  # an MM-… code

@@ -8,15 +8,15 @@ from msgspec import Struct
 
 
 class Disruption(Struct, frozen=True, kw_only=True):
-    """An outage, a safety stop or a pause. Times are Unix timestamps.
+    """An outage, denied access, a safety stop or a pause. Times are Unix timestamps.
 
     Attributes:
         kind: The affected kind. It is empty for a system, and for a safety stop that affects all kinds.
-        code: The error code of a safety stop.
+        code: The error code of a safety stop or of denied access.
         queued: The number of deliveries that are waiting for the end of an outage.
     """
 
-    what: Literal["outage", "brake", "pause"]
+    what: Literal["outage", "denied", "brake", "pause"]
     system: str = ""
     kind: str = ""
     code: str = ""

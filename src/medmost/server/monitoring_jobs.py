@@ -16,7 +16,7 @@ from medmost.domain.record import Side
 from medmost.features.notifications.self_checks import certificate_events, disk_event, send_heartbeat_request
 from medmost.features.patients.coverage import measure_coverage
 from medmost.features.status.collect import status
-from medmost.features.status.conditions import end_outage_from_last_run, save_activity
+from medmost.features.status.conditions import save_activity
 from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.store.database import Reader, reading_on
@@ -79,7 +79,6 @@ class ThroughputRecorder:
     def __init__(self, app: App, *, schedules: bool) -> None:
         self._app = app
         self._schedules = schedules
-        self._unchecked = list(Side) if schedules else []
         self._downsampled_at = 0.0
         self._has_started = False
 
@@ -91,7 +90,6 @@ class ThroughputRecorder:
         if counts := app.throughput.drain():
             await app.database.write(partial(throughput.add, counts=counts))
         await save_activity(app, samples_backlog=self._schedules)
-        self._unchecked = [side for side in self._unchecked if not await end_outage_from_last_run(app, side)]
         now = app.context.clock.now()
         if now - self._downsampled_at > DOWNSAMPLE_SECONDS:
             self._downsampled_at = now

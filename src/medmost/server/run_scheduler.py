@@ -11,7 +11,8 @@ import structlog
 
 from medmost import failures
 from medmost.app import App
-from medmost.features.audit.schedule import schedule_audit
+from medmost.domain import routes
+from medmost.features.audit.schedule import SCHEDULE, schedule_audit
 from medmost.features.audit.schemas import AuditNow
 from medmost.features.audit.sliced import execute_slice as audit_slice
 from medmost.features.migration.schemas import Migrate
@@ -22,6 +23,7 @@ from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.execution import execute_next
 from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import Operate, no_progress
+from medmost.store.history import streaks
 from medmost.store.transaction import Transaction
 
 log = structlog.get_logger()
@@ -44,7 +46,7 @@ async def run_requested_jobs(app: App, operate: Operate, stop: asyncio.Event) ->
             if current_task is None and (
                 request := await app.database.write(partial(_claim_next, now=app.context.clock.now()))
             ):
-                current_task = asyncio.create_task(_execute(operate, request))
+                current_task = asyncio.create_task(_execute(app, operate, request))
             await app.wakeup.wait("runs", CHECK_INTERVAL_SECONDS)
     finally:
         if current_task is not None:
@@ -95,9 +97,11 @@ def _claim_next(tx: Transaction, now: float) -> AuditNow | Migrate | None:
     return None
 
 
-async def _execute(operate: Operate, request: AuditNow | Migrate) -> None:
+async def _execute(app: App, operate: Operate, request: AuditNow | Migrate) -> None:
     try:
         await operate(request.operation, msgspec.to_builtins(request), no_progress)
     except Exception as raised:  # a run that has started also records an expected error itself
         error = failures.contained(raised, "a background run failed", run=request.run)
         log.warning("background run failed", operation=request.operation, run=request.run, code=error.code)
+        if request.actor == SCHEDULE:
+            await streaks.report(app.database, routes.AUDIT, app.context.clock.now(), error.code)

@@ -14,7 +14,7 @@ import msgspec
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Observation
-from medmost.systems.contract import Accepted, Cursor, Page, System, Unready, Write, batch_size_of
+from medmost.systems.contract import Accepted, Cursor, Health, Page, System, Unready, Write, batch_size_of
 from medmost.systems.proxy import SystemProxy
 from medmost.translation import gettext as _
 
@@ -164,3 +164,17 @@ class ChannelRouter(SystemProxy):
         for channel in set(self._channels.values()):
             if isinstance(channel, ClosableChannel):
                 await channel.close()
+
+
+class FederalRouter(ChannelRouter):
+    """A router for an installation in which no kind uses the exchange API, which it never contacts."""
+
+    async def subscribe(self, url: str, secret: str, collections: list[str]) -> None:
+        return
+
+    async def probe(self) -> Health:
+        return self.health()
+
+    def health(self) -> Health:
+        """Return the state of the signer and the certificates, which the federal channels use too."""
+        return msgspec.structs.replace(super().health(), reachable=True)

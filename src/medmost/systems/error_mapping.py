@@ -22,6 +22,8 @@ from medmost.translation import gettext as _
 MAX_RETRY_AFTER_SECONDS = 3600.0
 """The maximum delay in seconds that a system can request."""
 MAX_EXPLANATION_LENGTH = 500
+ACCESS_CODES = ("MM-SYS-SIGNER", "MM-SYS-DENIED", "MM-SYS-CREDENTIALS", "MM-SYS-TOKEN")
+"""The error codes of a request that could not be signed or was not authorized."""
 THROTTLED_CODES = ("MM-SYS-BUSY", "MM-SYS-LIMIT")
 """The error codes of a request that exceeded medmost's own rate limit or that of the system."""
 

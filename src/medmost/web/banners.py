@@ -36,6 +36,9 @@ def banners(conditions: Conditions, user: SignedInUser | None, lang: Lang, title
             title = Label("{system} is unreachable").text(lang).format(system=system_name(item.system, lang))
             queue = Label("queued: {count}").text(lang).format(count=format_number(item.queued, lang))
             outages.append(Banner("outage", title, _since(item.since, lang) + queue, "/systems"))
+        elif item.what == "denied":
+            title = Label("{system}: access denied").text(lang).format(system=system_name(item.system, lang))
+            outages.append(Banner("outage", title, _since(item.since, lang) + item.code, "/systems"))
         elif item.what == "brake":
             stops.setdefault(item.code, []).append(item)
         else:

@@ -13,7 +13,7 @@ import pytest
 from medmost.bootstrap import poll_metrics_callback
 from medmost.domain.record import Side
 from medmost.features.patients.coverage import explain_coverage
-from medmost.features.status.conditions import current_conditions, end_outage_from_last_run, save_activity
+from medmost.features.status.conditions import current_conditions, save_activity
 from medmost.features.status.live_counts_service import show_traffic
 from medmost.features.status.schemas import ShowTraffic
 from medmost.store.controls import safety_stops, stages
@@ -165,17 +165,14 @@ async def test_charts_have_backlog_errors_and_outages(env: ConsoleEnv) -> None:
     assert (await show_traffic(env.app, ShowTraffic("month"))).gosuslugi.whole.backlog == 0
 
 
-async def test_outage_that_ended_while_medmost_was_stopped_is_closed(
-    env: ConsoleEnv, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_outage_that_ended_while_medmost_was_stopped_is_closed(env: ConsoleEnv) -> None:
     started = env.backend.context.clock.now() - 600
     await env.backend.database.write(
         lambda tx: incidents.record_event(tx, started, "unreachable", system="emias", kind="", code="")
     )
-    assert not await end_outage_from_last_run(env.app, Side.EMIAS), "the system has not responded yet"
-    health = msgspec.structs.replace(env.backend.emias.health(), last_ok="2026-11-23T07:00:01Z")
-    monkeypatch.setattr(env.backend.emias, "health", lambda: health)
-    assert await end_outage_from_last_run(env.app, Side.EMIAS)
+    (outage,) = (await show_traffic(env.app, ShowTraffic("hour"))).outages
+    assert outage.until is None, "the system has not responded yet"
+    await env.app.engine.outage_monitor.check(Side.EMIAS)
     (outage,) = (await show_traffic(env.app, ShowTraffic("hour"))).outages
     assert outage.until is not None
 

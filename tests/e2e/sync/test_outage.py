@@ -78,7 +78,7 @@ async def run_outage(directory: Path, failed_system: str) -> Outage:
                 async def both_notified() -> bool:
                     return len(letters.messages) >= 2
 
-                await until(both_notified, "a notice and an all-clear", 4 * QUIET_SECONDS + 10)
+                await until(both_notified, "a notice and an all-clear", 23 * QUIET_SECONDS + 10)
                 await asyncio.sleep(QUIET_SECONDS)  # check that no third email arrives
                 assert await service.process.stop() == 0
             assert await duplicate_writes(systems) == []
@@ -87,7 +87,7 @@ async def run_outage(directory: Path, failed_system: str) -> Outage:
             )
 
 
-@pytest.mark.timeout(600 if FULL else 200)
+@pytest.mark.timeout(900 if FULL else 300)
 async def test_systems_converge_after_outage_with_one_notification(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -150,14 +150,14 @@ async def run_double_outage(directory: Path) -> tuple[float, list[str], list[str
                 async def all_notified() -> bool:
                     return len(subjects()) >= 6
 
-                await until(all_notified, "a warning, a critical notice and an all-clear of each", 120)
+                await until(all_notified, "a warning, a critical notice and an all-clear of each", 420)
                 await asyncio.sleep(QUIET_SECONDS)  # check that no further email arrives
                 assert await service.process.stop() == 0
             return seconds, await duplicate_writes(systems), subjects()
 
 
 @pytest.mark.full
-@pytest.mark.timeout(1200)
+@pytest.mark.timeout(1500)
 async def test_systems_converge_after_ten_minute_outage_of_both(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

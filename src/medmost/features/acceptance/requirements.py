@@ -89,7 +89,8 @@ def check_update(side: Side, kind: str, make_fields: Callable[[Sandbox], Fields]
 async def check_access(sandbox: Sandbox) -> list[Message]:
     report = await check(sandbox.context.mappings, sandbox.unfiltered_systems, environment="stand")
     reachable = {finding.system for finding in report.findings if finding.code == "MM-CHECK-REACHABLE"}
-    sandbox.unreachable_systems = [side for side in BOTH if side not in reachable]
+    used = BOTH if sandbox.context.uses_exchange else (Side.EMIAS,)
+    sandbox.unreachable_systems = [side for side in used if side not in reachable]
     return [
         verbatim("{system}: {finding}").format(system=finding.system, finding=finding)
         for finding in report.findings

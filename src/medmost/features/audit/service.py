@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from medmost.app import App
+from medmost.domain import routes
 from medmost.domain.errors import Transient
 from medmost.domain.rollout.stages import Stage
 from medmost.features.audit.owner_changes import ingest_owner_changes
@@ -37,7 +38,7 @@ from medmost.features.stages.gate import Refs, record_audit_result
 from medmost.features.status.service import until_delivered
 from medmost.operations.progress import Progress
 from medmost.store.controls import stages as kind_stages
-from medmost.store.history import events, journal
+from medmost.store.history import events, journal, streaks
 from medmost.store.transaction import Transaction
 
 DAY = 86400.0
@@ -59,6 +60,7 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditRes
             report.kinds[item.kind].increment(item.what)
             report.foreign.append(item)
         result = await _process_report(app, request, report, run)
+    await streaks.report(app.database, routes.AUDIT, app.context.clock.now(), None)
     titles = {name: mapping.kind for name, mapping in app.context.mappings.items()}
     lang = request.lang
     result["totals"] = [

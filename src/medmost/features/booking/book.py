@@ -17,6 +17,7 @@ from uuid import uuid4
 import msgspec
 import structlog
 
+from medmost.domain import routes
 from medmost.domain.errors import Refused
 from medmost.domain.reasons import is_held
 from medmost.domain.record import Fields, Side
@@ -29,7 +30,7 @@ from medmost.store.channels import availability, bookings
 from medmost.store.channels.bookings import BookingAction, CallOutcome
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database
-from medmost.store.history import journal
+from medmost.store.history import journal, streaks
 from medmost.store.records import pairs, refs
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
@@ -366,7 +367,18 @@ class BookingHandler:
             return bookings.outcome_of(tx, call.id) or outcome
         if outcome is not CallOutcome.DONE:
             self._roll_back(tx, call.pair, call.action)
+        if call.action == "book" and call.request is not None:
+            self._count_booking(tx, outcome, result)
         return outcome
+
+    def _count_booking(self, tx: Transaction, outcome: CallOutcome, result: Outcome | None) -> None:
+        """Count a success or a technical failure. A taken slot or another rejection is neither."""
+        now = self._context.clock.now()
+        if outcome is CallOutcome.DONE:
+            streaks.add_result(tx, routes.BOOKINGS, now, None)
+        elif outcome is CallOutcome.LATE:
+            code = result.error.code if result is not None and result.error is not None else "MM-SYS-LOST"
+            streaks.add_result(tx, routes.BOOKINGS, now, code)
 
     # ------------------------------------------------------------ the Gosuslugi record
     def _roll_back(self, tx: Transaction, pair: int, action: BookingAction) -> None:

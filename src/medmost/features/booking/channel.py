@@ -9,10 +9,12 @@ from typing import Final, Protocol
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Fields, Observation, Side
+from medmost.domain.routes import RouteName
 from medmost.features.booking.codes import Codes
 from medmost.features.booking.places import Places
 from medmost.systems.contract import Accepted, Cursor, Page, Write
 from medmost.systems.error_mapping import stale_error
+from medmost.systems.route_calls import calling
 from medmost.systems.soap.client import SoapClient
 from medmost.systems.soap.envelope import SoapMessage, Templates, build_envelope
 from medmost.translation import gettext as _
@@ -42,7 +44,8 @@ class Hub:
             return
         code = self._codes.statuses[status]
         body = self._templates.fill("fer-update", booking=booking, status=code, comment=comment)
-        response = await self._client.call(build_envelope(str(body)), UPDATE, _error_code)
+        with calling(RouteName.FER):
+            response = await self._client.call(build_envelope(str(body)), UPDATE, _error_code)
         if error := _error_in(response):
             raise error
 

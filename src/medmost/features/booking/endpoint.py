@@ -9,12 +9,14 @@ import asyncio
 import hashlib
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Final, Protocol
 
 import structlog
 from msgspec import structs
 
-from medmost.domain.errors import Fatal, Transient
+from medmost.domain import routes
+from medmost.domain.errors import Fatal, MedmostError, Transient
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import PairState
 from medmost.features.booking.book import BookingHandler, BookingReply
@@ -34,6 +36,7 @@ from medmost.features.booking.proxied_calls import ProxiedCallObserver
 from medmost.store.channels import bookings as calls
 from medmost.store.controls import stages
 from medmost.store.database import Database
+from medmost.store.history import streaks
 from medmost.store.records import refs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -56,6 +59,8 @@ SESSION_TTL_SECONDS: Final = 15 * 60.0
 """Seconds that a session stays associated with its patient."""
 NETWORK_TIME_FRACTION: Final = 1 / 16
 """The fraction of the response time that is reserved for network latency to the hub."""
+MAX_INSPECTED_BYTES: Final = 32_768
+"""The size up to which a call from an address that is not allowed is parsed."""
 PATIENT: Final = {
     "policy_number": "OMS_Number",
     "snils": "SNILS",
@@ -64,6 +69,11 @@ PATIENT: Final = {
     "first_name": "First_Name",
     "patronymic": "Middle_Name",
 }
+FORWARDING_ERRORS: Final = {
+    **dict.fromkeys((401, 403), "MM-SYS-DENIED"),
+    **dict.fromkeys((404, 502, 503, 504), "MM-SYS-DOWN"),
+}
+"""The statuses with which a request has not reached the existing service. Its own faults have status 500."""
 
 
 class LookupThrottle(Protocol):
@@ -115,7 +125,7 @@ class FerEndpoint:
         self._observer = ProxiedCallObserver(context, database, directory)
         self._allowed_networks = NetworkAllowlist(settings.allow)
         self._timeout_seconds = settings.answer_within * (1 - NETWORK_TIME_FRACTION)
-        self._tasks: set[asyncio.Task[tuple[Stage, bytes | None]]] = set()
+        self._tasks: set[asyncio.Task[object]] = set()
         self._methods: dict[str, Callable[[HubRequest, IncomingCall, Stage], Awaitable[bytes]]] = {
             "GetPatientInfo": self._patient,
             "GetMOInfoExtended": self._organizations,
@@ -137,6 +147,8 @@ class FerEndpoint:
             log.warning(
                 "rejected a hub request from an address that is not allowed", setting="gosuslugi.fer.allow"
             )
+            if self._is_hub_request(call):
+                self._report(routes.HUB_ADDRESS, "MM-FER-ADDRESS")
             return SoapResponse(403, CONTENT_TYPES["1.1"], fault("this address is not allowed"))
         if call.wsdl_for:
             return self._dialect.wsdl(call.wsdl_for)
@@ -144,7 +156,28 @@ class FerEndpoint:
             request = HubRequest(read_message(call.body, call.headers))
         except InvalidEnvelope as error:
             return SoapResponse(400, CONTENT_TYPES["1.1"], fault(str(error)))
+        self._report(routes.HUB_ADDRESS, None)
         return await self._handle_with_deadline(request, call)
+
+    def _is_hub_request(self, call: IncomingCall) -> bool:
+        """Return whether a call from an unknown address is a well-formed request, and not a scan."""
+        if len(call.body) > MAX_INSPECTED_BYTES:
+            return False
+        try:
+            return HubRequest(read_message(call.body, call.headers)).method in self._methods
+        except InvalidEnvelope:
+            return False
+
+    def _report(self, route: routes.Route, error_code: str | None) -> None:
+        """Count a success or a failure in the background, so that a busy database delays no response."""
+
+        async def report() -> None:
+            with suppress(MedmostError):  # other work reports a failure of the database
+                await streaks.report(self._database, route, self._context.clock.now(), error_code)
+
+        task = asyncio.create_task(report())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
     async def close(self) -> None:
         """Wait for the handlers that are still running after their requests timed out."""
@@ -208,10 +241,12 @@ class FerEndpoint:
             log.warning(
                 "cannot forward a hub request: the existing booking service is unavailable", code=error.code
             )
+            self._report(routes.FORWARDING, error.code)
             if error.arrived:  # the booking may have succeeded, so a rejection could be wrong
                 return SoapResponse(504, CONTENT_TYPES["1.1"], b"")
             version = request.message.version
             return SoapResponse(200, CONTENT_TYPES[version], self._dialect.render_rejection(request, "later"))
+        self._report(routes.FORWARDING, FORWARDING_ERRORS.get(response.status))
         if stage.compares:
             await self._observer.record(request, response, _patient_identity(request))
         return SoapResponse(

@@ -25,6 +25,7 @@ from medmost.features.checks.time_zones import check_time_zones
 from medmost.features.mappings.coverage import absence_warning, coverage_of
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
+from medmost.systems.channels import FederalRouter
 from medmost.systems.contract import Health, MayHideDeletes, MayHideOrders, Page, System, complete_record
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -100,7 +101,7 @@ async def _check_system(
 ) -> FindingsBuilder:
     findings = FindingsBuilder(system.side)
     health = await system.probe()
-    reachable = _check_reachable(findings, health)
+    reachable = not isinstance(system, FederalRouter) and _check_reachable(findings, health)
     _check_signer(findings, health, environment)
     _check_certificate(findings, health)
     if not reachable:

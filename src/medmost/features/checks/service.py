@@ -10,6 +10,7 @@ from medmost.app import App
 from medmost.config import Config
 from medmost.config.file_changes import changed_files
 from medmost.config.system_files import systems_of
+from medmost.domain import routes
 from medmost.features.checks.access import check_broker, check_client_certificates, check_sign_in
 from medmost.features.checks.clinic_api import check_clinic_api
 from medmost.features.checks.connectivity import check
@@ -24,15 +25,17 @@ from medmost.features.keys.secret_reload import check_secrets
 from medmost.features.links.consent_terms import terms_of
 from medmost.features.notifications.service import check_hosts
 from medmost.i18n.names import kind_label
+from medmost.i18n.routes import describe_stall, route_advice
 from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES
 from medmost.operations.progress import Progress
 from medmost.store.controls import drift, mapping_versions
+from medmost.store.history import streaks
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.capabilities import limits_of
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.http.repeats import without_repeats
+from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
-from medmost.translation import verbatim
 
 CHECK_STEPS = 3
 """Both systems, the federal services and the installation itself."""
@@ -66,6 +69,7 @@ async def _check_systems(app: App, progress: Progress) -> CheckedSystems:
     report.findings += await check_services(app)
     report.findings += check_client_certificates(app.config)
     report.findings += await check_sign_in(app)
+    report.findings += await app.database.read(_stalled_routes)
     report.findings += await check_broker(app.config)
     progress("check", 2, CHECK_STEPS)
     report.findings += await app.database.read(partial(_mapping_findings, app=app))
@@ -96,6 +100,18 @@ async def _check_systems(app: App, progress: Progress) -> CheckedSystems:
             general_finding("MM-CHECK-RESTART", message.format(files=", ".join(changed)), "warning", todo)
         )
     return CheckedSystems(report.healthy, report.findings)
+
+
+def _stalled_routes(tx: Transaction) -> list[CheckFinding]:
+    """Return a warning for each stalled route, except sign-ins, which have their own check."""
+    stalled = {(streak.route.name, streak.route.system, streak.code) for streak in streaks.stalled(tx)}
+    findings = []
+    for name, system, code in sorted(stalled):
+        if name is not routes.RouteName.SIGN_IN:
+            title = Message(describe_stall(name, system, "ru"), describe_stall(name, system, "en"))
+            message = verbatim("{title} ({code})").format(title=title, code=code)
+            findings.append(general_finding("MM-CHECK-ROUTE", message, "warning", route_advice(name, code)))
+    return findings
 
 
 def _inapplicable_codes(system: SystemFile) -> Iterator[str]:

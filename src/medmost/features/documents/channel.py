@@ -15,6 +15,7 @@ from functools import partial
 
 from medmost.domain.errors import Fatal, Refused, Stale, Transient
 from medmost.domain.record import Doc, Observation, Side
+from medmost.domain.routes import RouteName
 from medmost.domain.states import DocumentState
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.documents import signing_queue
@@ -34,6 +35,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.channels import RegistryDifference
 from medmost.systems.contract import Accepted, Cursor, HandsOverDocuments, Page, Unready, Write
+from medmost.systems.route_calls import calling
 from medmost.systems.signing.signer import Signer, request_doctor_signature
 from medmost.translation import gettext as _
 
@@ -242,7 +244,14 @@ class RemdChannel:
         if not self._doctor_command:
             return Unready(WaitReason.SIGNATURE)
         contents = document.contents
-        signature = await request_doctor_signature(self._doctor_command, contents.file, contents.doctor)
+        try:
+            with calling(RouteName.SIGNER):
+                signature = await request_doctor_signature(
+                    self._doctor_command, contents.file, contents.doctor
+                )
+        except (Fatal, Transient) as error:
+            error.explanation = (error.code, error.en)  # only this text has the program's output
+            raise
         if signature is None:
             return Unready(WaitReason.SIGNATURE, SIGNATURE_POLL_SECONDS)
         try:

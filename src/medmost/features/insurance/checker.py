@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
+from uuid import uuid4
 
 import structlog
 
-from medmost.domain.errors import MedmostError, Unusable
+from medmost.domain import routes
+from medmost.domain.errors import Fatal, MedmostError, Refused, Transient, Unusable
 from medmost.features.insurance.client import DeferredResponse, FerzlClient
 from medmost.features.insurance.results import apply_response, records_to_read, store_token
 from medmost.features.insurance.schedule import PolicyQuery, find_link_changes, next_query, schedule_checks
 from medmost.store.database import Database
+from medmost.store.history import streaks
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
 
 log = structlog.get_logger()
 IDLE_POLL_SECONDS: Final = 30.0
 """Seconds between checks for due queries."""
+RECHECK_SECONDS: Final = 600.0
 MAX_BACKOFF_SECONDS: Final = 3600.0
 """The maximum delay between queries, in seconds. The delay doubles with each consecutive failure."""
 
@@ -56,6 +62,7 @@ class PolicyChecker:
         query = await self._database.write(partial(next_query, context=self._context))
         self._is_idle = query is None
         if query is None:
+            await self._recheck_after_failure()
             return False
         try:
             await self._run_query(query)
@@ -66,6 +73,25 @@ class PolicyChecker:
             self._failures += 1
             log.warning("policy check failed; will retry in a day", code=error.code)
         return True
+
+    async def _recheck_after_failure(self) -> None:
+        """Send an empty query, because the failed ones wait for a day and cannot show the failure's end."""
+        streak = await self._database.read(partial(streaks.of_route, route=routes.FERZL))
+        if streak.failures and abs(self._context.clock.now() - streak.last_at) >= RECHECK_SECONDS:
+            with suppress(Transient, Fatal):
+                async with self._counting_result():
+                    await self._client.probe(str(uuid4()))
+
+    @asynccontextmanager
+    async def _counting_result(self) -> AsyncIterator[None]:
+        """Count a request to the registry. The rejection of one query is a response too."""
+        try:
+            yield
+        except MedmostError as error:
+            code = None if isinstance(error, Refused) else error.code
+            await streaks.report(self._database, routes.FERZL, self._context.clock.now(), code)
+            raise
+        await streaks.report(self._database, routes.FERZL, self._context.clock.now(), None)
 
     async def _schedule_checks(self) -> None:
         now = self._context.clock.now()
@@ -79,10 +105,11 @@ class PolicyChecker:
     async def _run_query(self, query: PolicyQuery) -> None:
         """Send a query and process the response. Errors from ФЕРЗЛ and EMIAS propagate to the caller."""
         request_id = query.request
-        if query.token is None:
-            response = await self._client.query_policy(query.number, request_id)
-        else:
-            response = await self._client.fetch(query.token, request_id)
+        async with self._counting_result():
+            if query.token is None:
+                response = await self._client.query_policy(query.number, request_id)
+            else:
+                response = await self._client.fetch(query.token, request_id)
         if isinstance(response, DeferredResponse):
             await self._database.write(
                 partial(store_token, context=self._context, request=request_id, token=response.token)

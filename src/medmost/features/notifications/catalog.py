@@ -128,6 +128,20 @@ NOTIFICATIONS: Final = {
         NotificationText("{place}the safety stop or field hold has ended, {kind}"),
         NotificationText("{code} was in force from {since} to {until} ({length}). No action is needed."),
     ),
+    "failing": (
+        NotificationText("{route}: lasting failure"),
+        NotificationText(
+            "{since}: this work keeps failing, and nothing has succeeded since ({code}).\n"
+            "What to do: {advice}"
+        ),
+    ),
+    "recovered": (
+        NotificationText("{route}: the incident has ended"),
+        NotificationText(
+            "The incident ({code}) was open from {since} to {until} ({length}).\n"
+            "An attempt has succeeded, or no work is waiting any longer."
+        ),
+    ),
     "fresh": (
         NotificationText("{system}: {kind} are up to date again"),
         NotificationText("{kind} were not read from {since} to {until} ({length}). No action is needed."),

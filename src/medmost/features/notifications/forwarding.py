@@ -8,6 +8,7 @@ from functools import partial
 import msgspec
 
 from medmost.config import Config
+from medmost.domain.routes import Route, RouteName
 from medmost.features.notifications import silences
 from medmost.features.notifications.contact_urls import sample_urls
 from medmost.features.notifications.destinations import Destinations
@@ -16,7 +17,7 @@ from medmost.features.notifications.state import Event, NotifierState, decode, e
 from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.history import events as event_log
-from medmost.store.history import stale_lists
+from medmost.store.history import stale_lists, streaks
 from medmost.sync.pairs.context import Context
 
 EVENT_ALIASES = {"dead": "refused", "ambiguous": "refused"}
@@ -74,3 +75,6 @@ async def forward_events(notifier: Notifier, database: Database) -> None:
     if events:
         await database.write(partial(event_log.delete_events, ids=[event[0] for event in events]))
     await notifier.tick()
+    for address, works in notifier.take_results().items():
+        route = Route(RouteName.NOTIFICATIONS, address=address)
+        await streaks.report(database, route, notifier.now(), None if works else "MM-NTF-UNDELIVERED")

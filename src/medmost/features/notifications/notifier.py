@@ -130,11 +130,17 @@ def prune_state(state: NotifierState) -> NotifierState:
 
 def _needs_attention(state: NotifierState, incident: str) -> bool:
     ongoing = state.incidents.get(incident)
-    return (
-        incident in state.digests
-        if ongoing is None
-        else not ongoing.acknowledged and ongoing.recovered_at is None
-    )
+    return incident in state.digests if ongoing is None else not ongoing.acknowledged
+
+
+def _is_suspended(state: NotifierState, pending: QueuedNotification) -> bool:
+    """Return whether a delayed notification must wait, because its incident seems to be over."""
+    ongoing = state.incidents.get(pending.notification.incident)
+    return pending.waits and ongoing is not None and ongoing.recovered_at is not None
+
+
+def address_key(address: tuple[int, int]) -> str:
+    return f"{address[0]}/{address[1]}"
 
 
 def _should_notify(
@@ -212,6 +218,7 @@ class Notifier:
         self._url_templates = url_templates
         self._ca = ca
         self._logged_failures: dict[tuple[tuple[int, int], str], str] = {}
+        self._tried: set[tuple[int, int]] = set()
         self._contacts = contacts
         self._night = night
         self._lang = lang
@@ -304,6 +311,24 @@ class Notifier:
             await self._refresh_preferences()
             return list_open_incidents(self._state or NotifierState())
 
+    def take_results(self) -> dict[str, bool]:
+        """Return the addresses that were tried since the last call, each with whether it works."""
+        failing = {address for address, _ in self._logged_failures}
+        results = {address_key(address): address not in failing for address in self._tried}
+        self._tried.clear()
+        return results
+
+    async def undelivered(self) -> list[QueuedNotification]:
+        """Return the queued notifications that an address has failed to accept."""
+        async with self._state_lock:
+            return [pending for pending in (await self._current_state()).outbox if pending.attempts]
+
+    async def queued_addresses(self) -> set[str]:
+        return {address_key(pending.to) for pending in await self.undelivered()}
+
+    def now(self) -> float:
+        return self._clock().timestamp()
+
     async def send_test(self) -> list[dict[str, object]]:
         """Send a test notification to every address immediately, and return which addresses accepted it.
 
@@ -355,7 +380,9 @@ class Notifier:
         for queued in [entry for entry in (await self._current_state()).outbox if entry.to == address]:
             pending = queued
             incident = queued.notification.incident
-            if pending.not_before <= self._clock():
+            if pending.not_before <= self._clock() and not _is_suspended(
+                await self._current_state(), pending
+            ):
                 eligible = [name for name in names if name not in failing and (incident, name) not in blocked]
                 # Drop the entry if its remaining recipients have been removed from the URL.
                 if not set(names) - set(pending.taken_by):
@@ -429,12 +456,15 @@ class Notifier:
                     url, pending.notification.title, body, *([recipient] if recipient else [])
                 )
             if accepted:
+                self._tried.add(pending.to)
                 if self._logged_failures.pop((pending.to, recipient), None):
                     log.info("notification delivery resumed", channel=channel)
                 return True
             reason = attempt.reason or "not accepted"
         except Exception as error:  # plugins are third-party code, so retry after any exception
             reason = type(error).__name__
+        if not pending.attempts:  # one message that fails again says nothing about an address that works
+            self._tried.add(pending.to)
         # Server responses often contain a queue ID or a time, which is not a new cause.
         cause = re.sub(r"\S*\d\S*", "", reason) or reason
         if self._logged_failures.get((pending.to, recipient)) != cause:

@@ -11,12 +11,22 @@ from typing import Final
 
 import msgspec
 
+from medmost.domain.routes import RouteName
 from medmost.features.notifications.state import Digest, Event, Notification, NotifierState, OngoingIncident
 from medmost.features.notifications.texts import render_notification
 from medmost.i18n.names import Lang, Titles
 
 DIGEST_INTERVAL: Final = timedelta(hours=1)
+ROUTE_EVENTS: Final = frozenset(name.value for name in RouteName if name is not RouteName.SIGN_IN)
+"""The stalled routes that are announced in the `outage` group. They have lasted long enough already."""
+_BACKGROUND_ROUTES: Final = (RouteName.FERZL, RouteName.AUDIT, RouteName.NOTIFICATIONS)
+"""The routes that delay nothing for citizens, so their notifications are only warnings."""
+_MAX_CALM_PERIOD: Final = timedelta(seconds=15)
+_OUTAGE_CALM_PERIODS: Final = 20
+_RELAPSE_CALM_PERIODS: Final = 60
+"""The quiet periods without a failure that end an outage, and one that has already returned once."""
 _START_EVENTS: Final = {
+    **dict.fromkeys(ROUTE_EVENTS, "outage"),
     "unreachable": "outage",
     "token": "token",
     "brake": "brake",
@@ -52,7 +62,7 @@ _IMMEDIATE_GROUPS: Final = (
 
 The other groups wait for the quiet period, because a retry often fixes a short outage or a failed page.
 """
-_END_EVENTS: Final = {"reachable": "outage"} | {f"{name}-ok": name for name in (*_IMMEDIATE_GROUPS, "page")}
+_END_EVENTS: Final = {"reachable": "outage"} | {f"{name}-ok": group for name, group in _START_EVENTS.items()}
 _DIGEST_EVENTS: Final = {
     "refused": ("refused", "refused"),
     "quarantined": ("patient", "stranger"),
@@ -77,8 +87,8 @@ _RECOVERY_TEXTS: Final = {"outage": "clear", "stale": "fresh", "brake": "resumed
 class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
     """The notification rules.
 
-    `quiet` is how long a system must be unreachable before an outage is announced, and how long it must be
-    reachable again before the outage is closed.
+    `quiet` is how long a system must be unreachable before an outage is announced, and how long a recovery
+    must hold. An outage needs several such periods, because a partly working system fails every few minutes.
     """
 
     quiet: timedelta
@@ -123,10 +133,11 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
             incident, new_notifications = self._advance(group, incident, event.at)
         if incident is None:
             incident = OngoingIncident(event=event)
-            if group in _IMMEDIATE_GROUPS:
+            if group in _IMMEDIATE_GROUPS or event.kind in ROUTE_EVENTS:
                 return self._announce(group, incident, event.at, new_notifications)
         elif incident.recovered_at is not None:
-            incident = msgspec.structs.replace(incident, recovered_at=None)
+            has_relapsed = incident.has_relapsed or event.at - incident.recovered_at >= self.quiet
+            incident = msgspec.structs.replace(incident, recovered_at=None, has_relapsed=has_relapsed)
         return incident, new_notifications
 
     def _handle_end(
@@ -144,9 +155,9 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
         self, group: str, incident: OngoingIncident, now: datetime
     ) -> tuple[OngoingIncident | None, list[Notification]]:
         if incident.recovered_at is not None:
-            if now - incident.recovered_at < self.quiet:
+            if now - incident.recovered_at < self._calm_period(incident):
                 return incident, []
-            recovery_text = _RECOVERY_TEXTS.get(group)
+            recovery_text = "recovered" if incident.event.kind in ROUTE_EVENTS else _RECOVERY_TEXTS.get(group)
             return None, [
                 self._build_notification(
                     recovery_text, group, incident.event, incident.recovered_at, over=True
@@ -158,17 +169,25 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
             return self._announce(group, incident, now, [])
         return incident, []
 
+    def _calm_period(self, incident: OngoingIncident) -> timedelta:
+        if incident.event.kind != "unreachable":
+            return self.quiet
+        periods = _RELAPSE_CALM_PERIODS if incident.has_relapsed else _OUTAGE_CALM_PERIODS
+        return max(self.quiet, min(self.quiet, _MAX_CALM_PERIOD) * periods)
+
     def _announce(
         self, group: str, incident: OngoingIncident, at: datetime, earlier_notifications: list[Notification]
     ) -> tuple[OngoingIncident | None, list[Notification]]:
-        notification = self._build_notification(group, group, incident.event, at)
+        notification = self._build_notification(_text_key(group, incident.event), group, incident.event, at)
         announced = msgspec.structs.replace(
             incident, announced=True, minor=self._is_brief(group, incident.event, at)
         )
         return announced, [*earlier_notifications, notification]
 
     def _is_brief(self, group: str, start: Event, now: datetime) -> bool:
-        return group in _OFTEN_BRIEF and now - start.at < self.critical_after
+        return (
+            group in _OFTEN_BRIEF and start.kind not in ROUTE_EVENTS and now - start.at < self.critical_after
+        )
 
     def _add_to_digest(self, state: NotifierState, event: Event) -> NotifierState:
         key = _incident_key(_DIGEST_EVENTS[event.kind][0], event)
@@ -198,12 +217,12 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
         rendered = render_notification(
             text, group, event, at=at, lang=self.lang, count=count, titles=self.titles
         )
+        is_minor = self._is_brief(group, event, at) or event.kind in _BACKGROUND_ROUTES
         return msgspec.structs.replace(
             rendered,
             system=event.system,
             kind=event.object_kind or "",
-            critical=(group in _CRITICAL and not self._is_brief(group, event, at))
-            or event.code in _URGENT_CODES,
+            critical=(group in _CRITICAL and not is_minor) or event.code in _URGENT_CODES,
             incident=_incident_key(group, event),
             over=over,
         )
@@ -238,7 +257,12 @@ def list_open_incidents(state: NotifierState) -> list[dict[str, object]]:
     until it is acknowledged. Other incidents stay open until they end.
     """
     entries: list[tuple[str, str, Event, bool]] = [
-        (key.partition("|")[0], incident.event.kind, incident.event, incident.acknowledged)
+        (
+            _text_key(key.partition("|")[0], incident.event),
+            incident.event.kind,
+            incident.event,
+            incident.acknowledged,
+        )
         for key, incident in state.incidents.items()
         if incident.announced
     ]
@@ -301,7 +325,13 @@ def acknowledged(state: NotifierState, until: datetime | None = None) -> tuple[N
     return state, list(dict.fromkeys([*sorted([*open_incidents, *open_digests]), *canceled]))
 
 
+def _text_key(group: str, start: Event) -> str:
+    return "failing" if start.kind in ROUTE_EVENTS else group
+
+
 def _incident_key(group: str, event: Event) -> str:
+    if (route := event.kind.removesuffix("-ok")) in ROUTE_EVENTS:
+        return f"{group}|{event.system}|{route}|{event.code}"
     if event.kind in _DIGEST_EVENTS:
         return f"{group}|{event.system}|{event.object_kind}|{event.code}"
     system_wide = group in ("outage", "token")

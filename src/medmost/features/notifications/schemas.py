@@ -79,6 +79,7 @@ class Contact(Struct, kw_only=True):
     events: list[str] | None
     kinds: list[str] | None
     systems: list[str] | None
+    undelivered: list[str] = []  # the titles of the notifications that an address has not accepted yet
 
 
 class Silence(Struct, kw_only=True):

@@ -82,12 +82,16 @@ async def show_rules(app: App, _: ShowRules) -> Rules:
     await app.notifier.refresh_preferences()
     now = _now(app)
     settings = app.config.notices
+    undelivered = await app.notifier.undelivered()
     people = [
         {
             **msgspec.to_builtins(person),
             "own": number >= contacts.FIRST_CONTACT_ID,
             "on_duty": person.on_duty(now.timestamp()),
             "channels": address_labels(person),
+            "undelivered": sorted(
+                {entry.notification.title for entry in undelivered if entry.to[0] == number}
+            ),
         }
         for number, person in app.notifier.recipients.items()
     ]

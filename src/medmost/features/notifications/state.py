@@ -48,6 +48,28 @@ EventKind = Literal[
     "secret-ok",
     "sign-in",
     "sign-in-ok",
+    "writes",
+    "writes-ok",
+    "remd",
+    "remd-ok",
+    "fer",
+    "fer-ok",
+    "smev3",
+    "smev3-ok",
+    "signer",
+    "signer-ok",
+    "fer-bookings",
+    "fer-bookings-ok",
+    "fer-forward",
+    "fer-forward-ok",
+    "fer-address",
+    "fer-address-ok",
+    "ferzl",
+    "ferzl-ok",
+    "scheduled-audit",
+    "scheduled-audit-ok",
+    "notifications",
+    "notifications-ok",
 ]
 """The type of an event. `reachable` and the `-ok` events end the incident that their counterpart started.
 
@@ -61,7 +83,7 @@ EventKind = Literal[
 - `insurance`: ФЕРЗЛ and EMIAS disagree about a policy.
 - `registry`: РЭМД rejects all documents of an organization.
 - `secret`: a secret must be rotated soon.
-- `sign-in`: several citizens' sign-ins in a row have failed.
+- `sign-in` and the following events: a route has stalled (see `domain.routes`).
 """
 
 
@@ -107,6 +129,7 @@ class OngoingIncident(msgspec.Struct, frozen=True, kw_only=True):
     minor: bool = False  # announced only as a warning so far
     acknowledged: bool = False  # an operator is handling it, so it is not escalated
     recovered_at: datetime | None = msgspec.field(default=None, name="calm_since")
+    has_relapsed: bool = False  # it has returned while its recovery was not yet announced
 
 
 class Digest(msgspec.Struct, frozen=True, kw_only=True):

@@ -13,6 +13,7 @@ from medmost.features.notifications.catalog import NOTIFICATIONS
 from medmost.features.notifications.state import Event, Notification
 from medmost.i18n.labels import NotificationText
 from medmost.i18n.names import Lang, Titles, duration, format_moment, kind_name, system_name
+from medmost.i18n.routes import route_advice, route_title
 from medmost.i18n.safety_stops import DRIFTS, REASONS
 from medmost.i18n.stale_lists import describe_delay
 from medmost.logging import mask
@@ -67,6 +68,9 @@ def render_notification(
         "until": format_moment(at, lang),
         "length": duration((at - event.at).total_seconds(), lang),
     }
+    if text in ("failing", "recovered"):
+        values["route"] = route_title(event.kind, event.system, lang)
+        values["advice"] = route_advice(event.kind, event.code or "").text(lang)
     title, body = (part.text(lang).format(**values) for part in NOTIFICATIONS[text])
     if text == "stale" and event.age_seconds is not None:
         summary, _, advice = body.partition("\n")

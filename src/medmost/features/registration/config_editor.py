@@ -8,6 +8,7 @@ import tomllib
 from pathlib import Path
 from typing import Any, Final
 
+from medmost.config.custom_system import needs_exchange
 from medmost.domain.errors import Fatal
 from medmost.files.access import (
     inherit_owner,
@@ -48,6 +49,11 @@ class Installation:
         for part in section.split("."):
             table = table.get(part, {})
         return str(table.get(key, ""))
+
+    def needs_exchange(self) -> bool:
+        return needs_exchange(
+            self._load_toml("systems.toml").get("gosuslugi", {}).get("channels"), self.folder
+        )
 
     def _load_toml(self, file: str) -> dict[str, Any]:
         path = self.folder / file

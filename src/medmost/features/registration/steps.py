@@ -119,7 +119,7 @@ def _gosuslugi_steps(installation: Installation) -> list[AccessStep]:
         ),
         _step(
             "GOSUSLUGI-KEY",
-            bool(installation.secret("gosuslugi.api-key")),
+            bool(installation.secret("gosuslugi.api-key")) or not installation.needs_exchange(),
             _("Gosuslugi's API key"),
             _("create an API key in the developer portal; it is displayed only once"),
             "gosuslugi.api_key",

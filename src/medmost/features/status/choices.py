@@ -24,6 +24,7 @@ PROBLEM_LABELS: Final = Choices(
         "certificate": Label("certificate expires"),
         "consent": Label("consents do not name every recipient"),
         **{name: cause.label for name, cause in CAUSES.items()},
+        "denied": Label("access denied"),
         "outage": Label("unreachable"),
         "paused": Label("paused"),
         "proposed": Label("awaiting approval"),

@@ -9,9 +9,11 @@ from typing import Final
 from rich.text import Text
 
 from medmost.features.status.choices import DELIVERY_COUNT_LABELS, PROBLEM_LABELS
+from medmost.features.status.connections import Connection, channel_connections, system_connection
 from medmost.features.status.schemas import ShiftReport, Status, SyncResult
 from medmost.features.tasks.schemas import TaskCounts
 from medmost.i18n.choices import EVENT_LABELS
+from medmost.i18n.routes import describe_stall, route_advice
 from medmost.i18n.stale_lists import describe_delay
 from medmost.terminal.formatting import at, display_name, format_counts, stage, table, translate
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -34,11 +36,7 @@ DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")
 def print_status(result: Status) -> None:
     """Print the state of both systems, each kind and the deliveries, and anything that blocks them."""
     for name, system in result.systems.items():
-        reachable = system.reachable
-        reachability = translate("Connected") if reachable else translate("Unreachable")
-        out.print(
-            Text.assemble(("●", "green" if reachable else "red"), f" {display_name(name)}: {reachability}")
-        )
+        _print_connection(system_connection(result, name, lang()), system.denied)
         if system.warning:
             print_localized(Message(system.warning, system.warning_en or system.warning), style="bold red")
         if system.rate_limited:
@@ -46,6 +44,8 @@ def print_status(result: Status) -> None:
                 "Recent requests were rejected with status 429. Set {setting} below the system's rate limit."
             )
             print_localized(message.format(setting=f"systems.{name}.per_minute"), style="yellow")
+    for channel in channel_connections(result, lang()):
+        _print_connection(channel)
     rows = table(
         translate("Data type"),
         translate("Stage"),
@@ -79,8 +79,24 @@ def print_status(result: Status) -> None:
             f"{entry.code}: {display_name(entry.system)} · {display_name(entry.kind)}. {delay}",
             style="bold red",
         )
+    _print_stalled_routes(result)
     _print_tasks(result.tasks)
     _print_blockers(result)
+
+
+def _print_connection(connection: Connection, code: str | None = None) -> None:
+    text = f" {connection.name}: {connection.state}" + (f" ({code})" if code else "")
+    out.print(Text.assemble(("●", "green" if connection.works else "red"), text))
+
+
+def _print_stalled_routes(result: Status) -> None:
+    kinds: dict[tuple[str, str, str], list[str]] = {}
+    for entry in result.stalled_routes:
+        kinds.setdefault((entry.route, entry.system, entry.code), []).append(entry.kind)
+    for (route, system, code), names in kinds.items():
+        details = ", ".join([code, *(display_name(name) for name in names if name)])
+        out.print(f"{describe_stall(route, system, lang())} ({details})", style="bold red")
+        print_localized(route_advice(route, code))
 
 
 def _print_tasks(tasks: TaskCounts) -> None:

@@ -9,9 +9,10 @@ from functools import partial
 from typing import Final
 
 from medmost.app import App
-from medmost.domain.record import BOTH, Side
+from medmost.domain.record import BOTH
 from medmost.features.double_entry import review
 from medmost.features.stages import pause_store
+from medmost.features.status.collect import is_reachable
 from medmost.operations.conditions import Conditions, Disruption
 from medmost.store.channels import documents
 from medmost.store.controls import comparisons, safety_stops, stages
@@ -22,17 +23,15 @@ from medmost.store.transaction import Transaction
 _STAGES_WITHOUT_DOUBLE_ENTRY: Final = ("observe", "shadow", "full", "stopped")
 
 
-def is_reachable(app: App, side: Side) -> bool:
-    return app.engine.reachable[side] and app.systems[side].health().reachable
-
-
 async def current_conditions(app: App) -> Conditions:
     """Return the outages, safety stops and pauses that are in effect, and the features that are not used.
 
     A feature counts as used while it has pending work, even if it has been turned off.
     """
     # A system that is down during its maintenance window is not an outage.
-    down = [side for side in BOTH if not is_reachable(app, side) and not app.context.in_maintenance(side)]
+    down = [
+        side for side in BOTH if not is_reachable(app.engine, side) and not app.context.in_maintenance(side)
+    ]
     has_registry = "remd" in app.config.systems.gosuslugi.channels.values()
 
     def query(tx: Transaction) -> Conditions:
@@ -44,6 +43,11 @@ async def current_conditions(app: App) -> Conditions:
                 queued=activity.queued(tx, side.value),
             )
             for side in down
+        ]
+        denials = {incident.system: incident for incident in incidents.ongoing(tx, ["token"])}
+        disruptions += [
+            Disruption(what="denied", system=system, code=incident.code, since=incident.since)
+            for system, incident in denials.items()
         ]
         disruptions += [
             Disruption(
@@ -82,18 +86,3 @@ async def save_activity(app: App, *, samples_backlog: bool) -> None:
     if errors or backlog:
         now = app.context.clock.now()
         await app.database.write(partial(activity.add, at=now, errors=errors, backlogs=backlog))
-
-
-async def end_outage_from_last_run(app: App, side: Side) -> bool:
-    """Close an outage that ended while medmost was not running, which no event would close.
-
-    Return False if the system has not responded yet, in which case the caller should try again later.
-    """
-    if not (is_reachable(app, side) and app.systems[side].health().last_ok):
-        return False
-    if await app.database.read(lambda tx: incidents.outage_start(tx, side.value)) is not None:
-        now = app.context.clock.now()
-        await app.database.write(
-            lambda tx: incidents.record_event(tx, now, "reachable", system=side.value, kind="", code="")
-        )
-    return True

@@ -20,12 +20,13 @@ from medmost.features.status.choices import (
     HEALTH_LABELS,
     PROBLEM_LABELS,
 )
+from medmost.features.status.connections import Connection, channel_connections, system_connection
 from medmost.features.status.schemas import KindStatus, Status, SystemStatus
 from medmost.features.status.warnings import Concern, concerns
 from medmost.i18n.choices import stage_name
 from medmost.i18n.formatting import format_number, short_duration
 from medmost.i18n.labels import Label
-from medmost.i18n.names import Lang, Titles, duration, kind_name, parse, system_name
+from medmost.i18n.names import Lang, Titles, duration, kind_name, parse
 from medmost.logging import mask
 from medmost.operations.base import Attention
 from medmost.operations.results import Coverage, InvisibleRecords
@@ -66,7 +67,7 @@ class SystemView(msgspec.Struct, frozen=True, kw_only=True):
 
     side: str
     name: str
-    reachable: bool
+    connection: Connection
     paused: bool
     warning: str | None
     facts: list[tuple[str, str, bool]]  # label, value, whether the value indicates a problem
@@ -104,6 +105,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     is_in_sync: bool
     updated: str
     systems: list[SystemView]
+    channels: list[Connection]
     kinds: list[KindView]
     deliveries: list[tuple[str, str, int]]
     decided: str
@@ -145,10 +147,11 @@ def build_overview(
         is_in_sync=running and coverage.visible == coverage.total and _is_everything_in_sync(status),
         updated=f"{now.astimezone(MOSCOW):%H:%M:%S}",
         systems=[
-            _system_view(side, status.systems[side], now, lang)
+            _system_view(system_connection(status, side, lang), status.systems[side], now, lang)
             for side in ("gosuslugi", "emias")
             if side in status.systems
         ],
+        channels=channel_connections(status, lang),
         kinds=[_kind_view(name, kind, lang, titles) for name, kind in status.kinds.items()],
         deliveries=[
             (name, DELIVERY_COUNT_LABELS[lang][name], getattr(status.deliveries, name)) for name in DELIVERIES
@@ -264,7 +267,7 @@ def _overall_health(status: Status, running: bool, has_concerns: bool) -> str:
     return "partly_paused" if any(kinds + systems) else "questions" if has_concerns else "healthy"
 
 
-def _system_view(side: str, status: SystemStatus, now: datetime, lang: Lang) -> SystemView:
+def _system_view(connection: Connection, status: SystemStatus, now: datetime, lang: Lang) -> SystemView:
     breaker = status.breaker
     token = status.token_seconds
     days = status.certificate_days
@@ -286,6 +289,8 @@ def _system_view(side: str, status: SystemStatus, now: datetime, lang: Lang) -> 
             False,
         ),
     ]
+    if not status.in_use:
+        facts.clear()
     if status.rate_limited:
         advice = Label("status 429, lower per_minute").text(lang)
         facts.append((Label("Rate limit exceeded").text(lang), advice, True))
@@ -298,11 +303,10 @@ def _system_view(side: str, status: SystemStatus, now: datetime, lang: Lang) -> 
         warning = Label(
             "ECDSA signature instead of GOST: for the simulator only, the real Gosuslugi will not accept it."
         ).text(lang)
-    name = system_name(side, lang)
     return SystemView(
-        side=side,
-        name=name,
-        reachable=status.reachable,
+        side=connection.key,
+        name=connection.name,
+        connection=connection,
         paused=status.paused,
         warning=warning,
         facts=facts,

@@ -36,6 +36,8 @@ class SystemStatus(Struct, kw_only=True):
     paused: bool
     maintenance: bool
     rate_limited: bool = False  # the system has recently returned status 429
+    denied: str | None = None  # the error code, while the system denies access
+    in_use: bool = True  # false for Gosuslugi if no data type uses its exchange API
 
 
 class KindStatus(Struct, kw_only=True):
@@ -101,6 +103,16 @@ class StaleListStatus(Struct, kw_only=True):
     last_error: str | None
 
 
+class StalledRoute(Struct, kw_only=True):
+    """A route whose work keeps failing, with the time of its first failure and the code of its last one."""
+
+    route: str
+    system: str
+    kind: str
+    code: str
+    since: str
+
+
 class Status(Struct, kw_only=True):
     """The output of `medmost status --json`."""
 
@@ -116,6 +128,8 @@ class Status(Struct, kw_only=True):
     tasks: TaskCounts = field(default_factory=TaskCounts)
     commits_stalled: str | None = None  # the error code of the cause
     stale_lists: list[StaleListStatus] = []
+    stalled_routes: list[StalledRoute] = []
+    channels: list[str] = []  # the federal services in use
 
 
 def is_in_sync(status: Status) -> bool:

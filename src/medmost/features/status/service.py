@@ -6,11 +6,13 @@ import asyncio
 from collections import Counter
 
 from medmost.app import App
+from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.common.service import resolve_kinds
 from medmost.features.links.bulk_import_service import link_waiting
 from medmost.features.stages.monitor import TrialMonitor
 from medmost.features.status.collect import current_status
+from medmost.features.status.route_monitor import review_routes
 from medmost.features.status.schemas import ShowStatus, Status, SyncNow, SyncResult
 from medmost.operations.progress import Progress
 from medmost.store.database import timed_read
@@ -22,9 +24,17 @@ from medmost.systems.http.page_sizes import PageTimeout
 
 async def show_status(app: App, _: ShowStatus) -> Status:
     """Return the current status (see `collect`)."""
-    if not app.engine.running:  # neither system has been called yet, so check that they are reachable
-        await asyncio.gather(*(system.probe() for system in app.systems.values()))
-    return await current_status(app.engine)
+    if app.engine.running:
+        return await current_status(app.engine)
+    # Neither system has been called yet, so check that they respond and grant access.
+    checks = await asyncio.gather(*(system.probe() for system in app.systems.values()))
+    denied = {
+        side.value: error.code
+        for side, health in zip(app.systems, checks, strict=True)
+        if (error := health.trouble) is not None
+        and (isinstance(error, Fatal) or error.code == "MM-SYS-TOKEN")
+    }
+    return await current_status(app.engine, denied=denied)
 
 
 async def sync_now(app: App, request: SyncNow, progress: Progress) -> SyncResult:
@@ -95,5 +105,6 @@ async def deliver_all(
     skipped = Counter[str]()
     for (_side, kind), result in poll_results.items():
         skipped += Counter({kind: result.skipped})
+    await review_routes(app)
     status = await current_status(app.engine)
     return SyncResult(read=read, errors=errors, status=status, skipped=dict(skipped))

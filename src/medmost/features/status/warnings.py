@@ -14,6 +14,7 @@ from medmost.features.tasks.causes import CRITICAL, MINOR, SERIOUS, SEVERITIES, 
 from medmost.i18n.choices import ADVICE_LABELS
 from medmost.i18n.formatting import pause_note, short_time
 from medmost.i18n.names import Lang, Titles, kind_name, parse, system_name
+from medmost.i18n.routes import describe_stall, route_advice
 from medmost.i18n.stale_lists import describe_delay
 from medmost.logging import mask
 from medmost.operations.base import Attention
@@ -22,6 +23,8 @@ SEVERITY: Final = {
     "approval": SERIOUS,
     "proposed": MINOR,
     "outage": CRITICAL,
+    "denied": CRITICAL,
+    "stalled": CRITICAL,
     "stale": SERIOUS,
     "certificate": SERIOUS,
     "paused": CRITICAL,
@@ -32,6 +35,8 @@ SEVERITY: Final = {
 
 PAGES: Final = {
     "outage": "/systems",
+    "denied": "/systems",
+    "stalled": "/notices",
     "certificate": "/systems",
     "stale": "/schedule",
     "paused": "/stages",
@@ -117,6 +122,7 @@ def concerns(status: Status, attention: Iterable[Attention], lang: Lang, titles:
         _build_concern(what, code, note, items=items, lang=lang, titles=titles)
         for (what, code, note), items in groups.items()
     ]
+    grouped += _stalled_routes(status, lang, titles)
     positions = {what: position for position, what in enumerate(SEVERITY)}
     return sorted(
         grouped,
@@ -128,6 +134,22 @@ def concerns(status: Status, attention: Iterable[Attention], lang: Lang, titles:
     )
 
 
+def _stalled_routes(status: Status, lang: Lang, titles: Titles) -> list[Concern]:
+    """Return a concern for each route and error, with the route's own name and advice."""
+    groups = dict[tuple[str, str, str], list[Attention]]()
+    for entry in status.stalled_routes:
+        item: Attention = {"what": "stalled", "kind": entry.kind, "since": entry.since}
+        groups.setdefault((entry.route, entry.system, entry.code), []).append(item)
+    return [
+        msgspec.structs.replace(
+            _build_concern("stalled", code, "", items=items, lang=lang, titles=titles),
+            label=describe_stall(route, system, lang),
+            advice=route_advice(route, code).text(lang),
+        )
+        for (route, system, code), items in groups.items()
+    ]
+
+
 def _items_from_status(status: Status, lang: Lang) -> list[Attention]:
     """Derive items from the status: outages, pauses, expiring certificates and stale kinds."""
     items: list[Attention] = []
@@ -136,6 +158,8 @@ def _items_from_status(status: Status, lang: Lang) -> list[Attention]:
             items.append(
                 {"what": "outage", "code": "MM-SYS-DOWN", "system": name, "since": system.last_ok or ""}
             )
+        if system.denied:
+            items.append({"what": "denied", "code": system.denied, "system": name})
         items += [{"what": "paused", "system": name}] if system.paused else []
         days = system.certificate_days
         if days is not None and days <= CERTIFICATE_WARNING_DAYS:
@@ -165,14 +189,14 @@ def _build_concern(
         what=what,
         severity=severity,
         severity_label=SEVERITY_LABELS[lang][severity],
-        label=PROBLEM_LABELS[lang][what],
+        label=PROBLEM_LABELS[lang].get(what, ""),
         code=mask(code),
         count=sum(item.get("count", 1) for item in items),
         parts=parts[:MAX_LISTED_PARTS],
         more=len(parts[MAX_LISTED_PARTS:]),
         note=note,
         since=short_time(min(times), lang) if times else "",
-        advice=ADVICE_LABELS[lang][what],
+        advice=ADVICE_LABELS[lang].get(what, ""),
         page=page,
     )
 

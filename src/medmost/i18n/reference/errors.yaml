@@ -167,6 +167,13 @@ configuration:
       ru:
         - Не удалось прочитать `fer-status.csv`, `fer-codes.csv` или таблицу должностей.
         - Исправьте указанную строку файла.
+    MM-FER-ADDRESS:
+      en:
+        - FER requests arrive only from addresses that are not allowed.
+        - If FER's support confirms a new address, add it to `gosuslugi.fer.allow`.
+      ru:
+        - Запросы КУ ФЭР приходят только с неразрешённых адресов.
+        - Если поддержка КУ ФЭР подтвердит новый адрес, добавьте его в `gosuslugi.fer.allow`.
     MM-FER-REFUSED:
       en:
         - FER rejected a visit status.
@@ -2040,6 +2047,34 @@ notifications:
       ru:
         - РЭМД не принимает документы организации.
         - Найдите организацию командой `medmost documents list` и исправьте её регистрацию. [Ожидающие документы](remd.md#регистрация) будут отправлены автоматически.
+    MM-NTF-FAILING:
+      en:
+        - A [route's work keeps failing](monitoring.md#lasting-failures).
+        - Follow the advice in `medmost status`.
+      ru:
+        - На одном из маршрутов [длительный сбой](monitoring.md#длительные-сбои).
+        - Следуйте рекомендации в выводе `medmost status`.
+    MM-NTF-RECOVERED:
+      en:
+        - A failing route has succeeded, or has no work left.
+        - No action is needed.
+      ru:
+        - Маршрут снова работает, или на нём не осталось операций.
+        - Действий не требуется.
+    MM-NTF-UNDELIVERED:
+      en:
+        - An address does not accept notifications.
+        - Run `medmost notifications test`, and correct or remove the address.
+      ru:
+        - Адрес не принимает уведомления.
+        - Выполните `medmost notifications test` и исправьте или удалите адрес.
+    MM-ROUTE-UNCONFIRMED:
+      en:
+        - A service accepts writes but confirms none.
+        - Contact the service's support. For REMD, first check that its calls reach `/remd`.
+      ru:
+        - Сервис принимает данные, но не подтверждает их.
+        - Обратитесь в поддержку сервиса. Для РЭМД сначала проверьте, доходят ли его вызовы до `/remd`.
     MM-NTF-SIGN-IN:
       en:
         - Three citizens' sign-ins in a row have failed.
@@ -2438,6 +2473,13 @@ check:
       ru:
         - В выборке нет записей с меткой конфиденциальности, поэтому по метке ничего не скрывается.
         - Если клиника ставит метки, исправьте путь поля в сопоставлении.
+    MM-CHECK-ROUTE:
+      en:
+        - A route has a [lasting failure](monitoring.md#lasting-failures).
+        - Follow the advice in the finding.
+      ru:
+        - На одном из маршрутов [длительный сбой](monitoring.md#длительные-сбои).
+        - Следуйте рекомендации в результате проверки.
     MM-CHECK-RESTART:
       en:
         - Configuration files have changed since the service started.

@@ -18,7 +18,8 @@ medmost_poll_seconds: Длительность опроса одного тип�
 medmost_role: 1 для каждой роли этого процесса
 medmost_state_bytes: Размер базы данных по таблицам; для SQLite — `all`
 medmost_system_maintenance: 1 во время окна обслуживания
-medmost_system_reachable: 1, если на последний запрос получен ответ
+medmost_route_stalled: 1 для каждого маршрута с длительным сбоем
+medmost_system_reachable: 1, если система отвечает
 medmost_token_seconds: Число секунд до окончания срока действия токена
 medmost_outdated_copies: Ошибочные или устаревшие копии, которые ещё видны на Госуслугах
 medmost_visible_records_ratio: Доля записей подключённых граждан, которые им видны

@@ -177,8 +177,8 @@ legal.unlinked_bookings:
   en: "The treatment of a portal booking by a citizen without a link: `forward` (requires `legal.booking_basis`), `decline` or `ignore`. Unset means `ignore`"
   ru: "Что делать с записью на приём от гражданина без подключённого полиса: `forward` — передать (нужен `legal.booking_basis`), `decline` — отклонить, `ignore` — не обрабатывать. Если не задано, действует `ignore`"
 notices.quiet:
-  en: The number of seconds that a system must be unreachable before an outage is reported, and reachable before recovery is reported
-  ru: Сколько секунд система должна быть недоступна до уведомления о сбое и доступна до уведомления о восстановлении
+  en: The number of seconds that a system must be unreachable before an outage is reported. The recovery is reported after 20 such periods, or after five minutes if that is sooner, but never before one period
+  ru: Сколько секунд система должна быть недоступна до уведомления о сбое. О восстановлении сообщается через 20 таких периодов или через пять минут, если это раньше, но не ранее чем через один период
 notices.critical_after:
   en: The number of seconds after which an outage or denied access is reported again, as critical
   ru: Через сколько секунд о недоступности или отказе в доступе приходит повторное, критическое уведомление

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 import msgspec
 
+from medmost.domain.routes import RouteName
 from medmost.store.rows import insert, select_rows
 from medmost.store.transaction import Transaction
 
@@ -19,7 +22,7 @@ ONGOING_EVENTS = frozenset(
         "still",
         "booking",
         "registry",
-        "sign-in",
+        *(route.value for route in RouteName),
     )
 )
 """Events that open an incident until another event closes it. All other events are instantaneous."""
@@ -76,6 +79,17 @@ def since(tx: Transaction, moment: float, limit: int) -> list[StoredIncident]:
     """Return the incidents that were ongoing at or after `moment`, newest first."""
     clauses = "WHERE until IS NULL OR until >= ? ORDER BY since DESC LIMIT ?"
     return select_rows(tx, StoredIncident, "trouble", clauses, (moment, limit))
+
+
+def ongoing(tx: Transaction, events: Collection[str]) -> list[StoredIncident]:
+    """Return the open incidents that one of `events` has started, oldest first."""
+    rows = select_rows(tx, StoredIncident, "trouble", "WHERE until IS NULL ORDER BY since", ())
+    return [incident for incident in rows if incident.event in events]
+
+
+def unavailable_systems(tx: Transaction) -> set[str]:
+    """Return the systems that have an outage or deny access."""
+    return {incident.system for incident in ongoing(tx, ("unreachable", "token"))}
 
 
 def outage_start(tx: Transaction, system: str) -> float | None:

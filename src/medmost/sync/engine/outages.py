@@ -19,10 +19,11 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.queue.embedded import Wakeup
 from medmost.store.controls import trials
 from medmost.store.database import Database
-from medmost.store.history import events
+from medmost.store.history import events, incidents
 from medmost.store.records import wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.systems.channels import EXCHANGE_CHANNELS
 from medmost.systems.contract import System
 from medmost.systems.error_mapping import RESPONSE_TOO_LARGE, GatewayError
 from medmost.translation import gettext as _
@@ -33,8 +34,8 @@ OUTAGE_PROBE_SECONDS = 2.0
 """The intervals between health checks of a system whose requests fail or hang, and during an outage."""
 HEALTHY_PROBE_SECONDS = 60.0
 """The interval for any other system. A write does not show the system's time, or that lists work."""
-BRIEF_OUTAGE_SECONDS = 30.0
-"""A shorter outage is no reason for a list to be stale. An unreliable system has many."""
+TOKEN_REJECTION_SECONDS = 30.0
+"""How long a system must reject new tokens before that counts as denied access."""
 INTERRUPTED_WRITE_CODES = ("MM-SYS-DOWN", "MM-SYS-LOST")
 """The error codes of writes that were interrupted by an outage and may have been applied."""
 LIST_ERROR_CODES = ("MM-SYS-PAGE", RESPONSE_TOO_LARGE, RECORD_FAILED, failures.INTERNAL)
@@ -78,23 +79,24 @@ class OutageMonitor:
         self._on_recovery = on_recovery
         self._subscribe = subscribe
         self.reachable: dict[Side, bool] = dict.fromkeys(BOTH, True)
-        self._available_since: dict[Side, float] = dict.fromkeys(BOTH, context.clock.now())
+        self._started_at = context.clock.now()
         self._probed_at: dict[Side, float] = {}
         self._check_requested_at: dict[Side, float] = {}
-        self._unreachable_since: dict[Side, float] = {}
+        self._tokens_rejected_at: dict[Side, float] = {}
+        self._has_worked: set[Side] = set()
         self._subscribed: set[Side] = set()
         self._auth_failed: set[Side] = set()
         self._in_maintenance: set[Side] = set()
         self._page_errors: set[tuple[Side, str]] = set()
 
     def available_since(self) -> dict[Side, float | None]:
-        """Return the time since which each system has been available for polling, or None if it is not."""
+        """Return the start of this process for each system that can be polled now, and None for another."""
         unavailable = {
             side
             for side in BOTH
             if not self.reachable[side] or self._context.in_maintenance(side) or side in self._in_maintenance
         }
-        return {side: None if side in unavailable else self._available_since[side] for side in BOTH}
+        return {side: None if side in unavailable else self._started_at for side in BOTH}
 
     def subscribe_again(self, side: Side) -> None:
         """Renew the webhook subscription at the next check, as after an outage."""
@@ -124,8 +126,8 @@ class OutageMonitor:
     async def check_silently(self, side: Side) -> None:
         """Update `reachable` without events, which the process that polls emits."""
         if self._is_probe_due(side):
-            self._probed_at[side] = self._context.clock.now()
-            self.reachable[side] = (await self._systems[side].probe()).reachable
+            error = await self._probe(side)
+            self.reachable[side] = error is None or not _is_outage(error)
 
     def _is_probe_due(self, side: Side) -> bool:
         now = self._context.clock.now()
@@ -149,7 +151,23 @@ class OutageMonitor:
         )
 
     async def _probe(self, side: Side) -> MedmostError | None:
-        """Run a health check and return the error, or None if the system is healthy."""
+        """Run a health check. Return its error, unless other requests show that the system works."""
+        served_before = self._last_served_at(side)
+        error = await self._probe_once(side)
+        if error is None or not _is_outage(error):
+            return error
+        if self._last_served_at(side) > served_before:
+            return None
+        has_just_served = 0 <= self._context.clock.now() - served_before < PROBE_SECONDS
+        return await self._probe_once(side) if has_just_served and self.reachable[side] else error
+
+    def _last_served_at(self, side: Side) -> float:
+        try:
+            return datetime.fromisoformat(self._systems[side].health().last_ok or "").timestamp()
+        except Exception:  # no time is known, or a custom class has failed, which the probe reports
+            return 0.0
+
+    async def _probe_once(self, side: Side) -> MedmostError | None:
         self._probed_at[side] = self._context.clock.now()
         try:
             health = await self._systems[side].probe()
@@ -163,7 +181,10 @@ class OutageMonitor:
             self._in_maintenance.add(side)
             return
         is_reachable = error is None or not _is_outage(error)
-        if isinstance(error, Fatal):
+        if error is None:
+            self._tokens_rejected_at.pop(side, None)
+            await self._end_earlier_incidents(side)
+        if error is not None and self._denies_access(side, error):
             self._auth_failed.add(side)
             await self._emit_event("token", side, "", error.code)
         elif error is None and side in self._auth_failed:
@@ -172,21 +193,36 @@ class OutageMonitor:
         if is_reachable == self.reachable[side]:
             return
         self.reachable[side] = is_reachable
-        if not is_reachable:
-            self._unreachable_since[side] = self._context.clock.now()
-        await self._emit_event(
-            "reachable" if is_reachable else "unreachable", side, "", "" if error is None else error.code
-        )
+        code = "" if error is None or is_reachable else error.code  # a recovery ends an outage of any code
+        await self._emit_event("reachable" if is_reachable else "unreachable", side, "", code)
         if is_reachable:
             await self._handle_recovery(side)
+
+    def _denies_access(self, side: Side, error: MedmostError) -> bool:
+        if error.code != "MM-SYS-TOKEN":
+            return isinstance(error, Fatal)
+        now = self._context.clock.now()
+        return now - self._tokens_rejected_at.setdefault(side, now) >= TOKEN_REJECTION_SECONDS
+
+    async def _end_earlier_incidents(self, side: Side) -> None:
+        """At the first success, end the incidents that an earlier process has left open."""
+        if side in self._has_worked:
+            return
+        self._has_worked.add(side)
+        closing_events = {"unreachable": "reachable", "token": "token-ok"}
+        for incident in await self._database.read(lambda tx: incidents.ongoing(tx, closing_events)):
+            if incident.system == side:
+                await self._emit_event(closing_events[incident.event], side)
 
     async def after_poll(self, side: Side, kind: str, error: MedmostError | None) -> None:
         """Process the result of a polling cycle, emitting an event if a list fails or recovers.
 
         A single failing list is not an outage. Only a health check decides that the system is unreachable.
         """
+        # The poll of a federal channel sends no request to the system.
+        is_request = side is Side.EMIAS or self._context.declared_kind(kind).channel in EXCHANGE_CHANNELS
         outage = error
-        if error is not None and _is_outage(error) and self.reachable[side]:
+        if is_request and error is not None and _is_outage(error) and self.reachable[side]:
             outage = await self._probe(side)
         is_rejected = isinstance(error, Refused | Stale) or (
             isinstance(error, GatewayError) and outage is None
@@ -197,7 +233,8 @@ class OutageMonitor:
         elif error is None and (side, kind) in self._page_errors:
             self._page_errors.discard((side, kind))
             await self._emit_event("page-ok", side, kind)
-        await self._update_availability(side, outage)
+        if is_request:
+            await self._update_availability(side, outage)
 
     async def _after_maintenance(self, side: Side) -> None:
         """Resume postponed work after a maintenance window.
@@ -205,13 +242,11 @@ class OutageMonitor:
         If the system is still unreachable, the next failure counts as an outage.
         """
         self._in_maintenance.discard(side)
+        self._has_worked.discard(side)
         self.reachable[side] = True
         await self._handle_recovery(side)
 
     async def _handle_recovery(self, side: Side) -> None:
-        now = self._context.clock.now()
-        if not 0 <= now - self._unreachable_since.pop(side, 0.0) < BRIEF_OUTAGE_SECONDS:
-            self._available_since[side] = now
         self._subscribed.discard(side)
         await self._database.write(lambda tx: _end_outage(tx, side))
         await self._on_recovery(side)

@@ -20,7 +20,7 @@ from medmost.domain.traffic.rate_limits import next_interval, next_start
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database
 from medmost.store.history import events as event_log
-from medmost.store.history import stale_lists
+from medmost.store.history import incidents, stale_lists
 from medmost.store.history.stale_lists import STALE, StaleList
 from medmost.store.records import cursors
 from medmost.store.transaction import Transaction
@@ -56,6 +56,7 @@ class PollSchedule:
         self._delays: dict[tuple[Side, str], float] = {}
         self.intervals: dict[tuple[Side, str], float] = {}
         self._failures: dict[tuple[Side, str], int] = {}  # consecutive failures while reachable
+        self._interrupted: set[tuple[Side, str]] = set()  # the last poll failed during an outage
 
     def start(self) -> None:
         """Make every kind due immediately."""
@@ -125,6 +126,9 @@ class PollSchedule:
         # The repeats within a throttled cycle count toward its longer interval.
         remaining = (delay if is_overloaded else self.poll_interval.max_seconds) - cycle_seconds
         delay = min(delay, max(remaining, self.poll_interval.min_seconds, retry_after or 0.0))
+        self._interrupted.discard((side, kind))
+        if error is not None and not reachable:
+            self._interrupted.add((side, kind))
         if error is None or not reachable:
             self._failures.pop((side, kind), None)
         elif error.code not in RATE_LIMIT_CODES:
@@ -164,8 +168,8 @@ class PollSchedule:
                 self.next_poll[side, kind] = 0.0
 
     def after_outage(self, side: Side) -> None:
-        """Make every kind due now, except for failing lists, which follow their own backoff."""
-        if kinds := [kind for kind in self.context.mappings if (side, kind) not in self._failures]:
+        """Make the kinds due that have missed a poll. Other failing lists follow their own backoff."""
+        if kinds := [kind for kind in self.context.mappings if (side, kind) in self._interrupted]:
             self.make_due(side, kinds)
 
     def clock_set_back(self, seconds: float) -> None:
@@ -203,6 +207,8 @@ class Freshness:
         self._grace_seconds = stale_grace_seconds
         self.stale: set[tuple[Side, str]] = set()
         self._has_checked = False
+        self._unavailable_at: dict[Side, float] = {}  # the previous check, if the system was unavailable then
+        self._excused: dict[tuple[Side, str], tuple[float, float]] = {}  # see `_excuse`
 
     @property
     def limit(self) -> float:
@@ -212,8 +218,8 @@ class Freshness:
     async def check(self, since: Mapping[Side, float | None]) -> bool:
         """Emit an event for each kind that became stale or fresh. Return whether any event was emitted.
 
-        `since` contains the time since which each system has been available. The value is None for an
-        unavailable system, which has its own alert.
+        `since` contains the time since which each system has been polled. The value is None for an
+        unavailable system, which has its own alert. An outage postpones this one by its own length.
         """
         passes, stages = await self.database.read(
             lambda tx: (cursors.cycle_finish_times(tx), kind_stages.stages(tx))
@@ -224,16 +230,22 @@ class Freshness:
         now = self.context.clock.now()
         events: list[tuple[str, Side, str]] = []
         read_at: dict[tuple[str, str], float] = {}
+        reported = await self.database.read(incidents.unavailable_systems)
         for side in BOTH:
-            available_since = since[side]
+            available_since = None if side in reported else since[side]
+            outage_start = self._unavailable_at.pop(side, now)
+            if available_since is None:
+                self._unavailable_at[side] = now
             for kind in self.context.mappings:
+                last_read = passes.get((side.value, kind)) or 0.0
+                excused_seconds = self._excuse(side, kind, last_read, now - max(outage_start, last_read))
                 if available_since is None or stages[kind].stage == Stage.STOPPED:
                     if (side, kind) in self.stale and (at := passes.get((side.value, kind))):
                         read_at[side.value, kind] = at  # the outage may end before the next check
                     continue
                 was_stale = (side, kind) in self.stale
                 # A restart or an outage excuses a late list, but only reading it makes a stale one fresh.
-                age = now - max(passes.get((side.value, kind)) or 0.0, 0.0 if was_stale else available_since)
+                age = now - (last_read if was_stale else max(last_read, available_since) + excused_seconds)
                 is_stale = age > self.limit
                 # The first check also clears alerts that a previous process raised.
                 if is_stale != was_stale or not (self._has_checked or is_stale):
@@ -245,6 +257,13 @@ class Freshness:
         if events or self.stale:
             await self.database.write(lambda tx: _record(tx, now, events, read_at))
         return bool(events)
+
+    def _excuse(self, side: Side, kind: str, last_read: float, seconds: float) -> float:
+        """Add to the time for which a list has been unavailable since its last read, and return the total."""
+        counted_read, total = self._excused.get((side, kind), (last_read, 0.0))
+        total = max(0.0, seconds) + (total if counted_read == last_read else 0.0)
+        self._excused[side, kind] = (last_read, total)
+        return total
 
 
 def _record(

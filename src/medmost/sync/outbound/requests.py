@@ -43,12 +43,14 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.stops.ping_pong import detect_ping_pong
+from medmost.systems.error_mapping import ACCESS_CODES
 
 CHURN = "MM-BRAKE-CHURN"
 FIRST_POLL_RETRY_SECONDS = 30.0  # seconds; completing the first polling cycle ends the wait early
 NON_RETRY_REASONS = frozenset(
     {
         "",
+        *ACCESS_CODES,
         WaitReason.UNREACHABLE,
         WaitReason.RATE_LIMIT,
         WaitReason.STAGE,

@@ -12,6 +12,7 @@ from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
 from medmost.domain.placeholders import RECORD_FAILED
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.restores import compare_times
+from medmost.domain.routes import RouteName
 from medmost.domain.states import SendResult
 from medmost.domain.traffic.priorities import Priority
 from medmost.domain.traffic.rate_limits import Purpose
@@ -20,6 +21,7 @@ from medmost.systems.contract import Accepted, System, Unready, Write
 from medmost.systems.error_mapping import local_limit_error, lost_response_error
 from medmost.systems.http.limits import request_purpose
 from medmost.systems.http.pacing import current_caller
+from medmost.systems.route_calls import collecting_calls
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -82,6 +84,7 @@ class Outcome(msgspec.Struct, kw_only=True):
     error: Transient | Refused | None = None
     unready: Unready | None = None
     accepted: Accepted | None = None
+    calls: dict[RouteName, bool] = {}  # see `systems.route_calls`
 
 
 def not_sent(request: OutboundRequest) -> Outcome:
@@ -118,7 +121,11 @@ async def send(
     After an unexpected exception, the write counts as unconfirmed and the delivery becomes a failed delivery.
     """
     try:
-        return await _send(request, system, classify, now=now, schema_check=schema_check, purpose=purpose)
+        with collecting_calls() as calls:
+            outcome = await _send(
+                request, system, classify, now=now, schema_check=schema_check, purpose=purpose
+            )
+        return msgspec.structs.replace(outcome, calls=calls)
     except OSError as raised:  # a custom connector did not translate a network error or a timeout
         error = lost_response_error(request.side, type(raised).__name__)
     except Exception as raised:

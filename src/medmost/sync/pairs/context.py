@@ -24,6 +24,7 @@ from medmost.domain.placeholders import within_limits
 from medmost.domain.record import Doc, Fields, Observation, Pair, Reading, Side
 from medmost.domain.rereads import StatedTimes
 from medmost.domain.rollout.double_entry import shared_fields
+from medmost.domain.routes import CHANNEL_ROUTES
 from medmost.domain.values.maintenance_windows import Window
 from medmost.mapping.compiler import KindMapping, Reader
 from medmost.mapping.restrictions import label_fields, withholds
@@ -38,6 +39,7 @@ from medmost.sync.pairs.result_marks import ResultMarks
 from medmost.sync.pairs.schema_profiles import SchemaWatch
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record import own_members
+from medmost.systems.channels import EXCHANGE_CHANNELS
 from medmost.systems.contract import Health
 from medmost.systems.settings import MIN_DEFAULT_OVERLAP_SECONDS
 
@@ -152,6 +154,7 @@ class Context:
     normalized_kinds: frozenset[str] = frozenset()
     guesses: tuple[str, ...] = ()  # the unconfirmed lines of a drafted system file, which block all writes
     # Booking is enabled, so availability is indexed (`sync.pairs.availability`).
+    uses_ferzl: bool = False
     booking_enabled: bool = False
     unlinked_bookings: UnlinkedBookings = UnlinkedBookings.IGNORE
     booking_basis: str = ""  # the legal basis for forwarding such a booking, for the journal
@@ -187,6 +190,18 @@ class Context:
         No requests are sent and no alerts are raised during the window.
         """
         return any(window.holds(self.clock.now()) for window in self.limits.windows.get(side, ()))
+
+    @property
+    def uses_exchange(self) -> bool:
+        """Whether any kind needs the exchange API of Gosuslugi."""
+        return any(mapping.kind.channel in EXCHANGE_CHANNELS for mapping in self.mappings.values())
+
+    @property
+    def federal_services(self) -> list[str]:
+        """The federal services that are in use."""
+        channels = {mapping.kind.channel for mapping in self.mappings.values()}
+        services = [name for name in CHANNEL_ROUTES if name in channels]
+        return [*services, "ferzl"] if self.uses_ferzl else services
 
     def system_time_ms(self, side: Side, at: float) -> int:
         """Convert a local Unix time to milliseconds by the clock of one system."""

@@ -11,7 +11,7 @@ from medmost.domain.rollout.stages import Stage
 from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.store.database import Database
-from medmost.store.history import events, stale_lists
+from medmost.store.history import events, incidents, stale_lists
 from medmost.store.history.stale_lists import ROWS_SKIPPED, UNVERIFIED, StaleList
 from medmost.store.records.passes import load_passes
 from medmost.store.transaction import Transaction
@@ -21,6 +21,7 @@ from medmost.sync.rereads import promises
 from medmost.sync.rereads.promises import Age, Promise
 
 SIDE: Final = Side.EMIAS
+CATCH_UP_SECONDS: Final = 900.0
 
 
 class AgeMonitor:
@@ -34,6 +35,7 @@ class AgeMonitor:
         self._promises = by_kind
         self._skip_seconds = skip_seconds
         self._reported: list[StaleList] | None = None
+        self._excused_until = 0.0
 
     def ages(self, tx: Transaction) -> list[Age]:
         windows = self._context.limits.windows.get(SIDE, ())
@@ -41,12 +43,22 @@ class AgeMonitor:
 
     async def check(self) -> bool:
         """Raise or end each kind's alert, and return whether anything has changed."""
+        if await self._is_access_denied():
+            return False
         unverified = await self._database.read(self._unverified)
         if unverified == self._reported:
             return False
         await self._database.write(partial(self._record, unverified=unverified))
         self._reported = unverified
         return True
+
+    async def _is_access_denied(self) -> bool:
+        """Return whether denied access, which has its own alert, explains the delay, also just after it."""
+        now = self._context.clock.now()
+        for incident in await self._database.read(partial(incidents.ongoing, events=["token"])):
+            if incident.system == SIDE:
+                self._excused_until = now + min(now - incident.since, CATCH_UP_SECONDS)
+        return 0 <= self._excused_until - now <= CATCH_UP_SECONDS
 
     def _unverified(self, tx: Transaction) -> list[StaleList]:
         now = self._context.clock.now()

@@ -145,7 +145,7 @@ def test_failing_list_is_retried_with_backoff(code: str) -> None:
     assert scheduler.next_poll[Side.EMIAS, "policy"] - clock.at == 5
 
 
-def test_end_of_outage_does_not_restart_failed_poll() -> None:
+def test_end_of_outage_repeats_only_the_polls_that_it_interrupted() -> None:
     scheduler, _ = schedule()
     down = Transient("MM-SYS-DOWN", "ошибка", "it failed")
     for kind in scheduler.context.mappings:
@@ -153,7 +153,7 @@ def test_end_of_outage_does_not_restart_failed_poll() -> None:
     scheduler.reschedule(Side.EMIAS, "visit", down, False)
     scheduler.reschedule(Side.EMIAS, "policy", down, False, reachable=False)
     scheduler.after_outage(Side.EMIAS)
-    assert set(scheduler.due(Side.EMIAS)) == set(scheduler.context.mappings) - {"visit"}
+    assert scheduler.due(Side.EMIAS) == ["policy"]
 
 
 async def test_one_of_many_processes_holds_polling_lease(tmp_path: Path) -> None:

@@ -1,0 +1,181 @@
+"""Health by progress: a route is stalled if its work keeps failing, and nothing on it has succeeded since."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+UNCONFIRMED: Final = "MM-ROUTE-UNCONFIRMED"
+MAX_PAIRS: Final = 100
+"""The number of pairs that a streak remembers in each of its lists."""
+MAX_COUNTED_FAILURES: Final = 3
+TIME_STEP_SECONDS: Final = 60.0
+"""The precision of `last_at`. A repeated failure within this time changes nothing, so it is not stored."""
+
+
+class RouteName(StrEnum):
+    """The type of a route. It is also the event that opens its incident."""
+
+    WRITES = "writes"
+    REMD = "remd"
+    FER = "fer"
+    SMEV = "smev3"
+    SIGNER = "signer"
+    BOOKINGS = "fer-bookings"
+    FORWARDING = "fer-forward"
+    HUB_ADDRESS = "fer-address"
+    FERZL = "ferzl"
+    SIGN_IN = "sign-in"
+    AUDIT = "scheduled-audit"
+    NOTIFICATIONS = "notifications"
+
+
+CHANNEL_ROUTES: Final = {"remd": RouteName.REMD, "fer": RouteName.FER, "smev3": RouteName.SMEV}
+"""The route of the writes to each federal channel."""
+DELIVERY_ROUTES: Final = frozenset({RouteName.WRITES, RouteName.SIGNER, *CHANNEL_ROUTES.values()})
+INCOMING_ROUTES: Final = frozenset(
+    {RouteName.BOOKINGS, RouteName.FORWARDING, RouteName.HUB_ADDRESS, RouteName.SIGN_IN}
+)
+"""The routes without a queue. They stall after `MAX_COUNTED_FAILURES` failures in a row."""
+SERVICES: Final = {
+    "remd": (RouteName.REMD, RouteName.SIGNER),
+    "fer": (RouteName.FER, RouteName.BOOKINGS, RouteName.FORWARDING, RouteName.HUB_ADDRESS),
+    "smev3": (RouteName.SMEV,),
+    "ferzl": (RouteName.FERZL,),
+}
+"""The routes on which each federal service depends."""
+
+
+class Route(msgspec.Struct, frozen=True, order=True):
+    """A path on which work succeeds or fails.
+
+    Attributes:
+        address: The contact's ID and the index of the URL, for notifications.
+        is_confirmation: The work is to confirm accepted writes, as REMD's verdicts do.
+    """
+
+    name: RouteName
+    system: str = ""
+    kind: str = ""
+    address: str = ""
+    is_confirmation: bool = False
+
+
+BOOKINGS: Final = Route(RouteName.BOOKINGS, "emias")
+FORWARDING: Final = Route(RouteName.FORWARDING, "gosuslugi")
+HUB_ADDRESS: Final = Route(RouteName.HUB_ADDRESS, "gosuslugi")
+SIGN_IN: Final = Route(RouteName.SIGN_IN, "gosuslugi")
+FERZL: Final = Route(RouteName.FERZL)
+AUDIT: Final = Route(RouteName.AUDIT)
+
+
+class Cause(msgspec.Struct, frozen=True, order=True):
+    """The incident that one or more stalled routes share."""
+
+    name: RouteName
+    system: str
+    code: str
+
+
+class Streak(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The failures of a route since its last success.
+
+    Attributes:
+        held_at: When a pause or a known outage stopped the timer, if it is stopped.
+        held_seconds: The length of the earlier such periods.
+        pairs: The pairs whose last attempt has failed, oldest first.
+        accepted: The pairs that have failed, and now await a confirmation.
+        isolated: The pairs that failed while others succeeded. They say nothing about the route.
+        cause: The open incident, if the route is stalled.
+    """
+
+    route: Route
+    failures: int = 0
+    since: float = 0.0
+    last_at: float = 0.0
+    code: str = ""
+    held_at: float | None = None
+    held_seconds: float = 0.0
+    pairs: tuple[int, ...] = ()
+    accepted: tuple[int, ...] = ()
+    isolated: tuple[int, ...] = ()
+    cause: Cause | None = None
+
+    def failed(self, now: float, code: str, pair: int | None = None) -> Streak:
+        is_recent = 0 <= now - self.last_at < TIME_STEP_SECONDS
+        is_new_pair = pair is not None and pair not in self.pairs and len(self.pairs) < MAX_PAIRS
+        streak = replace(
+            self,
+            failures=min(self.failures + 1, MAX_COUNTED_FAILURES),
+            since=min(self.since, now) if self.failures else now,  # rule: own-clock-prolongs-nothing
+            last_at=self.last_at if is_recent else now,
+            code=code,
+        )
+        if not is_new_pair:
+            return streak
+        return replace(streak._remove({pair}), pairs=(*self.pairs, pair))
+
+    def succeeded(self, pair: int | None = None) -> Streak:
+        others = self._remove({pair})
+        return Streak(self.route, isolated=(*others.isolated, *others.pairs)[-MAX_PAIRS:])
+
+    def confirmed(self, now: float, pair: int) -> Streak:
+        """Restart the timer for the writes that were accepted after this one, which are still in line."""
+        if pair in self.pairs:
+            position = self.pairs.index(pair)
+        else:
+            position = -1 if pair in self.isolated else len(self.pairs)
+        streak = replace(self, pairs=self.pairs[: position + 1]).succeeded(pair)
+        later = self.pairs[position + 1 :]
+        return replace(streak.failed(now, self.code), pairs=later) if later else streak
+
+    def handed_over(self, pair: int) -> Streak:
+        """Note that a write was accepted, which is neither a failure nor a success."""
+        if pair not in self.pairs:
+            return self
+        return replace(self._remove({pair}), accepted=(*self.accepted, pair)[-MAX_PAIRS:])
+
+    def without(self, pairs: Collection[int]) -> Streak:
+        """Forget the pairs that have no work on this route. The streak ends with the last of them."""
+        streak = self._remove(pairs)
+        return streak if streak.pairs or streak.accepted else streak.succeeded()
+
+    def held(self, now: float, *, is_held: bool) -> Streak:
+        """Stop or continue the timer."""
+        if self.held_at is None:
+            return replace(self, held_at=now) if is_held else self
+        if is_held:
+            return self
+        return replace(self, held_at=None, held_seconds=self.held_seconds + max(0.0, now - self.held_at))
+
+    def has_lasted(self, now: float, seconds: float) -> bool:
+        return self.held_at is None and now - self.since - self.held_seconds >= seconds
+
+    def stalled(self, others: Collection[Streak]) -> Streak:
+        """Open an incident, or join that of a route on which the same service has the same error."""
+        shared = (
+            other.cause
+            for other in others
+            if other.cause is not None
+            and _service(other.route) == _service(self.route)
+            and self.code in (other.code, other.cause.code)
+        )
+        own = Cause(self.route.name, self.route.system, self.code)
+        return replace(self, cause=self.cause or next(shared, own))
+
+    def _remove(self, pairs: Collection[int | None]) -> Streak:
+        return replace(
+            self,
+            pairs=tuple(pair for pair in self.pairs if pair not in pairs),
+            accepted=tuple(pair for pair in self.accepted if pair not in pairs),
+            isolated=tuple(pair for pair in self.isolated if pair not in pairs),
+        )
+
+
+def _service(route: Route) -> tuple[RouteName, str]:
+    """Return the outside part that does a route's work. A booking is a write to EMIAS."""
+    return RouteName.WRITES if route == BOOKINGS else route.name, route.system

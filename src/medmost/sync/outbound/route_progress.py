@@ -1,0 +1,108 @@
+"""Count the results of writes as the successes and failures of their routes (see `domain.routes`)."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+from typing import Final
+
+from medmost.domain.errors import Transient
+from medmost.domain.placeholders import RECORD_FAILED
+from medmost.domain.record import Side
+from medmost.domain.routes import CHANNEL_ROUTES, UNCONFIRMED, Route, RouteName, Streak
+from medmost.domain.states import SendResult
+from medmost.store.history import streaks
+from medmost.store.history.streaks import Change
+from medmost.store.transaction import Transaction
+from medmost.sync.outbound.send import Outcome
+from medmost.sync.pairs.context import Context
+from medmost.systems.error_mapping import GatewayError, ServiceUnavailable
+
+NEUTRAL_CODES: Final = ("MM-SYS-BUSY", RECORD_FAILED)
+"""The errors of medmost's own rate limit, and of a delivery that already has a task."""
+
+
+def write_route(context: Context, system: str, kind: str) -> Route:
+    channel = context.declared_kind(kind).channel if system == Side.GOSUSLUGI else ""
+    return Route(CHANNEL_ROUTES.get(channel, RouteName.WRITES), system, kind)
+
+
+def record_outcomes(
+    tx: Transaction, context: Context, outcomes: Sequence[Outcome], stored: Mapping[Route, Streak]
+) -> None:
+    """Update the streaks of the routes that these requests took. `stored` has the current streaks."""
+    if not stored and all(outcome.result == SendResult.OK for outcome in outcomes):
+        return
+    now = context.clock.now()
+    changes = defaultdict[Route, list[Change]](list)
+    working = set[tuple[RouteName, str]]()
+    for outcome in outcomes:
+        route = write_route(context, outcome.request.side.value, outcome.request.kind)
+        for affected, change in _changes(outcome, route, now):
+            changes[affected].append(change)
+        if _is_success(outcome, route):
+            working.add((route.name, route.system))
+    for route, streak in stored.items():  # all kinds share a rate limit, and some must wait for the others
+        if streak.code == "MM-SYS-LIMIT" and (route.name, route.system) in working:
+            changes[route].append(Streak.succeeded)
+    for route in sorted(changes):  # every process locks them in this order
+        streaks.update(tx, stored.get(route) or Streak(route), partial(_apply, changes=changes[route]))
+
+
+def _apply(streak: Streak, changes: Sequence[Change]) -> Streak:
+    for change in changes:
+        streak = change(streak)
+    return streak
+
+
+def _is_success(outcome: Outcome, route: Route) -> bool:
+    """Return whether the route has confirmed a write. Most changes of a visit need no call to the hub."""
+    was_sent = route.name is not RouteName.FER or RouteName.FER in outcome.calls
+    return outcome.result == SendResult.OK and was_sent
+
+
+def _changes(outcome: Outcome, route: Route, now: float) -> Iterator[tuple[Route, Change]]:
+    """Yield the effect of one result on each route. A read-back has none."""
+    pair = outcome.request.pair
+    error = outcome.error
+    is_remd = route.name is RouteName.REMD
+    signer = Route(RouteName.SIGNER, route.system, route.kind)
+    confirmations = Route(route.name, route.system, "" if is_remd else route.kind, is_confirmation=True)
+    forget = partial(Streak.without, pairs={pair})
+    has_signer_worked = outcome.calls.get(RouteName.SIGNER)
+    if has_signer_worked:
+        yield signer, partial(Streak.succeeded, pair=pair)
+    if _is_success(outcome, route):
+        yield route, partial(Streak.succeeded, pair=pair)
+        yield confirmations, partial(Streak.confirmed, now=now, pair=pair)
+    elif outcome.result == SendResult.ACCEPTED:
+        yield route, partial(Streak.handed_over, pair=pair)
+        yield confirmations, partial(_await_confirmation, now=now, pair=pair)
+    elif outcome.result == SendResult.REFUSED:
+        yield route, forget
+        yield confirmations, partial(_count_rejection, now=now, pair=pair)
+    elif outcome.result == SendResult.UNREADY:
+        yield route, forget
+    elif isinstance(error, Transient) and error.code not in NEUTRAL_CODES:
+        failed = signer if has_signer_worked is False else route
+        yield failed, partial(_count_failure, now=now, error=error, pair=pair)
+
+
+def _await_confirmation(streak: Streak, now: float, pair: int) -> Streak:
+    is_known = pair in streak.isolated or pair in streak.pairs
+    return streak if is_known else streak.failed(now, UNCONFIRMED, pair)
+
+
+def _count_rejection(streak: Streak, now: float, pair: int) -> Streak:
+    """Count a rejection as a verdict if its write had been accepted. medmost also rejects writes itself."""
+    return streak.confirmed(now, pair) if pair in streak.pairs else streak
+
+
+def _count_failure(streak: Streak, now: float, error: Transient, pair: int) -> Streak:
+    cannot_connect = error.code == "MM-SYS-UNREACHABLE" and not isinstance(error, GatewayError)
+    may_be_bad_record = not (cannot_connect or isinstance(error, ServiceUnavailable))
+    if pair in streak.isolated and may_be_bad_record:
+        return streak
+    is_consequence = error.code == "MM-SYS-BREAKER" and streak.code
+    return streak.failed(now, streak.code if is_consequence else error.code, pair)

@@ -153,7 +153,9 @@ class FailingSite(Site):
         if part == "remd":
             return await self.registry(request)
         if part == "esia":
-            return HttpResponse(200, Headers({}), b'{"access_token": "a", "id_token": "b"}')
+            (state,) = parse_qs(request.body.decode())["state"]
+            tokens = {"access_token": "a", "id_token": "b", "state": state}
+            return HttpResponse(200, Headers({}), orjson.dumps(tokens))
         message = read_message(request.body)
         self.received[part].append(message)
         if part == "smev3" and self.confirms:

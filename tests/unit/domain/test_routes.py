@@ -1,0 +1,46 @@
+"""The failures of a route since its last success."""
+
+from __future__ import annotations
+
+from medmost.domain import routes
+from medmost.domain.routes import Route, RouteName, Streak
+
+RESULTS = Streak(Route(RouteName.WRITES, "emias", "result"))
+VISITS = Streak(Route(RouteName.WRITES, "emias", "visit"))
+
+
+def failing(*pairs, streak=RESULTS, code="MM-SYS-DOWN"):
+    for pair in pairs:
+        streak = streak.failed(100, code, pair)
+    return streak
+
+
+def test_repeated_failure_changes_nothing_within_a_minute():
+    streak = failing(1, 1, 1)
+    assert streak.failed(159, "MM-SYS-DOWN", 1) == streak
+    assert streak.failed(160, "MM-SYS-DOWN", 1).since == 100
+
+
+def test_streak_remembers_a_limited_number_of_pairs():
+    assert len(failing(*range(500)).pairs) == routes.MAX_PAIRS
+
+
+def test_accepted_write_ends_no_incident():
+    streak = failing(1).stalled([]).handed_over(1).without({2})
+    assert (streak.pairs, bool(streak.cause)) == ((), True)
+    assert streak.succeeded(1) == streak.without({1}) == RESULTS
+
+
+def test_confirmation_isolates_earlier_writes_and_restarts_the_timer_of_later_ones():
+    streak = failing(1, 2, 3).confirmed(500, 2)
+    assert (streak.isolated, streak.pairs, streak.since) == ((1,), (3,), 500)
+    late = streak.confirmed(600, 1)
+    assert (late.isolated, late.pairs, late.since) == ((), (3,), 600)
+
+
+def test_only_the_same_error_of_the_same_service_shares_an_incident():
+    first = failing(1, streak=VISITS).stalled([])
+    bookings = Streak(routes.BOOKINGS)
+    assert failing(None, streak=bookings).stalled([first]).cause == first.cause
+    assert failing(2, code="MM-SYS-DENIED").stalled([first]).cause != first.cause
+    assert failing(None, streak=Streak(routes.FERZL)).stalled([first]).cause != first.cause

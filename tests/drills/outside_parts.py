@@ -207,10 +207,11 @@ class FailingSite(Site):
         result = clinic.record("result", policy_number=PATIENT)
         self.clinic.system.user_create("results", result | {"documentId": self._next()[1]})
 
-    async def book(self, slot=0, **options):
+    async def book(self, slot=0, address=None):
         """Book a free slot through the hub, and return whether that has succeeded."""
-        if (await self.hub.identify(PATIENT, **options)).response.status != 200:
-            return False
+        if address is not None:
+            return (await self.hub.call("GetPatientInfo", address=address)).response.status == 200
+        await self.hub.identify(PATIENT)
         return (await self.hub.book((await self.hub.free_times())[slot])).code == "SUCCESS"
 
     def edit_last(self, collection, **members):

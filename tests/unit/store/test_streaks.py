@@ -14,7 +14,7 @@ EMPTY = Streak(Route(RouteName.WRITES, "emias", "visit"))
 
 async def test_concurrent_workers_lose_no_failure(fresh_postgresql):
     url = fresh_postgresql()
-    workers = [await PostgresqlDatabase.open(url, writer=name) for name in ("one", "two")]
+    workers = [await PostgresqlDatabase(url).open() for _ in range(2)]
 
     def fail(tx, pair):
         streaks.update(tx, EMPTY, partial(Streak.failed, now=1.0, code="MM-SYS-DOWN", pair=pair))

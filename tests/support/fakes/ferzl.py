@@ -59,6 +59,9 @@ class Register:
         self.deferred: dict[str, Any] = {}
         self.fetched: list[str] = []
 
+    async def probe(self, _request: str) -> None:
+        """Accept an empty query, which names no patient."""
+
     async def query_policy(self, number: str, request: str) -> RegisteredPerson | DeferredResponse:
         self.requests.append((number, request))
         return self._next_response(self.responses.get(number, RegisteredPerson()))

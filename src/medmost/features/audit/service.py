@@ -60,7 +60,7 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditRes
             report.kinds[item.kind].increment(item.what)
             report.foreign.append(item)
         result = await _process_report(app, request, report, run)
-    await streaks.report(app.database, routes.AUDIT, app.context.clock.now(), None)
+    await _count_run(app, request, report)
     titles = {name: mapping.kind for name, mapping in app.context.mappings.items()}
     lang = request.lang
     result["totals"] = [
@@ -86,6 +86,14 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditRes
         await asyncio.to_thread(write_report, report, target, titles, lang, trend[::-1])
         result["report"] = target.name
     return msgspec.convert(result, AuditResult)
+
+
+async def _count_run(app: App, request: AuditNow, report: AuditReport) -> None:
+    """Count a finished audit as a success, and a scheduled one that missed the registry as a failure."""
+    is_complete = not any(counts.registry_unavailable for counts in report.kinds.values())
+    if is_complete or request.actor == SCHEDULE:
+        code = None if is_complete else routes.REGISTRY_NOT_COMPARED
+        await streaks.report(app.database, routes.AUDIT, app.context.clock.now(), code)
 
 
 def _table_counts(report: AuditReport, kind: str) -> dict[str, int]:

@@ -27,6 +27,7 @@ from medmost.systems.soap.envelope import (
     read_message,
     text_of,
 )
+from medmost.systems.soap.failures import ServerFault, is_server_failure
 from medmost.translation import Bilingual, english_only, verbatim
 from medmost.translation import gettext as _
 
@@ -128,11 +129,15 @@ class FerzlClient:
                 _("FERZL rejected the token (status {status})").format(status=response.status),
             )
         try:
-            return read_message(response.body, response.headers)
+            message = read_message(response.body, response.headers)
         except InvalidEnvelope:
             raise _invalid_response(
                 _("the response is not SOAP (status {status})").format(status=response.status)
             ) from None
+        if message.name == "Fault" and is_server_failure(message, response.status):
+            text = _("{service} reported an internal error").format(service=_("FERZL"))
+            raise ServerFault("MM-FERZL-DOWN", text)
+        return message
 
 
 def read_person(message: SoapMessage, statuses: Statuses) -> RegisteredPerson | DeferredResponse:

@@ -133,7 +133,7 @@ class _Review:
         if route.name is RouteName.NOTIFICATIONS:
             return route.address not in self._addresses
         has_expired = route.name in INCOMING_ROUTES and self._now - streak.last_at > INCOMING_EXPIRY_SECONDS
-        return has_expired or (streak.cause is None and self._is_explained(route))
+        return has_expired or (streak.cause is None and self._is_explained(streak))
 
     def _review_deliveries(self, streak: Streak) -> Streak:
         route = streak.route
@@ -145,7 +145,7 @@ class _Review:
         if streak.cause is not None or not streak.pairs:
             return streak
         active = [queued[pair] for pair in streak.pairs if self._is_active(queued[pair])]
-        streak = streak.held(self._now, is_held=not active or self._is_explained(route))
+        streak = streak.held(self._now, is_held=not active or self._is_explained(streak))
         # A delivery that failed once, and has since been queued behind others, does not keep failing.
         awaits_retry = any(
             row.state is DeliveryState.WAITING and row.not_before > self._now for row in active
@@ -174,12 +174,13 @@ class _Review:
         is_open = bool(self._stages.open_kinds(kinds) or may_pass_trial) and delivery.side not in self._paused
         return is_open and (delivery.reason in ACTIVE_REASONS or delivery.reason.startswith("MM-"))
 
-    def _is_explained(self, route: Route) -> bool:
+    def _is_explained(self, streak: Streak) -> bool:
         """Return whether a reported failure or a maintenance window accounts for a route's failures."""
-        if route.is_confirmation and any(
-            other.cause and (other.route.name, other.route.system) == (route.name, route.system)
-            for other in self._streaks.values()
-        ):
+        route = streak.route
+        stalled = {(other.route.name, other.route.system) for other in self._streaks.values() if other.cause}
+        if streak.code == routes.REGISTRY_NOT_COMPARED:
+            return (RouteName.REMD, Side.GOSUSLUGI) in stalled
+        if route.is_confirmation and (route.name, route.system) in stalled:
             return True
         match route.name:
             case RouteName.WRITES | RouteName.SMEV | RouteName.BOOKINGS:

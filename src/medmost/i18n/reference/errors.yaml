@@ -2075,6 +2075,13 @@ notifications:
       ru:
         - Сервис принимает данные, но не подтверждает их.
         - Обратитесь в поддержку сервиса. Для РЭМД сначала проверьте, доходят ли его вызовы до `/remd`.
+    MM-AUDIT-REGISTRY:
+      en:
+        - The scheduled audit could not search REMD, so it did not compare the documents.
+        - Run `medmost audit` when REMD responds again.
+      ru:
+        - Сверка по расписанию не смогла выполнить поиск в РЭМД и не сравнила документы.
+        - Выполните `medmost audit`, когда РЭМД снова начнёт отвечать.
     MM-NTF-SIGN-IN:
       en:
         - Three citizens' sign-ins in a row have failed.

@@ -57,7 +57,11 @@ class SqliteDatabase(Database):
             Fatal: The file is corrupt, or its schema is newer than this program.
         """
         loop = asyncio.get_running_loop()
-        await loop.run_in_executor(self._writer_thread, self._translate_errors, self._open)
+        try:
+            await loop.run_in_executor(self._writer_thread, self._translate_errors, self._open)
+        except Exception:
+            await self.close()
+            raise
         return self
 
     def _open(self) -> None:
@@ -90,6 +94,14 @@ class SqliteDatabase(Database):
 
     def _connect(self, cache: int) -> sqlite3.Connection:
         connection = sqlite3.connect(self.path, isolation_level=None, check_same_thread=False, timeout=30)
+        try:
+            self._configure(connection, cache)
+        except Exception:
+            connection.close()
+            raise
+        return connection
+
+    def _configure(self, connection: sqlite3.Connection, cache: int) -> None:
         for pragma in (
             "journal_mode = wal",
             "synchronous = full",
@@ -101,7 +113,6 @@ class SqliteDatabase(Database):
             connection.execute("PRAGMA " + pragma)
         if connection.execute("PRAGMA journal_mode").fetchone()[0] != "wal":
             raise damaged(self.path)  # SQLite silently retains the previous mode after a disk error
-        return connection
 
     async def write(self, work: Work[T]) -> T:
         """Run `work` in a transaction. Commit if it returns, and roll back if it raises an exception.

@@ -18,6 +18,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.outbound.send import Outcome
 from medmost.sync.pairs.context import Context
 from medmost.systems.error_mapping import GatewayError, ServiceUnavailable
+from medmost.systems.soap.failures import AccessDenied
 
 NEUTRAL_CODES: Final = ("MM-SYS-BUSY", RECORD_FAILED)
 """The errors of medmost's own rate limit, and of a delivery that already has a task."""
@@ -101,7 +102,7 @@ def _count_rejection(streak: Streak, now: float, pair: int) -> Streak:
 
 def _count_failure(streak: Streak, now: float, error: Transient, pair: int) -> Streak:
     cannot_connect = error.code == "MM-SYS-UNREACHABLE" and not isinstance(error, GatewayError)
-    may_be_bad_record = not (cannot_connect or isinstance(error, ServiceUnavailable))
+    may_be_bad_record = not (cannot_connect or isinstance(error, ServiceUnavailable | AccessDenied))
     if pair in streak.isolated and may_be_bad_record:
         return streak
     is_consequence = error.code == "MM-SYS-BREAKER" and streak.code

@@ -62,7 +62,7 @@ def checked_message(
         error = AccessDenied("MM-SYS-DENIED", text, retry_after=wait, arrived=False)
     elif message is None or status in _GATEWAY_STATUSES:
         error = not_soap_error(service, status, wait)
-    elif _is_server_failure(message, status) and not error_code(message):
+    elif is_server_failure(message, status) and not error_code(message):
         text = _("{service} reported an internal error").format(service=service)
         wait = wait if fault_may_apply else wait or RETRY_SECONDS
         error = ServerFault("MM-SYS-DOWN", text, retry_after=wait, arrived=fault_may_apply)
@@ -76,7 +76,8 @@ def checked_message(
 def not_soap_error(service: Message, status: int, retry_after: float | None = None) -> Transient:
     """Return the error for a response without the expected message. The request may have been processed."""
     is_client_error = 400 <= status < 500 and status not in _GATEWAY_STATUSES
-    error_class = UnknownMethod if is_client_error else Transient
+    server_error = error_mapping.ServiceUnavailable if status == 503 else Transient
+    error_class = UnknownMethod if is_client_error else server_error
     text = _("{reason} responded with status {status} but not with the expected SOAP message")
     return error_class("MM-SYS-DOWN", text.format(reason=service, status=status), retry_after=retry_after)
 
@@ -87,7 +88,7 @@ def fault_detail(message: SoapMessage) -> str:
     return str(etree.QName(details[0]).localname) if details else ""
 
 
-def _is_server_failure(message: SoapMessage, status: int) -> bool:
+def is_server_failure(message: SoapMessage, status: int) -> bool:
     return bool(_fault_names(message) & _SERVER_FAULTS) if message.name == "Fault" else status >= 500
 
 

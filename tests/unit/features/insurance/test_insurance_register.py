@@ -173,11 +173,17 @@ async def test_namespace_can_include_a_release_number() -> None:
         (
             build_envelope("<s:Fault><faultcode>s:Server</faultcode><faultstring>x</faultstring></s:Fault>"),
             500,
+            Transient,
+            "MM-FERZL-DOWN",
+        ),
+        (
+            build_envelope("<s:Fault><faultcode>s:Client</faultcode></s:Fault>"),
+            500,
             Refused,
             "MM-FERZL-REFUSED",
         ),
     ],
-    ids=("silent", "html", "gateway", "token", "another question's", "refused", "fault"),
+    ids=("silent", "html", "gateway", "token", "another question's", "refused", "fault", "client"),
 )
 async def test_failed_request_raises_a_specific_error(
     outcome: Any, status: int, error: type, code: str

@@ -15,9 +15,11 @@ from support.memory.rate_limited import EngineClock, simulated
 
 
 @pytest.mark.parametrize(
-    ("age", "reachable", "probes"), [(1, True, 0), (6, True, 1), (-60, True, 1), (1, False, 1)]
+    ("age", "reachable", "probes"), [(1, True, 0), (6, True, 1), (-60, True, 1), (1, False, 2), (6, False, 1)]
 )
 def test_recent_success_replaces_the_probe(tmp_path: Path, age: int, reachable: bool, probes: int) -> None:
+    """A check that fails just after a success is repeated before it counts as an outage."""
+
     async def scenario() -> int:
         clock = EngineClock()
         async with memory_env(tmp_path, clock=clock) as env:

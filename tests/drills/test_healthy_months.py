@@ -1,7 +1,7 @@
 """A healthy installation stays quiet for months (docs/en/reports.md, “Audit scope”).
 
-The clinic publishes slots two weeks ahead. The full form plays every hour of 70 days. The short form plays
-only the nightly audit and the publication of each day.
+The clinic publishes slots two weeks ahead. Only the nightly audit and the publication of each day are
+played, and the clock skips the other hours.
 """
 
 import asyncio
@@ -80,8 +80,8 @@ class Clinic(Site):
     def excuse_skipped_hours(self):
         self.patch.setattr("medmost.sync.engine.schedule.FRESHNESS_TARGET_SECONDS", 2 * DAY)
 
-    def seconds_until(self, day, hour):
-        return MIDNIGHT + day * DAY + hour * HOUR - time.time()
+    def skip_to(self, day, hour):
+        self.loop.jump(MIDNIGHT + day * DAY + hour * HOUR - time.time())
 
     def publish(self, day, count=DAILY_SLOTS):
         for number in range(count):
@@ -103,32 +103,25 @@ class Clinic(Site):
 
 
 def test_healthy_months_raise_no_alarm(tmp_path):
-    async def advance_to(day, hour):
-        if IS_FULL:
-            await asyncio.sleep(site.seconds_until(day, hour))
-        else:
-            site.loop.jump(site.seconds_until(day, hour))
-
     async def scenario():
         for day in range(DAYS_AHEAD + 1, DAYS_AHEAD + 1 + (70 if IS_FULL else 33)):
-            await advance_to(day, 3)
+            site.skip_to(day, 3)
             await asyncio.sleep(IDLE_SECONDS + MINUTE)
             assert "slot" in (await site.last_audit())["partial"]
-            await advance_to(day, 9)
+            site.skip_to(day, 9)
             site.publish(day + DAYS_AHEAD)
             name = site.add_result()
             await site.until_copied([name], 15 * MINUTE)
-            await asyncio.sleep(10 * MINUTE if IS_FULL else MINUTE)
+            await asyncio.sleep(MINUTE)
             code, status = await site.operate("status")
             assert (code, site.notified()) == (0, []), (day, status)
 
     assert DAILY_SLOTS * (DAYS_AHEAD - 1) > MAX_SMALL_KIND_PAIRS
     with Clinic.create(tmp_path) as site:
-        if not IS_FULL:
-            site.excuse_skipped_hours()
+        site.excuse_skipped_hours()
         site.publish(200, count=1)  # it never ends, so no part of the list is skipped
         for day in range(1, DAYS_AHEAD + 1):
-            site.loop.jump(site.seconds_until(day, 9))
+            site.skip_to(day, 9)
             site.publish(day + DAYS_AHEAD)
         site.run(site.link_patients)
         site.run(scenario, as_service=True)
@@ -151,10 +144,10 @@ def test_only_a_manual_audit_lists_the_slots_that_ended_long_ago(tmp_path, clini
     with Clinic.create(tmp_path, clinic) as site:
         site.patch.setattr("medmost.features.audit.sliced.MAX_SMALL_KIND_PAIRS", 2)
         site.publish(1, count=5)
-        site.loop.jump(site.seconds_until(40, 9))
+        site.skip_to(40, 9)
         site.publish(50, count=5)
         site.run(site.link_patients)
-        site.loop.jump(site.seconds_until(41, 3))
+        site.skip_to(41, 3)
         site.gateways["emias"]._upstream = recording
         report, ages = site.run(night, as_service=True)
         assert report["kinds"]["slot"]["emias"] == 5

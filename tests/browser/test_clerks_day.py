@@ -12,7 +12,7 @@ from browser.chromium import MARKS, MonitoredBrowser, accessibility_problems, en
 from browser.environment import PASSWORD, WITHIN, BrowserEnv, browser_env
 from medmost_stand.emias.cards import format_day
 from support.browser_screens import ScreensEnv, enter_esia, enter_staff
-from support.e2e.processes import run_operation, until
+from support.e2e.processes import run_operation, try_operation, until
 
 pytestmark = MARKS
 
@@ -66,6 +66,21 @@ async def enter_in_emias(screens: ScreensEnv, shown: dict[str, str]) -> str:
     )
 
 
+async def move_at_front_desk(env: BrowserEnv, visit: str, booking: str) -> None:
+    """Move a visit in EMIAS, and after a synchronization at the portal, which rejects a taken slot."""
+    systems = env.systems
+    schedule = (await systems.record("emias", "visits", visit))["scheduleId"]
+    slots = (await systems.export("emias", "slots")).values()
+    free = [slot for slot in slots if (slot["scheduleId"], slot["status"]) == (schedule, "FREE")]
+    slot = max(free, key=lambda slot: slot["startTime"])
+    await systems.change("emias", "visits", visit, startTime=slot["startTime"], endTime=slot["endTime"])
+    await try_operation(systems, "sync")
+    assert (await try_operation(systems, "status"))[1]["kinds"]["slot"]["behind"]
+    times = {"Начало приёма": slot["startTime"], "Окончание приёма": slot["endTime"]}
+    moved = {name: f"{datetime.fromisoformat(time):%d.%m.%Y %H:%M}" for name, time in times.items()}
+    await systems.change("gosuslugi", "visits", booking, **moved)
+
+
 async def test_clerk_enters_a_booking_and_fixes_a_difference(
     tmp_path: Path, browser: MonitoredBrowser
 ) -> None:
@@ -110,4 +125,10 @@ async def test_clerk_enters_a_booking_and_fixes_a_difference(
         await env.systems.change("emias", "visits", visit, comment=shown["Комментарий"])
         await page.get_by_role("link", name="К исправлению").click()
         await reload_until(correction, 0)
+
+        await move_at_front_desk(env, visit, booking["id"])
+        await try_operation(env.systems, "sync", kind="visit")
+        await try_operation(env.systems, "audit", kind="visit")
+        _, (gate,) = await try_operation(env.systems, "gate.show", kind="visit")
+        assert {row["name"] for row in gate["conditions"] if not row["holds"]} == {"never", "fidelity"}
         assert env.pop_errors() == []

@@ -70,6 +70,9 @@ lang = "ru"                       # ru | en
 # in_flight = 64                  # одновременных записей в одну систему / records in flight per system
 deadline = 20                     # секунд на одну запись / write timeout in seconds
 
+[gate.defaults]                   # остальные настройки — в разделе gate / other settings go in a gate table
+profile = "clinic"                # пороги опытной эксплуатации / trial thresholds: clinic | production
+
 # [horizon]                       # глубина истории в днях / days of history to synchronize; default: all
 # visit = 365
 # result = 365

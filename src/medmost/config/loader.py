@@ -140,6 +140,8 @@ class _RawConfig:
             deliver["batched_in_flight"] = deliver["in_flight"]
         if "in_person_services" in (legal := self.values.get("legal", {})):
             legal["in_person_services_set"] = True
+        if profile := self.values.get("gate", {}).get("defaults", {}).get("profile"):
+            self.values["gate"].setdefault("profile", profile)
         config = msgspec.convert(self.values, Config, dec_hook=path_hook, builtin_types=(bytes,))
         config = msgspec.structs.replace(config, systems=self._with_default_overlap(config))
         name = config.state.url.removeprefix("sqlite:///")

@@ -389,6 +389,15 @@ class AuditSettings(_Section, frozen=True, kw_only=True):
     recent_days: Annotated[int, msgspec.Meta(ge=1, le=3660)] = 30
 
 
+GateProfile = Literal["production", "clinic", "demo"]
+
+
+class GateDefaults(_Section, frozen=True, kw_only=True):
+    """The choices of `init`. They have their own table, so that a script can still append `[gate]`."""
+
+    profile: GateProfile = "production"
+
+
 class GateSettings(_Section, frozen=True, kw_only=True):
     """The promotion criteria that a kind must satisfy before medmost may write it.
 
@@ -396,8 +405,7 @@ class GateSettings(_Section, frozen=True, kw_only=True):
         profile: The named set of criteria.
         people: The number of users who must approve a stage that writes more.
         grace: The number of seconds to wait for the second entry.
-        patience: The number of seconds for which a difference may await a clerk's review before it counts
-            toward rolling the kind back.
+        patience: The number of seconds for which a difference may await a review before it opens a task.
         sample, sample_every: In shadow mode, `sample` planned writes are drawn every `sample_every` seconds.
         thresholds: Overrides for individual criteria of the profile.
         critical: The fields to which the stricter error rate applies.
@@ -405,7 +413,8 @@ class GateSettings(_Section, frozen=True, kw_only=True):
             users leave them empty in one system.
     """
 
-    profile: Literal["production", "demo"] = "production"
+    profile: GateProfile = "production"
+    defaults: GateDefaults = GateDefaults()
     people: int = 2
     grace: float = 14400
     patience: float = 86400

@@ -23,6 +23,18 @@ class WaitReason(DescribedEnum):
         "stage",
         _("the rollout share of this stage does not include the patient yet"),
     )
+    SET_ASIDE = (
+        "aside",
+        _("only fields that the trial ignores differ"),
+    )
+    SECOND_ENTRY = (
+        "entry",
+        _("the slot stays free until staff enter its visit in Gosuslugi"),
+    )
+    UNREAD_VISIT = (
+        "visit",
+        _("the visit that took this slot must be read first"),
+    )
     FIRST_READING = (
         "unread",
         _("the initial read of the system has not finished yet"),
@@ -103,6 +115,9 @@ class WaitReason(DescribedEnum):
     )
 
 
+BOOKED_SLOT_WAIT_REASONS: Final = (WaitReason.SECOND_ENTRY, WaitReason.UNREAD_VISIT)
+TRIAL_WAIT_REASONS: Final = (WaitReason.STAGE, WaitReason.SET_ASIDE, *BOOKED_SLOT_WAIT_REASONS)
+"""The wait reasons that a change of stage can end."""
 DOCUMENT_WAIT_REASONS: Final = (
     WaitReason.SIGNATURE,
     WaitReason.FINAL,

@@ -137,6 +137,11 @@ async def test_kind_with_errors_is_rolled_back_automatically(tmp_path: Path) -> 
         await team.read()
         await team.expire_grace_period()
         await team.trials.check()
+        assert await current_stage(team) == "roll-out:1"
+        assert not (await team.gate("policy")).open
+        for comparison in await team.comparisons():
+            await team.record_verdict(comparison, "medmost")
+        await team.trials.check()
         assert await current_stage(team) == "double-entry"
         (rollback,) = [entry for entry in await journal_entries(team) if entry["act"] == "stage.back"]
         assert (rollback["from"], rollback["why"]) == ("roll-out:1", "fidelity")

@@ -60,10 +60,10 @@ async def test_full_rollout_to_production(tmp_path: Path, capsys: pytest.Capture
         mapping.write_text(FAULTY_MAPPING)
         async with medmost(systems, poll=(1, 1), name="mistaken-again"):
             await clerks.enter(6, wrong_field="sex", skip_synced=True)
+            await clerks.review()
             await wait_for_output(
                 systems, "stage", "show", condition=lambda result: result["policy"]["stage"] == "double-entry"
             )
-            await clerks.review()
         mapping.unlink()
         async with medmost(systems, poll=(1, 1), name="mended"):
             await clerks.enter(REQUIRED_MATCHES)

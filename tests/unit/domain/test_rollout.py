@@ -17,6 +17,7 @@ from medmost.domain.rollout.criteria import (
     days_until_open,
     gate,
     is_gate_open,
+    rare_fields,
     rollback_reason,
 )
 
@@ -108,6 +109,7 @@ def test_unreviewed_mismatch_counts_as_medmost_error() -> None:
         ({"outages": {"emias": 1}}, {("outages", "gosuslugi")}),
         ({"fresh_p95": 901.0}, {("freshness", "p95")}),
         ({"fresh_p99": None}, {("freshness", "p99")}),
+        ({"unreviewed": 1}, {("review", "")}),
         ({"conflicts": 1}, {("conflicts", "")}),
         ({"differences": 3}, {("audit", "")}),
         ({"differences": None}, {("audit", "")}),
@@ -121,7 +123,7 @@ def test_each_criterion_blocks_gate_independently(
 
 
 def test_empty_trial_does_not_open_gate() -> None:
-    conditions = gate(TrialStatistics(fields={"status": Count()}), PROFILES["demo"])
+    conditions = gate(TrialStatistics(fields={"birth_date": Count()}), PRODUCTION)
     assert {condition.name for condition in conditions if not condition.holds} >= {
         "never",
         "fidelity",
@@ -138,15 +140,41 @@ def test_never_event_or_high_error_rate_triggers_rollback() -> None:
 
 
 def test_forecast_uses_slowest_criterion() -> None:
-    early = clean(total=6050, days=10.0)
-    early.fields = {"status": Count(6050)}
-    assert days_until_open(gate(early, PRODUCTION), per_day=1000.0) == 40.0  # 46,050 minus 6,050
-    assert days_until_open(gate(early, PRODUCTION), per_day=0.0) is None
-    late = clean(days=10.0)
-    assert days_until_open(gate(late, PRODUCTION), per_day=1000.0) == 18.0
-    assert days_until_open(gate(clean(), PRODUCTION), per_day=0.0) == 0.0
-    with_conflict = clean(conflicts=1)
-    assert days_until_open(gate(with_conflict, PRODUCTION), per_day=1000.0) is None
+    early = clean(total=6050, days=6.05, fields={})
+    assert days_until_open(gate(early, PRODUCTION)) == pytest.approx(40.0)  # 46,050 minus 6,050
+    assert days_until_open(gate(clean(total=0), PRODUCTION)) is None
+    assert days_until_open(gate(clean(days=10.0), PRODUCTION)) == 18.0
+    assert days_until_open(gate(clean(), PRODUCTION)) == 0.0
+    assert days_until_open(gate(clean(conflicts=1), PRODUCTION)) is None
+
+
+def test_each_criterion_is_forecast_from_its_own_rate() -> None:
+    statistics = clean(fields={"birth_date": Count(28)}, cover={"create g->e": 14, "update e->g": 59})
+    field, cover = (condition for condition in gate(statistics, PRODUCTION) if not condition.holds)
+    assert field.days == field.lacking
+    assert (cover.lacking, cover.days) == (45, 90)
+
+
+def test_forecast_accounts_for_the_number_of_patients() -> None:
+    def never(total: int, population: int) -> Condition:
+        return gate(clean(total, patients=min(total, population), population=population), PRODUCTION)[0]
+
+    needed = 1000 + never(1000, 3000).lacking
+    assert never(needed, 3000).holds
+    assert not never(needed - 1, 3000).holds
+    assert (never(1000, 2302).lacking, never(1000, 2302).days) == (None, float("inf"))
+
+
+def test_field_needs_a_sample_only_if_it_is_critical_or_has_errors() -> None:
+    fields = {"birth_date": Count(2), "wrong": Count(2, 1), "rare": Count(2), "common": Count(200_000)}
+    assert unmet_criteria(clean(fields=fields)) == {("fields", "birth_date"), ("fields", "wrong")}
+    assert rare_fields(clean(fields=fields), PRODUCTION) == ["rare"]
+
+
+def test_shadow_mode_ignores_the_recorded_criteria_of_manual_entries() -> None:
+    one_way = {"cover": {}, "fresh_p95": 3e6, "fresh_p99": None, "whole": Count(200_000, 1)}
+    assert {name for name, _ in unmet_criteria(clean(**one_way))} == {"cover", "freshness", "people"}
+    assert unmet_criteria(clean(is_shadow=True, **one_way)) == set()
 
 
 def test_demo_profile_opens_within_an_hour_on_simulator() -> None:

@@ -13,6 +13,7 @@ from enum import StrEnum
 from typing import Literal
 
 import msgspec
+from msgspec.structs import replace
 
 # ---------------------------------------------------------------- confidence in an error rate
 # `errors` is the number of failures among `total` independent comparisons. An e-value stays valid no matter
@@ -116,6 +117,7 @@ CriterionName = Literal[
     "outages",
     "freshness",
     "conflicts",
+    "review",
     "audit",
 ]
 
@@ -123,7 +125,7 @@ CriterionName = Literal[
 class ComparisonVerdict(StrEnum):
     """The verdict on a comparison.
 
-    A clerk assigns the last four values. A difference that has not been reviewed counts as a medmost error.
+    A clerk assigns the last four values. An unreviewed difference blocks a promotion, but causes no rollback.
     """
 
     EQUAL = "equal"
@@ -159,6 +161,9 @@ class TrialStatistics(msgspec.Struct):
     # Comparisons by operation, e.g. "create g->e".
     cover: dict[str, int] = msgspec.field(default_factory=dict)
     patients: int = 0
+    population: float = math.inf  # the patients whose records can be compared
+    is_shadow: bool = False
+    unreviewed: int = 0  # differences and overdue second entries
     never: int = 0  # never events: patient mix-ups, lost or duplicate records, writes without consent
     days: float = 0.0
     step: float | None = None  # days at the current share; None before the rollout
@@ -197,8 +202,22 @@ class Profile(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     correlation: float = 0.05  # correlation between the records of one patient
 
 
+_CLINIC = Profile(
+    never_rate=0.01,
+    good=1e-3,
+    bad=1e-2,
+    evidence=20.0,
+    field_rate=0.05,
+    critical_rate=0.02,
+    cover=10,
+    days=7.0,
+    step=1.0,
+    outages=0,
+)
 PROFILES = {
     "production": Profile(),
+    "clinic": _CLINIC,
+    "clinic-shadow": replace(_CLINIC, never_alpha=0.05, cover=0),
     "demo": Profile(
         never_rate=0.05,
         never_alpha=0.1,
@@ -257,7 +276,8 @@ class Condition(msgspec.Struct, frozen=True):
     """A single promotion criterion and its current value.
 
     `lacking` is the number of additional correct comparisons needed to meet it, or None if more comparisons
-    alone cannot meet it.
+    alone cannot meet it. `days` is the estimated time left: None if it is unknown or waiting does not help,
+    and infinite if the comparisons will never be enough.
     """
 
     name: CriterionName
@@ -266,6 +286,7 @@ class Condition(msgspec.Struct, frozen=True):
     present: float
     holds: bool
     lacking: int | None = None
+    days: float | None = None
 
 
 # ---------------------------------------------------------------- the gate
@@ -275,18 +296,26 @@ def gate(program: TrialStatistics, profile: Profile) -> list[Condition]:
         _never(program, profile),
         _fidelity(program, profile),
         *_fields(program, profile),
-        _accuracy_against_users(program, profile),
-        *(_at_least("cover", name, profile.cover, program.cover.get(name, 0)) for name in profile.covered),
-        _at_least("duration", "", profile.days, program.days, cases=False),
-        *(() if program.step is None else (_at_least("step", "", profile.step, program.step, cases=False),)),
+        *(() if program.is_shadow else _double_entry_criteria(program, profile)),
+        _elapsed("duration", profile.days, program.days),
+        *(() if program.step is None else (_elapsed("step", profile.step, program.step),)),
         *(
-            _at_least("outages", side, profile.outages, program.outages.get(side, 0), cases=False)
+            _at_least("outages", side, profile.outages, program.outages.get(side, 0))
             for side in ("gosuslugi", "emias")
         ),
-        _at_most("freshness", "p95", profile.fresh_p95, program.fresh_p95),
-        _at_most("freshness", "p99", profile.fresh_p99, program.fresh_p99),
         _at_most("conflicts", "", profile.conflicts, program.conflicts),
         _at_most("audit", "", profile.differences, program.differences),
+    ]
+
+
+def _double_entry_criteria(program: TrialStatistics, profile: Profile) -> list[Condition]:
+    """Evaluate the criteria about manual entries. Shadow mode has none, and samples records of any age."""
+    return [
+        _accuracy_against_users(program, profile),
+        *(_cover(program, profile, operation) for operation in profile.covered),
+        _at_most("freshness", "p95", profile.fresh_p95, program.fresh_p95),
+        _at_most("freshness", "p99", profile.fresh_p99, program.fresh_p99),
+        _at_most("review", "", 0, program.unreviewed),
     ]
 
 
@@ -307,19 +336,53 @@ def rollback_reason(program: TrialStatistics, profile: Profile) -> CriterionName
     return "fidelity" if log_evidence_against >= math.log(profile.back) else None
 
 
-def days_until_open(conditions: Iterable[Condition], per_day: float) -> float | None:
-    """Estimate the days until the gate opens at this rate. Return None if waiting alone is not enough."""
-    days = 0.0
-    for condition in conditions:
-        if condition.holds:
-            continue
-        if condition.name in ("duration", "step"):
-            days = max(days, condition.threshold - condition.present)
-        elif condition.lacking is None or per_day <= 0:
-            return None
-        else:
-            days = max(days, condition.lacking / per_day)
-    return days
+def rare_fields(program: TrialStatistics, profile: Profile) -> list[str]:
+    """Return the fields that need no sample of their own, and have too few comparisons for `field_rate`."""
+    needed = sample_size(profile.field_rate, _field_alpha(program, profile))
+    return [
+        name
+        for name, count in sorted(program.fields.items())
+        if count.of < needed and not _needs_sample(name, count, profile)
+    ]
+
+
+# ---------------------------------------------------------------- forecast
+MIN_FORECAST_DAYS = 1 / 1440
+WEEK_DAYS = 7
+
+
+def days_until_open(conditions: Iterable[Condition]) -> float | None:
+    """Estimate the days until the gate opens. Return None if waiting alone is not enough."""
+    unmet = (condition for condition in conditions if not condition.holds)
+    days = max((math.inf if condition.days is None else condition.days for condition in unmet), default=0.0)
+    return days if math.isfinite(days) else None
+
+
+def _forecast(
+    effective_target: int, count: Count, program: TrialStatistics, profile: Profile
+) -> tuple[int | None, float | None]:
+    """Return the additional comparisons and days after which `count` has this effective size.
+
+    The comparisons per patient are assumed to stay constant until every patient has been compared.
+    """
+    effective_size = _effective_size(count, program, profile)
+    if effective_size >= effective_target:
+        return 0, 0.0
+    # 1 / n_eff = (1 - correlation) / n + correlation / patients
+    saturation = effective_target * profile.correlation / max(program.population, program.patients)
+    if saturation >= 1:
+        return None, math.inf
+    with_all_patients = effective_target * (1 - profile.correlation) / (1 - saturation)
+    with_new_patients = effective_target * count.of / effective_size if effective_size else effective_target
+    lacking = math.ceil(max(with_all_patients, with_new_patients)) - count.of
+    return lacking, _days_for(lacking, count.of, program)
+
+
+def _days_for(lacking: int, present: int, program: TrialStatistics) -> float | None:
+    """Return the days for more comparisons at their rate so far. A rate of 0 is known only after a week."""
+    if not present:
+        return math.inf if program.days >= WEEK_DAYS else None
+    return lacking * max(program.days, MIN_FORECAST_DAYS) / present
 
 
 # ---------------------------------------------------------------- promotion criteria
@@ -329,9 +392,8 @@ def _never(program: TrialStatistics, profile: Profile) -> Condition:
     effective_size = math.floor(_effective_size(program.whole, program, profile))
     if program.never:
         return Condition("never", "", 0, program.never, holds=False)
-    return Condition(
-        "never", "", needed, effective_size, effective_size >= needed, max(needed - effective_size, 0)
-    )
+    forecast = _forecast(needed, program.whole, program, profile)
+    return Condition("never", "", needed, effective_size, effective_size >= needed, *forecast)
 
 
 def _fidelity(program: TrialStatistics, profile: Profile) -> Condition:
@@ -341,20 +403,32 @@ def _fidelity(program: TrialStatistics, profile: Profile) -> Condition:
     needed = clean_needed(profile.evidence, overall.medmost_errors, profile.good, profile.bad)
     holds = effective_size - overall.medmost_errors >= needed
     present = math.exp(min(log_e_value, 700.0))  # the cap exceeds any threshold and avoids overflow
-    missing = max(math.ceil(needed - (effective_size - overall.medmost_errors)), 0)
-    return Condition("fidelity", "", profile.evidence, present, holds, missing)
+    forecast = _forecast(needed + overall.medmost_errors, overall, program, profile)
+    return Condition("fidelity", "", profile.evidence, present, holds, *forecast)
+
+
+def _needs_sample(name: str, count: Count, profile: Profile) -> bool:
+    """Return whether a field has its own criterion. The criteria for whole records cover the others."""
+    return count.medmost_errors > 0 or name in profile.critical
+
+
+def _field_alpha(program: TrialStatistics, profile: Profile) -> float:
+    """Return the level of each field's bound, with a Bonferroni correction."""
+    return profile.family_alpha / max(len(program.fields), 1)
 
 
 def _fields(program: TrialStatistics, profile: Profile) -> list[Condition]:
-    """Check the exact error bound of each field, with a Bonferroni correction."""
-    alpha = profile.family_alpha / max(len(program.fields), 1)
+    """Check the exact error bound of each field that is critical or has errors."""
+    alpha = _field_alpha(program, profile)
     conditions = []
     for name, count in sorted(program.fields.items()):
+        if not _needs_sample(name, count, profile):
+            continue
         rate = profile.critical_rate if name in profile.critical else profile.field_rate
         effective_size = max(math.floor(_effective_size(count, program, profile)), count.medmost_errors)
         present = error_bound(effective_size, count.medmost_errors, alpha) if effective_size else 1.0
-        missing = max(sample_size(rate, alpha, count.medmost_errors) - effective_size, 0)
-        conditions.append(Condition("fields", name, rate, present, present <= rate, missing))
+        forecast = _forecast(sample_size(rate, alpha, count.medmost_errors), count, program, profile)
+        conditions.append(Condition("fields", name, rate, present, present <= rate, *forecast))
     return conditions
 
 
@@ -366,11 +440,19 @@ def _accuracy_against_users(program: TrialStatistics, profile: Profile) -> Condi
     return Condition("people", "", profile.people_alpha, present, present < profile.people_alpha)
 
 
-def _at_least(
-    name: CriterionName, subject: str, threshold: float, present: float, *, cases: bool = True
-) -> Condition:
-    missing = max(math.ceil(threshold - present), 0) if cases else None
-    return Condition(name, subject, threshold, present, present >= threshold, missing)
+def _cover(program: TrialStatistics, profile: Profile, operation: str) -> Condition:
+    present = program.cover.get(operation, 0)
+    lacking = max(profile.cover - present, 0)
+    condition = _at_least("cover", operation, profile.cover, present)
+    return replace(condition, lacking=lacking, days=_days_for(lacking, present, program))
+
+
+def _elapsed(name: CriterionName, threshold: float, present: float) -> Condition:
+    return replace(_at_least(name, "", threshold, present), days=max(threshold - present, 0.0))
+
+
+def _at_least(name: CriterionName, subject: str, threshold: float, present: float) -> Condition:
+    return Condition(name, subject, threshold, present, present >= threshold)
 
 
 def _at_most(name: CriterionName, subject: str, threshold: float, present: float | None) -> Condition:

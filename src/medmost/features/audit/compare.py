@@ -44,6 +44,7 @@ from medmost.features.audit.schemas import (
 )
 from medmost.features.audit.scratch_db import ScratchDb, in_thread
 from medmost.features.audit.sql_compare import ComparedObject, SqlComparison
+from medmost.features.audit.trial_effects import explain_by_trial
 from medmost.mapping.version import kind_hash
 from medmost.store.database import Database
 from medmost.store.records.pair_queries import count_at_side
@@ -137,10 +138,16 @@ class Classifier:
         if self._is_out_of_sync:  # the first round has already run
             pauses = pauses[1:] or pauses
         confirmer = Confirmer(self._context, self._database, self._systems, self.digesters, pauses)
-        for candidate, verdict in await confirmer.confirm(self.candidates):
-            self.add_verdict(candidate, verdict)
+        confirmed = await confirmer.confirm(self.candidates)
+        explained = await self._explain_by_trial([candidate for candidate, _ in confirmed])
+        for position, (candidate, verdict) in enumerate(confirmed):
+            self.add_verdict(candidate, explained.get(position, verdict) if verdict.finding else verdict)
         self.report.finished = _now(self._context)
         return self.report
+
+    async def _explain_by_trial(self, candidates: Sequence[Candidate]) -> dict[int, CandidateVerdict]:
+        explain = partial(explain_by_trial, context=self._context, candidates=candidates)
+        return await self._database.read(explain) if candidates else {}
 
     async def check_side_effects(self, kind: str) -> None:
         """Compare the documents of a kind with their registry, and reserved slots with their visits."""
@@ -187,17 +194,24 @@ class Classifier:
         """Count the mismatches that the stored pairs explain, and add the others to the candidates."""
         locations = [location for mismatch in batch for location in _locations(mismatch)]
         known = await self._database.read(partial(find_known_pairs, kind=kind.name, locations=locations))
+        unknown = []
         for mismatch in batch:
-            if len(self.candidates) >= MAX_CANDIDATES and not self._is_out_of_sync:
-                await self._dismiss_candidates()
             wrong_copy = next(
                 filter(None, map(self.copies[kind.name].reported.get, _locations(mismatch))), None
             )
-            if wrong_copy is None:
-                self._classify(kind, counts, mismatch, known)
-            else:
+            if wrong_copy is not None:
                 counts.increment(mismatch.what)
                 wrong_copy.is_level &= mismatch.what == "orphan"
+            elif (classified := self._classify(kind, counts, mismatch, known)) is not None:
+                unknown.append(classified)
+        explained = await self._explain_by_trial([candidate for candidate, _ in unknown])
+        for position, (candidate, foreign) in enumerate(unknown):
+            if position in explained:
+                self.add_verdict(candidate, explained[position])
+                continue
+            if len(self.candidates) >= MAX_CANDIDATES and not self._is_out_of_sync:
+                await self._dismiss_candidates()
+            self._add_candidate(candidate, foreign)
 
     async def _dismiss_candidates(self) -> None:
         """Make room for more candidates. Any number can be harmless, such as records that just changed."""
@@ -217,8 +231,8 @@ class Classifier:
         counts: KindCounts,
         mismatch: ComparedObject,
         known: Mapping[RecordLocation, KnownPair],
-    ) -> None:
-        """Count a mismatch as a replaced record or a known difference, or add it to the candidates."""
+    ) -> tuple[Candidate, bool] | None:
+        """Count a replaced record or a known difference, or return a candidate and whether it is foreign."""
         owners = [known[location] for location in _locations(mismatch) if location in known]
         known_pair = owners[0] if owners else None
         what = refine_finding_type(mismatch.what, mismatch.versions, known_pair)
@@ -231,7 +245,7 @@ class Classifier:
         ref = mismatch.refs[side] or ""
         if missing and is_replaced(kind, side, ref, known_pair, is_released=mismatch.is_released):
             counts.former += 1
-            return
+            return None
         foreign = (
             missing
             and cannot_be_created(kind, side.other)
@@ -240,7 +254,7 @@ class Classifier:
         state, unexplained = explain_difference(kind, what, mismatch.fields, known_pair)
         if state is not None and not foreign:
             counts.enter_known(what, state)
-            return
+            return None
         candidate = Candidate(
             kind=kind.name,
             what=what,
@@ -249,7 +263,7 @@ class Classifier:
             others=mismatch.others,
             fields=unexplained,
         )
-        self._add_candidate(candidate, foreign)
+        return candidate, foreign
 
     def _add_candidate(self, candidate: Candidate, foreign: bool) -> None:
         if len(self.candidates) < MAX_CANDIDATES:

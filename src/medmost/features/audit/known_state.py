@@ -15,7 +15,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.domain.states import PairState, Presence
-from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS, WaitReason
+from medmost.domain.wait_reasons import BOOKED_SLOT_WAIT_REASONS, DOCUMENT_WAIT_REASONS, WaitReason
 from medmost.store.records import conflicts, deliveries, gaps, pair_queries, pairs, patients
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
@@ -27,6 +27,8 @@ OPEN_STATES = frozenset(
 
 DOCUMENT = "document"
 """The explanation for a record that reaches Gosuslugi only after its document is signed and registered."""
+SECOND_ENTRY = "second_entry"
+"""The explanation for a booked slot that stays free until staff enter its visit in Gosuslugi."""
 
 
 class KnownPair(msgspec.Struct, frozen=True):
@@ -132,8 +134,8 @@ def explain_difference(
         return None, list(fields)
     if known_pair.state in OPEN_STATES:
         return known_pair.state, []
-    if awaits_document(kind, known_pair):
-        return DOCUMENT, []
+    if waiting_for := _awaited_step(kind, known_pair):
+        return waiting_for, []
     if what in ("differing", "neither_changed", "orphan") and fields and known_pair.gaps.issuperset(fields):
         return "gap", []
     if what in ("differing", "neither_changed"):
@@ -143,6 +145,12 @@ def explain_difference(
     if what.startswith("missing") and known_pair.conflicts:
         return "conflict", []
     return None, list(fields)
+
+
+def _awaited_step(kind: Kind, known_pair: KnownPair) -> str | None:
+    if not known_pair.reasons.isdisjoint(BOOKED_SLOT_WAIT_REASONS):
+        return SECOND_ENTRY
+    return DOCUMENT if awaits_document(kind, known_pair) else None
 
 
 def awaits_document(kind: Kind, known_pair: KnownPair) -> bool:

@@ -109,6 +109,7 @@ _LABELS: Final[dict[str, Message]] = {
     "conflict": _("conflict"),
     "refused": _("rejected by the system"),
     "document": _("document is awaiting a signature or REMD"),
+    "second_entry": _("the slot stays free until staff enter its visit in Gosuslugi"),
     "gap": _("a value is omitted"),
     "withheld": _("withheld from the patient"),
     "ambiguous": _("possible duplicate"),

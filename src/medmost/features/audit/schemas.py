@@ -72,6 +72,7 @@ class AuditFinding(msgspec.Struct, kw_only=True):
     others: list[str] = []  # for a duplicate, the other references on the same side
     plan: str = ""  # the planned repair (see `audit.repair`)
     is_level: bool = False  # a wrong copy whose fields equal its source's, so the count `level` includes it
+    awaits_stage: bool = False  # a trial holds the write that would remove the difference
 
     @property
     def identity(self) -> tuple[object, ...]:
@@ -208,7 +209,11 @@ class AuditReport(msgspec.Struct, kw_only=True):
         counts = self.kinds[finding.kind]
         counts.increment(finding.what)
         counts.findings += 1
-        if len(self.findings) < MAX_LISTED:
+        self._list(finding)
+
+    def _list(self, finding: AuditFinding) -> None:
+        """List a finding if there is room. A trial's backlog must leave room for unexplained differences."""
+        if len(self.findings) < (MAX_LISTED // 2 if finding.awaits_stage else MAX_LISTED):
             self.findings.append(finding)
 
     def list_foreign(self, finding: AuditFinding) -> None:
@@ -228,8 +233,8 @@ class AuditReport(msgspec.Struct, kw_only=True):
                 self.kinds[finding.kind].findings -= 1
                 if self.scope == "sliced":  # one slice has subtracted the pair from those in sync
                     self.kinds[finding.kind].level += 1
-            elif len(self.findings) < MAX_LISTED:
-                self.findings.append(finding)
+            else:
+                self._list(finding)
         self.foreign += other.foreign[: MAX_LISTED - len(self.foreign)]
 
     def summary(self) -> dict[str, Any]:

@@ -22,6 +22,7 @@ from medmost.features.audit.restores import changed_around_restore
 from medmost.features.audit.schedule import SCHEDULE
 from medmost.features.audit.schemas import (
     FOR_INFORMATION,
+    WRONG_COPIES,
     AuditFinding,
     AuditNow,
     AuditReport,
@@ -132,11 +133,10 @@ async def _process_report(
         app.wakeup.notify("deliver.gosuslugi", "deliver.emias")
         await until_delivered(app)
         await find_undelivered(app.context, app.database, report.findings, repaired)
-    # Pending deliveries must not block a promotion, because they may be waiting for it.
     unresolved = report.findings if repaired is None else repaired.left
     if repaired is None and request.actor == SCHEDULE:
         unresolved = await ingest_owner_changes(app, report.findings)
-    await _update_gates(app, report, unresolved)
+    await _update_gates(app, report, [*unresolved, *(repaired.pending if repaired else ())])
     result = report.as_json()
     run.summary |= report.summary()
     if repaired is not None:
@@ -168,7 +168,9 @@ async def _update_gates(app: App, report: AuditReport, unresolved: list[AuditFin
     """Store the unresolved findings, because unexplained differences block the promotion of a kind."""
     differing: dict[str, list[Refs]] = {}
     for finding in unresolved:
-        differing.setdefault(finding.kind, []).append(finding.refs)
+        if not finding.awaits_stage:
+            refs = {} if finding.what in WRONG_COPIES else finding.refs  # no comparison excuses a wrong copy
+            differing.setdefault(finding.kind, []).append(refs)
     # An audit of some slices can block a promotion, but it is not the audit that a promotion needs.
     kinds = [kind for kind in report.kinds if kind not in report.partial or kind in differing]
     await app.database.write(lambda tx: record_audit_result(tx, app.context, kinds, differing))

@@ -37,7 +37,7 @@ def pending_requests(work: WorkingSet, kinds: Sequence[str], clinic: str) -> lis
     """Return the requests for upcoming appointments, soonest first. An empty `clinic` selects all."""
     if work.context.booking_enabled:
         return []  # during a trial, the existing booking service still writes to EMIAS
-    rows = work.context.load_pairs(work.tx, _candidates(work, kinds))
+    rows = work.context.load_pairs(work.tx, _candidates(work, kinds, clinic))
     requests = [
         request
         for row in rows.values()
@@ -49,12 +49,12 @@ def pending_requests(work: WorkingSet, kinds: Sequence[str], clinic: str) -> lis
     return sorted(requests, key=lambda item: (item.starts_at, item.action != "cancel", item.row.pair.id))
 
 
-def _candidates(work: WorkingSet, kinds: Sequence[str]) -> Iterator[int]:
+def _candidates(work: WorkingSet, kinds: Sequence[str], clinic: str) -> Iterator[int]:
     states = stages.stages(work.tx)
     for kind in kinds:
         stage = states[kind].stage
         if kind in DOUBLE_ENTRY_KINDS and work.context.kind(kind).is_appointment and stage.compares:
-            unsent = store.unsent_appointments(work.tx, kind)
+            unsent = store.unsent_appointments(work.tx, kind, clinic)
             yield from (pair for pair, bucket in unsent if not stage.writes(bucket))
 
 

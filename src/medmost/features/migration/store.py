@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, Priority, last_rank
-from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS, WaitReason
+from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS, TRIAL_WAIT_REASONS, WaitReason
 from medmost.store.transaction import Transaction
 
 _HELD: Final = (
-    WaitReason.STAGE,
+    *TRIAL_WAIT_REASONS,
     WaitReason.HELD_FIELD,
     WaitReason.STOP,
     WaitReason.PARENT,

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Final, NamedTuple
 
 from medmost.operations.results import Coverage
+from medmost.store.records import set_aside
 from medmost.store.transaction import Transaction, query_in
 
 SAMPLE_SIZE: Final = 500
@@ -54,7 +55,8 @@ def sample(tx: Transaction, kinds: Collection[str], is_shown: Callable[[str], bo
         "(SELECT exposed FROM pair_cause WHERE pair_cause.pair = pair.id) AS exposed "
         "FROM pair WHERE patient_index IN (?…)) AS sampled"
     )
-    rows = query_in(tx, query, (), sorted({row[0] for row in (*linked, *previous)}))
+    rows = list(query_in(tx, query, (), sorted({row[0] for row in (*linked, *previous)})))
+    ignored = set_aside.among(tx, [row[4] for row in rows if "G" in row[2] and row[3] == "here"])
     total = 0
     invisible = []
     for kind, state, behind, copy, id_, source, cause, exposed, edition in sorted(
@@ -63,7 +65,8 @@ def sample(tx: Transaction, kinds: Collection[str], is_shown: Callable[[str], bo
         if kind not in kinds or source != "here" or state in ("closed", "withheld"):
             continue
         total += 1
-        is_current = copy == "here" and "G" not in behind and not exposed and cause != "correction_held"
+        awaits_update = "G" in behind and id_ not in ignored
+        is_current = copy == "here" and not awaits_update and not exposed and cause != "correction_held"
         if not is_current or (edition and is_shown(edition) is False):
             invisible.append((id_, cause))
     return Sample(Coverage(total - len(invisible), total, len(linked) == SAMPLE_SIZE), invisible)

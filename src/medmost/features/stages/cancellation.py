@@ -2,9 +2,13 @@
 
 Users may cancel a trial that they could have skipped. The stage and the round that it replaced return, so the
 criteria of an earlier trial, such as one after an automatic rollback, apply again.
+
+Releases up to 0.8.0 also rolled a kind back for unreviewed differences. Users may cancel such a trial too.
 """
 
 from __future__ import annotations
+
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -19,6 +23,9 @@ from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
 _SETTING_PREFIX = "trial.origin."
+CONFIRMED = "confirmed"
+"""The journal key of a rollback that counted only never events and reviewed errors."""
+MAX_JOURNAL_ENTRIES = 1000
 
 
 class Origin(msgspec.Struct, frozen=True, kw_only=True):
@@ -34,17 +41,38 @@ class Origin(msgspec.Struct, frozen=True, kw_only=True):
     last_round: int
     never: int = 0  # never events before the last round
     is_proposed: bool = False  # whether the kind's latest proposal cancels the trial
+    is_return: bool = False  # whether an unconfirmed rollback started the trial
 
 
 def origin_of(tx: Transaction, trial: Trial | None) -> Origin | None:
-    """Return the origin of a trial, or None if an automatic rollback started it or its rollout has begun."""
+    """Return the origin of a trial, or None if a confirmed rollback started it or its rollout has begun."""
     if trial is None or trial.reached:
         return None
     if stored := settings.setting(tx, _SETTING_PREFIX + trial.kind):
         origin = msgspec.json.decode(stored, type=Origin)
     else:  # the settings or an earlier release started the trial; a first round never follows a rollback
         origin = Origin(stage=_stage_before(tx, trial), trial=None, first_round=1, last_round=1)
-    return origin if origin.last_round == trial.round else None
+    if origin.last_round == trial.round:
+        return origin
+    if (stage := _stage_before_unconfirmed_return(tx, trial.kind)) is None:
+        return None
+    return Origin(
+        stage=stage, trial=None, first_round=1, last_round=trial.round, never=origin.never, is_return=True
+    )
+
+
+def _stage_before_unconfirmed_return(tx: Transaction, kind: str) -> Stage | None:
+    """Return the stage that a rollback ended, unless any was confirmed or writes have resumed since."""
+    returns = _journal_entries(tx, "stage.back", kind)
+    if not returns or any(entry["why"] == "never" or CONFIRMED in entry for entry in returns):
+        return None
+    later = _journal_entries(tx, "stage.set", kind, since=returns[0]["at"])
+    return None if any(Stage(entry["stage"]).share for entry in later) else Stage(returns[0]["from"])
+
+
+def _journal_entries(tx: Transaction, action: str, kind: str, since: float = 0.0) -> list[dict[str, Any]]:
+    entries = journal.newest(tx, act=action, since=since, limit=MAX_JOURNAL_ENTRIES)
+    return [entry for entry in map(msgspec.json.decode, entries) if entry["kind"] == kind]
 
 
 def _stage_before(tx: Transaction, trial: Trial) -> Stage:

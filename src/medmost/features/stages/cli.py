@@ -32,10 +32,12 @@ from medmost.translation import gettext as _
 
 KindsArgument = Annotated[str, typer.Argument(help="data type, comma-separated list, or all")]
 
+SAMPLE_CRITERIA: Final = ("never", "fidelity", "fields")
 REMAINING_WORK: Final = {
     "outages": _("a recovery from an outage"),
     "freshness": _("faster polling"),
     "conflicts": _("a review of conflicts"),
+    "review": _("a review of differences"),
 }
 
 app = typer.Typer()
@@ -140,7 +142,7 @@ def print_gates(gates: list[Gate], *, show_all: bool = False) -> None:
             if not condition.is_required:
                 continue
             symbol = ("✓", "green") if condition.holds else ("✗", "red")
-            out.print(Text.assemble("  ", symbol, f" {localized(Message.of(condition))}"))
+            out.print(Text.assemble("  ", symbol, f" {localized(_with_forecast(condition))}"))
         if gate.documents:
             _print_documents(gate.documents)
         for warning in gate.warnings:
@@ -148,8 +150,15 @@ def print_gates(gates: list[Gate], *, show_all: bool = False) -> None:
         _print_forecast(gate)
 
 
+def _with_forecast(condition: GateCondition) -> Message:
+    if not condition.forecast_days:
+        return Message.of(condition)
+    days = math.ceil(condition.forecast_days)
+    return _("{criterion}; days left: {days}").format(criterion=Message.of(condition), days=days)
+
+
 def _main_obstacles(gate: Gate) -> list[GateCondition]:
-    """Return the unmet criteria. Each field has one, so only the field that needs most is included."""
+    """Return the unmet criteria. Of the fields, only the one that needs most is included."""
     unmet = [condition for condition in gate.conditions if not condition.holds]
     fields = [condition for condition in unmet if condition.name == "fields"]
     worst = max(fields, key=lambda condition: condition.lacking or math.inf, default=None)
@@ -169,6 +178,8 @@ def _remaining_work(gate: Gate) -> Message:
             days = max(days, math.ceil(condition.threshold - (condition.present or 0)))
         elif condition.name == "audit":
             others.append(_("an audit") if condition.present is None else _("an audit without differences"))
+        elif condition.name in SAMPLE_CRITERIA and condition.threshold and condition.lacking is None:
+            others.append(_("more patients"))
         elif not condition.lacking and (condition.present is not None or not comparisons):
             others.append(REMAINING_WORK.get(condition.name, _("better comparison results")))
     needs = []
@@ -201,7 +212,7 @@ def _print_forecast(gate: Gate) -> None:
     next_stage = gate.next
     if gate.open and next_stage:
         print_localized(
-            _("  Next: medmost stage set {kind} {next_stage}").format(kind=kind, next_stage=next_stage)
+            _("  Next: medmost stage set {kind} {next_stage}").format(kind=kind, next_stage=str(next_stage))
         )
     elif not gate.open and gate.forecast_days is not None:
         days = gate.forecast_days and math.ceil(gate.forecast_days)

@@ -30,15 +30,18 @@ from medmost.domain.rollout.criteria import (
 )
 from medmost.domain.rollout.double_entry import direction_label
 from medmost.domain.rollout.stages import Stage, trial_of
+from medmost.domain.states import PairState
 from medmost.features.documents.dry_run import planned_documents
 from medmost.features.stages import schemas as stages
+from medmost.features.stages.warnings import gate_warnings
 from medmost.mapping.version import kind_hash
 from medmost.store import settings
 from medmost.store.controls import comparisons, trials
 from medmost.store.controls import stages as kind_stages
+from medmost.store.controls.comparisons import EntryComparison
 from medmost.store.controls.trials import Trial
 from medmost.store.history import journal
-from medmost.store.records import conflicts
+from medmost.store.records import conflicts, counts, links
 from medmost.store.records.refs import pair_id_for
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
@@ -99,7 +102,12 @@ def start_round(
     }
     journal.append(tx, context.writer, now, entry | {"gate": trial.digest, "mapping": trial.mapping[:12]}, [])
     trials.save(tx, trial)
+    store_patience(tx, gate)
     return trial
+
+
+def store_patience(tx: Transaction, gate: GateSettings) -> None:
+    settings.set_setting(tx, trials.PATIENCE_SETTING, str(gate.patience))
 
 
 # ---------------------------------------------------------------- current values
@@ -107,13 +115,17 @@ def collect_statistics(tx: Transaction, context: Context, trial: Trial, stage: S
     """Collect the current statistics that the gate evaluates."""
     kind = trial.kind
     now = context.clock.now()
-    statistics = TrialStatistics()
+    statistics = TrialStatistics(is_shadow=trial_of(kind) is Stage.SHADOW)
     profile = recorded_profile(trial)
     for row in comparisons.sum_counters(tx, [kind], ("operation",), round_=trial.round):
         _add_counts(statistics.whole, row)
         statistics.cover[row["operation"]] = row["compared"]
+        statistics.unreviewed += row["undecided"]
     for row in comparisons.sum_counters(tx, [kind], ("field",), round_=trial.round):
         _add_counts(statistics.fields.setdefault(row["field"], Count()), row)
+    for comparison in comparisons.overdue_entries(tx, kind, trial.round):
+        _exclude_unentered(statistics, comparison)
+    statistics.population = _count_population(tx, context.declared_kind(kind)) or math.inf
     statistics.patients = comparisons.patients(tx, kind, trial.round)
     statistics.never = trial.never
     statistics.days = (now - trial.began_at) / DAY
@@ -125,6 +137,24 @@ def collect_statistics(tx: Transaction, context: Context, trial: Trial, stage: S
     statistics.conflicts = conflicts.count_open_before(tx, kind, now - profile.conflict_days * DAY)
     statistics.differences = _count_unexplained(tx, trial)
     return statistics
+
+
+def _exclude_unentered(statistics: TrialStatistics, comparison: EntryComparison) -> None:
+    """Subtract a missing second entry, which is neither evidence nor an error. It remains unreviewed."""
+    statistics.whole.of -= 1
+    statistics.whole.medmost_errors -= 1
+    statistics.cover[comparison.direction] -= 1
+    for name in comparison.counted_fields:
+        statistics.fields[name].of -= 1
+        statistics.fields[name].medmost_errors -= name in comparison.differing
+
+
+def _count_population(tx: Transaction, kind: Kind) -> int:
+    """Return the number of patients whose records can be compared, or 0 if the kind has no patients."""
+    if kind.is_policy:
+        by_state = counts.by_kind(tx, "pair").get(kind.name, {})
+        return sum(number for state, number in by_state.items() if state != PairState.CLOSED)
+    return sum(links.count_by_recipients(tx).values()) if kind.personal else 0
 
 
 def recorded_profile(trial: Trial) -> Profile:
@@ -154,10 +184,11 @@ def evaluate(tx: Transaction, context: Context, gate: GateSettings, kind: str) -
     statistics = collect_statistics(tx, context, trial, stage)
     profile = recorded_profile(trial)
     conditions = criteria.gate(statistics, profile)
-    per_day = statistics.whole.of / max(statistics.days, 1 / 1440)
     result.open = criteria.is_gate_open(conditions)
     result.conditions = [_describe_condition(condition) for condition in conditions]
-    result.forecast_days = criteria.days_until_open(conditions, per_day)
+    result.forecast_days = criteria.days_until_open(conditions)
+    if stage.compares:
+        result.warnings = [warning.as_dict() for warning in gate_warnings(statistics, profile, conditions)]
     result.trial = stages.TrialCounts(
         round=trial.round,
         since=trial.began_at,
@@ -177,7 +208,15 @@ def _describe_condition(condition: Condition) -> stages.GateCondition:
     message = format_condition(condition)
     value = condition.present if math.isfinite(condition.present) else None
     return stages.GateCondition(
-        **msgspec.structs.asdict(condition) | {"present": value}, ru=message.ru, en=message.en
+        name=condition.name,
+        subject=condition.subject,
+        threshold=condition.threshold,
+        holds=condition.holds,
+        present=value,
+        lacking=condition.lacking,
+        forecast_days=criteria.days_until_open([condition]),
+        ru=message.ru,
+        en=message.en,
     )
 
 
@@ -228,6 +267,7 @@ _CRITERION_LABELS: Final[dict[CriterionName, Message]] = {
     "outages": _("outages of this system that medmost recovered from"),
     "freshness": _("seconds between entering a record and medmost reading it"),
     "conflicts": _("conflicts that are overdue for review"),
+    "review": _("differences and missing second entries to review (medmost entries list)"),
     "audit": _("unexplained differences in the last audit (medmost audit)"),
 }
 _MINIMUM_CRITERIA: Final = ("never", "fidelity", "cover", "duration", "step", "outages")

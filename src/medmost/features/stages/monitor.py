@@ -20,6 +20,7 @@ from medmost.store.controls.trials import Trial
 from medmost.store.records import deliveries
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.double_entry import booked_slots
 from medmost.sync.double_entry.deadlines import close_due
 from medmost.sync.double_entry.expected_write import round_trip
 from medmost.sync.engine.engine import Engine
@@ -49,7 +50,7 @@ class TrialMonitor:
         """Run all checks once.
 
         Return the (side, kind) combinations that must be polled before the remaining overdue comparisons can
-        be closed.
+        be closed, or a booked slot can be published.
         """
         context = self.engine.context
         database = self.engine.database
@@ -58,9 +59,11 @@ class TrialMonitor:
         unread: set[tuple[Side, str]] = set()
         if await database.read(lambda tx: comparisons.due(tx, context.clock.now(), 1)):
             unread = await database.write(lambda tx: close_due(tx, context))
+        if await database.read(booked_slots.any_awaits_poll):
+            unread.add((Side.EMIAS, booked_slots.VISIT))
         if await database.read(lambda tx: writes_due_for_sampling(tx, context, self.gate)):
             await database.write(lambda tx: draw_samples(tx, context, self.gate))
-        if await database.read(lambda tx: transitions.kinds_to_roll_back(tx, context, self.gate)):
+        if await database.read(lambda tx: transitions.kinds_to_roll_back(tx, context)):
             rolled_back = await database.write(lambda tx: transitions.roll_back(tx, context, self.gate))
             log.warning("kinds were rolled back to their trial stage", kinds=sorted(rolled_back))
             self.engine.wakeup.notify("notify")
@@ -133,7 +136,6 @@ def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRo
     if planned is None:
         return False
     now = context.clock.now()
-    observed_at = row.observed_at.get(side.other.value)
     source = row.pair.side(side.other)
     comparison = EntryComparison(
         kind=kind.name,
@@ -148,7 +150,6 @@ def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRo
         fields=tuple(double_entry.non_empty(planned.fields, planned.fields, state.current)),
         organization=double_entry.organization(source.current),
         patient_index=row.patient_index,
-        lag=max(0.0, observed_at - source.stamp.timestamp()) if observed_at and source.stamp else None,
     )
     expected = (
         {}

@@ -77,7 +77,7 @@ class GateCondition(Struct, kw_only=True):
 
     `subject` is the field, operation or system that the criterion applies to. `present` is None if nothing
     has been measured. `lacking` is the number of additional correct comparisons needed, or None if more
-    comparisons alone cannot satisfy the criterion.
+    comparisons alone cannot satisfy the criterion. `forecast_days` is the time left at its own rate.
     """
 
     name: str
@@ -86,6 +86,7 @@ class GateCondition(Struct, kw_only=True):
     holds: bool
     present: float | None
     lacking: int | None
+    forecast_days: float | None = None
     ru: str
     en: str
 

@@ -160,5 +160,5 @@ async def show_gates(app: App, request: ShowGates) -> list[Gate]:
         kind_gate.titles = field_titles(app, kind_gate.kind)
         if kind_gate.kind in document_kinds(app.context):
             read = partial(visibility_warnings, drafts=app.drafts, kinds=[kind_gate.kind])
-            kind_gate.warnings = await app.database.read(read)
+            kind_gate.warnings += await app.database.read(read)
     return gates

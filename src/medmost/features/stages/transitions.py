@@ -14,7 +14,7 @@ from medmost.domain.record import BOTH
 from medmost.domain.rollout import criteria
 from medmost.domain.rollout.criteria import Count, TrialStatistics
 from medmost.domain.rollout.stages import SHARES, Stage, stage_named, stages_of, trial_of
-from medmost.domain.wait_reasons import WaitReason
+from medmost.domain.wait_reasons import TRIAL_WAIT_REASONS
 from medmost.features.stages import cancellation
 from medmost.features.stages import gate as stage_gate
 from medmost.mapping.version import kind_hash
@@ -244,7 +244,7 @@ def _change_stage(
         releasable = []
     safety_stop_checks.release(tx, context, releasable, actor)
     for side in BOTH:
-        wakeups.release(tx, side.value, [WaitReason.STAGE])
+        wakeups.release(tx, side.value, TRIAL_WAIT_REASONS)
     events.add_event(tx, now, "brake-ok", system="", kind=kind, code=ROLLBACK_CODE)
     entry = {"act": "stage.set", "kind": kind, "stage": stage, "from": previous, "actor": actor}
     entry |= {"proposed_by": proposed_by} if proposed_by else {}
@@ -259,6 +259,11 @@ def _cancel_trial(
 ) -> Trial | None:
     """Cancel a kind's trial, and return the round that applies from now on, if any."""
     origin = cancellation.check(tx, kind)
+    if origin.is_return:  # the rollout resumes with the current round
+        trial = replace(trials.all_trials(tx)[kind], stage_at=context.clock.now(), reached=origin.stage.share)
+        trials.cancel(tx, kind, trials.Cancellation(at=trial.stage_at, round=trial.round))
+        trials.save(tx, trial)
+        return trial
     cancellation.restore(tx, kind, origin, context.clock.now())
     if origin.trial is not None and origin.trial.mapping != kind_hash(context.mappings[kind].rule):
         return stage_gate.start_round(tx, context, gate, kind, "mapping", reached=stage.share)
@@ -266,15 +271,14 @@ def _cancel_trial(
 
 
 # ---------------------------------------------------------------- automatic transitions
-def kinds_to_roll_back(tx: Transaction, context: Context, gate: GateSettings) -> dict[str, str]:
+def kinds_to_roll_back(tx: Transaction, context: Context) -> dict[str, str]:
     """Return the kinds that must stop writing, each with the criterion that requires the rollback."""
     stages = kind_stages.stages(tx)
     reasons = {}
-    cutoff = context.clock.now() - gate.patience
     for kind, trial in trials.all_trials(tx).items():
         if kind not in context.mappings or not stages[kind].stage.share:
             continue
-        compared = Count(*comparisons.since(tx, kind, trial.round, trial.stage_at, cutoff))
+        compared = Count(*comparisons.since(tx, kind, trial.round, trial.stage_at))
         reason = criteria.rollback_reason(
             TrialStatistics(whole=compared, never=trial.never), stage_gate.recorded_profile(trial)
         )
@@ -285,7 +289,7 @@ def kinds_to_roll_back(tx: Transaction, context: Context, gate: GateSettings) ->
 
 def roll_back(tx: Transaction, context: Context, gate: GateSettings) -> dict[str, str]:
     """Roll the failing kinds back to their trial stage and start new rounds. Return the reasons by kind."""
-    reasons = kinds_to_roll_back(tx, context, gate)
+    reasons = kinds_to_roll_back(tx, context)
     for kind, reason in reasons.items():
         now = context.clock.now()
         stage = _current_stage(tx, kind)
@@ -293,7 +297,8 @@ def roll_back(tx: Transaction, context: Context, gate: GateSettings) -> dict[str
         trials.withdraw(tx, kind)
         events.add_event(tx, now, "brake", system="", kind=kind, code=ROLLBACK_CODE)
         entry = {"act": "stage.back", "kind": kind, "stage": trial_of(kind), "from": stage, "why": reason}
-        journal.append(tx, context.writer, now, entry | {"gate": trials.all_trials(tx)[kind].digest}, [])
+        details = {"gate": trials.all_trials(tx)[kind].digest, cancellation.CONFIRMED: True}
+        journal.append(tx, context.writer, now, entry | details, [])
         stage_gate.start_round(tx, context, gate, kind, "medmost")
     return reasons
 
@@ -307,6 +312,8 @@ def start_needed_rounds(tx: Transaction, context: Context, gate: GateSettings) -
     stages = kind_stages.stages(tx)
     started = []
     current_trials = trials.all_trials(tx)
+    if current_trials:
+        stage_gate.store_patience(tx, gate)
     for kind, mapping in context.mappings.items():
         stage = stages[kind].stage
         trial = current_trials.get(kind)

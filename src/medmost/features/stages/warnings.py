@@ -1,10 +1,11 @@
-"""The consequences of a stage that a user must know about. They never block a change."""
+"""The warnings about a stage and its promotion criteria. They never block a change."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
+from medmost.domain.rollout.criteria import Condition, Profile, TrialStatistics, is_gate_open, rare_fields
 from medmost.domain.rollout.stages import Stage
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -23,6 +24,17 @@ _BOOKINGS_NOT_SENT: Final = _(
 _SOME_BOOKINGS_NOT_SENT: Final = _(
     "Only some citizens' bookings reach EMIAS. Staff must enter the others from the Double entry page."
 )
+MAX_FORECAST_DAYS: Final = 90
+_TOO_SLOW: Final = _(
+    "At the current rate, the trial needs more than {days} days. You can link more patients, or set "
+    'gate.profile = "clinic" or lower gate.thresholds and start the trial again. '
+    "Before the rollout, you can also cancel a trial without errors: medmost stage cancel."
+)
+_SMALL_SAMPLE: Final = _("To review more writes each day, raise gate.sample.")
+_RARE_FIELDS: Final = _(
+    "These fields had no errors, but few comparisons: {fields}. "
+    "To require a full sample of a field, add it to gate.critical."
+)
 
 
 def stage_warnings(config: Config, kind: str, current: str, proposed: Iterable[str] = ()) -> list[Message]:
@@ -35,3 +47,16 @@ def stage_warnings(config: Config, kind: str, current: str, proposed: Iterable[s
     if kind == "visit" and stage.compares and not has_booking_service:
         return [_SOME_BOOKINGS_NOT_SENT if stage.share else _BOOKINGS_NOT_SENT]
     return []
+
+
+def gate_warnings(
+    statistics: TrialStatistics, profile: Profile, conditions: Sequence[Condition]
+) -> list[Message]:
+    """Return the alternatives to a slow trial, or the fields for which an open gate has little evidence."""
+    if is_gate_open(conditions):
+        fields = rare_fields(statistics, profile)
+        return [_RARE_FIELDS.format(fields=", ".join(fields))] if fields else []
+    if all((condition.days or 0) <= MAX_FORECAST_DAYS for condition in conditions):
+        return []
+    alternatives = _TOO_SLOW.format(days=MAX_FORECAST_DAYS)
+    return [alternatives, _SMALL_SAMPLE] if statistics.is_shadow else [alternatives]

@@ -15,6 +15,7 @@ from medmost.features.tasks.causes import CAUSES, CRITICAL, SEVERITIES
 from medmost.store.channels.documents import OVERDUE_AFTER_SECONDS
 from medmost.store.controls.task_items import ACCEPTED
 from medmost.store.controls.task_notes import ItemKey
+from medmost.store.controls.trials import PATIENCE_SETTING
 from medmost.store.transaction import Transaction, query_in
 
 URGENT: Final = SEVERITIES.index(CRITICAL)
@@ -34,6 +35,7 @@ class _Source(NamedTuple):
 
 
 _HOLDS: Final = "drift WHERE ended_at IS NULL AND risk = 'breaking'"
+_PATIENCE: Final = f"(SELECT CAST(value AS FLOAT) FROM setting WHERE name = '{PATIENCE_SETTING}')"
 _SOURCES: Final = {
     "conflict": _Source("conflict WHERE state = 'open'", "opened_at", "field"),
     "dead": _Source("delivery WHERE state = 'dead'", "first_at", "side"),
@@ -61,7 +63,11 @@ _SOURCES: Final = {
     ),
     "unsigned": _Source("document WHERE state = 'unsigned'", f"made_at + {OVERDUE_AFTER_SECONDS}"),
     # A user may be limited to one clinic's double entry, so these tasks list no records.
-    "entry": _Source("comparison WHERE verdict IN ('undecided', 'asked')", "opened_at", pair=_NO_PAIR),
+    "entry": _Source(
+        "comparison WHERE verdict IN ('undecided', 'asked')",
+        f"COALESCE(closed_at + {_PATIENCE}, opened_at)",  # a sample has no `closed_at`, and is due at once
+        pair=_NO_PAIR,
+    ),
     "brake": _Source("brake WHERE released_at IS NULL", "opened_at", "code", pair=_NO_PAIR),
     "drift": _Source(f"{_HOLDS} AND hides_labels = 0", "found_at", "field", pair=_NO_PAIR),
     "labels": _Source(f"{_HOLDS} AND hides_labels = 1", "found_at", "field", pair=_NO_PAIR),
@@ -167,7 +173,7 @@ def _items(table: str, now: float) -> tuple[str, list[float]]:
         f"ON {_covers('task_wait')} AND task_wait.until > ? "
         f"WHERE (task_wait.until IS NULL OR task_wait.until < {ACCEPTED:.0f})"
     )
-    if table == _TABLES["unsigned"]:  # its `since` is the time at which a document becomes overdue
+    if table in (_TABLES["unsigned"], _TABLES["entry"]):  # `since` is when an item becomes overdue
         return f"{query} AND item.since <= ?", [now, now]
     return query, [now]
 

@@ -11,6 +11,7 @@ import typer
 from medmost.auth.roles import Role
 from medmost.features.users.schemas import (
     ALL_ORGANIZATIONS,
+    UNKNOWN_ORGANIZATION,
     Account,
     AddUser,
     DisableUser,
@@ -111,6 +112,12 @@ def _save_user(config: Path | None, request: AddUser | SetRole, json: bool) -> N
     if request.organization.strip() not in ("", ALL_ORGANIZATIONS):
         message = _("The clinic limits only double entry. On other pages, the user sees all clinics.")
         err.print(localized(message))
+    if UNKNOWN_ORGANIZATION in result:
+        message = _(
+            "The user is saved, but no known clinic has this OID, so the user sees no bookings to enter. "
+            "Check the OID in the list of clinics."
+        )
+        err.print(localized(message), style="yellow")
     if login := result.get("expected_login"):
         message = _(
             "The clinic will apply when {login} first signs in through OpenID. "

@@ -8,6 +8,8 @@ from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 ALL_ORGANIZATIONS = "all"
+UNKNOWN_ORGANIZATION = "unknown_organization"
+"""The key under which a result reports that the saved clinic is unknown."""
 
 
 class Account(Struct, kw_only=True):

@@ -13,6 +13,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.values import normalize, parse
 from medmost.features.users.schemas import (
     ALL_ORGANIZATIONS,
+    UNKNOWN_ORGANIZATION,
     Account,
     AddUser,
     DisableUser,
@@ -21,7 +22,8 @@ from medmost.features.users.schemas import (
     SetPassword,
     SetRole,
 )
-from medmost.store.history import journal
+from medmost.store.history import clinic_activity, journal
+from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
@@ -59,7 +61,7 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
         _write_journal_entry(tx, app, "user.add", request.actor, user=name, role=role.value)
 
     await app.database.write(write)
-    return {"added": name, "role": role.value}
+    return {"added": name, "role": role.value} | await _clinic_warning(app, account.organization)
 
 
 async def set_password(app: App, request: SetPassword) -> dict[str, str]:
@@ -123,7 +125,21 @@ async def set_role(app: App, request: SetRole) -> dict[str, str]:
 
     account = await app.database.write(write)
     login = provider_accounts.expected_login(account)
-    return {"changed": account.name, "role": role.value} | ({"expected_login": login} if login else {})
+    result = {"changed": account.name, "role": role.value} | ({"expected_login": login} if login else {})
+    return result | await _clinic_warning(app, organization)
+
+
+async def _clinic_warning(app: App, oid: str | None) -> dict[str, str]:
+    """Report a clinic that no record names. It is still saved, because its records may arrive later."""
+    if not oid:
+        return {}
+
+    def is_known(tx: Transaction) -> bool:
+        key = app.context.cipher.blind("key organization", oid)
+        is_in_directory = bool(pairs.ids_by_keys(tx, "organization", [key]))
+        return is_in_directory or oid in clinic_activity.totals(tx, app.context.clock.now())
+
+    return {} if await app.database.read(is_known) else {UNKNOWN_ORGANIZATION: oid}
 
 
 async def disable_user(app: App, request: DisableUser) -> dict[str, str]:

@@ -10,7 +10,9 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import Right, Role
 from medmost.domain.errors import Fatal, MedmostError
+from medmost.features.clinics.schemas import ListClinicActivity
 from medmost.features.users.schemas import (
+    UNKNOWN_ORGANIZATION,
     AddUser,
     DisableUser,
     ListUsers,
@@ -45,6 +47,8 @@ async def _render_page(
         users=rows,
         next_cursor=next_cursor,
         roles=list(Role),
+        clinics=await ports.run(ListClinicActivity()),
+        has_unknown_clinic=request.query_params.get("clinic") == "unknown",
         error=error,
         entered=entered,
     )
@@ -78,4 +82,5 @@ async def user_action(request: WebRequest, ports: Ports) -> Response[str] | Redi
     except MedmostError as error:
         return await _render_page(request, ports, error, entered)
     confirmation = "user_prepared" if "expected_login" in result else "user"
-    return Redirect(f"/users?said={confirmation}", status_code=303)
+    warning = "&clinic=unknown" if UNKNOWN_ORGANIZATION in result else ""
+    return Redirect(f"/users?said={confirmation}{warning}", status_code=303)

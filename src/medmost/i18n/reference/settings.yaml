@@ -299,8 +299,11 @@ audit.recent_days:
   en: The number of days after its last change for which a record counts as recent
   ru: Сколько дней после последнего изменения запись считается недавней
 gate.profile:
-  en: 'The set of [promotion criteria](reports.md#promotion-criteria): `production`, or `demo` for the simulator'
-  ru: 'Набор [критериев перехода](reports.md#критерии-перехода): `production` или `demo` для стенда'
+  en: 'The set of [promotion criteria](reports.md#promotion-criteria): `clinic`, `production` for a city, or `demo` for the simulator'
+  ru: 'Набор [критериев перехода](reports.md#критерии-перехода): `clinic`, `production` для города или `demo` для стенда'
+gate.defaults.profile:
+  en: The profile that applies if `gate.profile` is not set. `medmost init` writes `clinic`
+  ru: Профиль, который действует, если не задан `gate.profile`. `medmost init` записывает `clinic`
 gate.people:
   en: The number of users who must agree to a stage that allows more writes. `1` disables the second approval
   ru: Сколько пользователей нужно для перехода на этап, расширяющий запись. `1` отключает второе подтверждение
@@ -308,8 +311,8 @@ gate.grace:
   en: The time that staff have to enter a record in the second system, in seconds
   ru: Время на ручной ввод записи во вторую систему, в секундах
 gate.patience:
-  en: The number of seconds that a difference can await review before it counts toward returning the data type to its trial stage
-  ru: Сколько секунд расхождение может ожидать проверки, прежде чем оно будет учтено при возврате типа данных на пробный этап
+  en: The number of seconds that a difference can await review before it opens a task
+  ru: Сколько секунд расхождение может ожидать проверки, прежде чем появится задача
 gate.sample:
   en: The number of planned writes in each shadow sample
   ru: Число запланированных изменений в одной выборке теневого режима
@@ -320,11 +323,11 @@ gate.thresholds:
   en: Overrides for the profile's [thresholds](reports.md#promotion-criteria), such as `thresholds = {days = 14, evidence = 200}`
   ru: Переопределение [порогов](reports.md#критерии-перехода) профиля, например `thresholds = {days = 14, evidence = 200}`
 gate.critical:
-  en: The fields to which the stricter error rate applies, such as `["birth_date", "starts_at"]`
-  ru: Поля с более строгим порогом ошибок, например `["birth_date", "starts_at"]`
+  en: The fields that always need their own sample, at the stricter error rate, such as `["birth_date", "starts_at"]`
+  ru: Поля с обязательной собственной выборкой и более строгим порогом ошибок, например `["birth_date", "starts_at"]`
 gate.set_aside:
-  en: The fields that are not compared, because they identify who entered a record or staff leave them empty in one system
-  ru: 'Поля, которые не сравниваются: они указывают автора записи или не заполняются в одной из систем'
+  en: The fields that a trial ignores, because they identify who entered a record or staff leave them empty in one system
+  ru: 'Поля, которые не учитываются в опытной эксплуатации: они указывают автора записи или не заполняются в одной из систем'
 systems.*.system:
   en: 'The system file to use: `emias`, `gosuslugi`, `fhir-r4`, or `NAME` for `systems/NAME.yaml` in the configuration directory'
   ru: 'Файл системы: `emias`, `gosuslugi`, `fhir-r4` или `ИМЯ` для файла `systems/ИМЯ.yaml` в каталоге настроек'

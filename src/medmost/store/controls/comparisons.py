@@ -62,6 +62,11 @@ class EntryComparison(msgspec.Struct, frozen=True, kw_only=True):
         return self.source.other
 
     @property
+    def counted_fields(self) -> tuple[str, ...]:
+        """The fields whose counters include this comparison. A missing record has none."""
+        return () if "*" in self.differing else tuple(dict.fromkeys((*self.fields, *self.differing)))
+
+    @property
     def direction(self) -> str:
         """The operation and direction, such as ``create g->e``, by which the gate measures coverage."""
         return f"{self.operation} {self.source[0]}->{self.target[0]}"
@@ -186,6 +191,30 @@ def without_counterpart(tx: Transaction, kind: str, source: Side, limit: int = 2
     return [_from_row(row) for row in tx.execute(query, (kind, source.value, limit)).fetchall()]
 
 
+def overdue_entries(tx: Transaction, kind: str, round_: int) -> list[EntryComparison]:
+    """Return the comparisons that await a review only because staff have not made the second entry."""
+    query = (
+        f"SELECT {_COLUMNS} FROM comparison WHERE verdict = 'undecided' AND kind = ? AND round = ? "
+        "AND answered = 0"
+    )
+    return [_from_row(row) for row in tx.execute(query, (kind, round_))]
+
+
+def unentered_pairs(tx: Transaction, kind: str, source: Side, organization: str) -> set[int]:
+    """Return the pairs that are behind, with an entry in `source` that is neither matched nor reviewed.
+
+    A void create is included, because it may have been mistaken for another record's mistyped second entry.
+    An empty `organization` selects all organizations.
+    """
+    query = (
+        "SELECT pair.id FROM comparison JOIN pair ON pair.id = comparison.pair "
+        "WHERE verdict IN ('waiting', 'undecided', 'void') AND comparison.kind = ? AND source = ? "
+        "AND ? IN ('', organization) AND pair.state = 'behind' "
+        "AND (verdict != 'void' OR 'never' IN (g_presence, e_presence))"
+    )
+    return {pair for (pair,) in tx.execute(query, (kind, source.value, organization))}
+
+
 def page(
     tx: Transaction,
     verdicts: Sequence[str],
@@ -262,10 +291,9 @@ def _counter_deltas(comparison: EntryComparison, sign: int) -> list[tuple[Any, .
         counts = (sign, *(sign * (column == name) for name in COUNTS[1:]))
         return (comparison.kind, comparison.round, day, comparison.direction, organization, field, *counts)
 
-    fields = () if "*" in comparison.differing else dict.fromkeys((*comparison.fields, *comparison.differing))
     return [
         row(comparison.organization, "", wrong=True),
-        *(row("", name, wrong=name in comparison.differing) for name in fields),
+        *(row("", name, wrong=name in comparison.differing) for name in comparison.counted_fields),
     ]
 
 
@@ -316,19 +344,14 @@ def lag(tx: Transaction, kind: str, round_: int, share: float) -> float | None:
     return float(row[0])
 
 
-def since(tx: Transaction, kind: str, round_: int, at: float, judged_by: float) -> tuple[int, int]:
-    """Return the number of comparisons closed after `at`, and the number of medmost errors among them.
-
-    An unreviewed difference counts as an error, but only if it was found by the time `judged_by`, because
-    users need time to review it.
-    """
+def since(tx: Transaction, kind: str, round_: int, at: float) -> tuple[int, int]:
+    """Return the number of equal or reviewed comparisons closed after `at`, and medmost's errors in them."""
     query = (
-        "SELECT COUNT(*), SUM(CASE WHEN verdict = 'medmost' OR (verdict = 'undecided' AND closed_at <= ?) "
-        "THEN 1 ELSE 0 END) FROM comparison WHERE kind = ? AND round = ? AND closed_at > ? "
-        "AND (verdict IN ('equal', 'medmost', 'gosuslugi', 'emias', 'both-fine') "
-        "OR (verdict = 'undecided' AND closed_at <= ?))"
+        "SELECT COUNT(*), SUM(CASE WHEN verdict = 'medmost' THEN 1 ELSE 0 END) FROM comparison "
+        "WHERE kind = ? AND round = ? AND closed_at > ? "
+        "AND verdict IN ('equal', 'medmost', 'gosuslugi', 'emias', 'both-fine')"
     )
-    total, errors = tx.execute(query, (judged_by, kind, round_, at, judged_by)).fetchone()
+    total, errors = tx.execute(query, (kind, round_, at)).fetchone()
     return int(total), int(errors or 0)
 
 

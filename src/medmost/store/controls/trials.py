@@ -11,6 +11,8 @@ from medmost.store.rows import insert, put, select_rows
 from medmost.store.transaction import Transaction
 
 _CANCELED_PREFIX = "trial.canceled."
+PATIENCE_SETTING = "trial.patience"
+"""A copy of `gate.patience`, for the queries of tasks."""
 
 
 class Trial(msgspec.Struct, frozen=True, kw_only=True):

@@ -13,7 +13,7 @@ import msgspec
 from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, URGENT_RANK, Lane, history_rank
-from medmost.domain.wait_reasons import WaitReason
+from medmost.domain.wait_reasons import TRIAL_WAIT_REASONS, WaitReason
 from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.transaction import MAX_IN_VALUES, Deferred, Rows, Transaction, is_shared, query_in
@@ -329,12 +329,12 @@ def pending(tx: Transaction) -> dict[str, int]:
 def next_wake(tx: Transaction) -> float | None:
     """Return the earliest time at which a wait or a lease expires, or None.
 
-    Deliveries that a safety stop or a stage holds are ignored, because only an operator can release them.
+    Deliveries that a safety stop or a stage holds are ignored, because only users can release them.
     """
+    held = ", ".join(f"'{reason}'" for reason in (WaitReason.STOP, *TRIAL_WAIT_REASONS))
     times = tx.execute(
         "SELECT MIN(lease_until) FROM delivery WHERE state = 'in_flight' "
-        f"UNION ALL SELECT MIN(not_before) FROM delivery WHERE {_IS_WAITING} AND reason NOT IN (?, ?)",
-        (WaitReason.STOP.value, WaitReason.STAGE.value),
+        f"UNION ALL SELECT MIN(not_before) FROM delivery WHERE {_IS_WAITING} AND reason NOT IN ({held})"
     )
     return min((float(at) for (at,) in times if at is not None), default=None)
 
@@ -376,6 +376,11 @@ def any_waiting_for(tx: Transaction, prefix: str) -> bool:
     """Return whether any delivery is waiting for a reason that starts with `prefix`."""
     query = "SELECT 1 FROM delivery WHERE state = 'waiting' AND substr(reason, 1, ?) = ? LIMIT 1"
     return tx.execute(query, (len(prefix), prefix)).fetchone() is not None
+
+
+def any_of_kind_waiting_for(tx: Transaction, side: str, kind: str, reason: str) -> bool:
+    query = "SELECT 1 FROM delivery WHERE state = 'waiting' AND side = ? AND kind = ? AND reason = ? LIMIT 1"
+    return tx.execute(query, (side, kind, reason)).fetchone() is not None
 
 
 def count_waiting_for(tx: Transaction, reason: str) -> int:

@@ -12,6 +12,7 @@ from medmost.domain.record import Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store import settings
 from medmost.store.controls import held_changes, stages
+from medmost.store.records.set_aside import IS_SET_ASIDE
 from medmost.store.transaction import Transaction
 
 GRACE_SECONDS: Final = 60
@@ -38,7 +39,7 @@ def count(tx: Transaction, personal_kinds: Sequence[str], now: float, *, is_reac
         f"SELECT COUNT(*) FROM pair_cause WHERE outdated = 1 AND {personal} "
         f"UNION ALL SELECT COUNT(*) FROM delivery AS item WHERE replaces_copy = 1 AND {personal} "
         f"AND (first_at <= ? OR kind NOT IN ({_placeholders(open_kinds)}) OR {_IS_OBSTRUCTED}) "
-        f"AND {_IS_UNLISTED} "
+        f"AND {_IS_UNLISTED} AND NOT {IS_SET_ASIDE} "
         f"UNION ALL SELECT COUNT(DISTINCT pair) FROM conflict AS item WHERE state = 'open' AND {personal} "
         f"AND {_IS_UNLISTED} AND {_IS_HELD_BY_CONFLICT}"
     )

@@ -206,7 +206,7 @@ delivery = Table(
     Column("relayed_until", Float),  # the reference is assumed to be in the broker until then
     Column("let_through", String, nullable=False, server_default=""),  # see store.controls.held_changes
     Column("triggers", String, nullable=False, server_default=""),  # see sync.pairs.delivery_labels
-    Column("clinic", String, nullable=False, server_default=""),  # set only if there are triggers
+    Column("clinic", String, nullable=False, server_default=""),  # for triggers and citizens' requests
     Column("replaces_copy", INT64, nullable=False, server_default="0"),
     PrimaryKeyConstraint("pair", "side"),
     Index("delivery_first", "first_at"),  # finds the oldest delivery

@@ -12,7 +12,6 @@ from medmost.domain.rollout.double_entry import RECORD
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import Hold, Presence
 from medmost.store.controls import comparisons, trials
-from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.comparisons import VOID, WAITING, EntryComparison
 from medmost.store.controls.trials import Trial
 from medmost.store.records.pairs import PairRow
@@ -40,13 +39,7 @@ def record_entry(
     """
     trial = _active_trial(work, row)
     held = row.pair.hold not in (None, Hold.REASSIGNED) or row.pair.disputed
-    if (
-        trial is None
-        or held
-        or (
-            observation.stamp and observation.stamp.timestamp() + TIMESTAMP_TOLERANCE_SECONDS < trial.began_at
-        )
-    ):
+    if trial is None or held or _predates(observation, trial.began_at):
         return
     names = _entered_fields(work, row, observation, before)
     pending = None
@@ -78,6 +71,11 @@ def record_entry(
         )
 
 
+def _predates(observation: Observation, moment: float) -> bool:
+    stamp = observation.stamp
+    return stamp is not None and stamp.timestamp() + TIMESTAMP_TOLERANCE_SECONDS < moment
+
+
 def _uncovered_fields(names: list[str], comparison: EntryComparison, covered: tuple[str, ...]) -> list[str]:
     """Return the fields in `names` that a comparison does not cover. One for a missing record covers all."""
     covers_record = RECORD in comparison.differing or (
@@ -91,9 +89,7 @@ def _active_trial(work: UnitOfWork, row: PairRow) -> Trial | None:
     if row.pair.kind not in DOUBLE_ENTRY_KINDS:
         return None
     if work.trials is None:
-        stages = {
-            kind: entry.stage for kind, entry in kind_stages.stages(work.tx).items() if entry.stage.compares
-        }
+        stages = {kind: entry.stage for kind, entry in work.stages.items() if entry.stage.compares}
         running = trials.all_trials(work.tx) if stages else {}
         work.trials = {kind: (running[kind], stage) for kind, stage in stages.items() if kind in running}
     trial, stage = work.trials.get(row.pair.kind, (None, Stage.OBSERVE))
@@ -127,6 +123,9 @@ def _open_comparison(
     operation: str,
 ) -> None:
     """Open a comparison that waits for the second entry, if one is expected."""
+    link = work.link(row.patient_index) if work.context.kind(observation.kind).personal else None
+    if link is not None and _predates(observation, link.created_at):
+        return  # staff enter twice only after the consent
     current = row.pair.side(observation.side).current
     other_side = row.pair.side(observation.side.other)
     source = observation.side
@@ -195,10 +194,15 @@ def _compare_again(
     work: UnitOfWork, row: PairRow, comparison: EntryComparison, observation: Observation
 ) -> None:
     """Compare again after a record with a known difference was entered late or corrected."""
+    is_unentered = comparison.verdict == ComparisonVerdict.UNDECIDED and not comparison.answered
     result = compare_entry(work.context, row, comparison)
     if result is None:
+        if is_unentered and observation.side is comparison.source:  # the first entry was undone
+            comparisons.save(work.tx, replace(comparison, verdict=VOID), comparison)
+            comparisons.store_values(work.tx, work.context.cipher, comparison, None)
         return
-    late = RECORD in comparison.differing and RECORD not in result.differing
+    is_awaited = RECORD in comparison.differing or (is_unentered and observation.side is comparison.target)
+    late = is_awaited and RECORD not in result.differing
     if comparison.verdict == ComparisonVerdict.UNDECIDED and (late or result.differing):
         close(work.tx, work.context, replace(comparison, answered=comparison.answered or late), result)
     elif not result.differing:

@@ -51,7 +51,8 @@ def compare_entry(context: Context, row: PairRow, comparison: EntryComparison) -
         )
     if invalid_fields := invalid_field_names(source) or invalid_field_names(target):
         return ComparedEntry(comparison.fields, tuple(invalid_fields), ComparedValues())
-    if source.current is None:
+    is_canceled = source.current is not None and context.kind(comparison.kind).key_released(source.current)
+    if source.current is None or (is_canceled and target.presence == Presence.NEVER):
         return None
     if target.presence != Presence.HERE:
         return ComparedEntry(comparison.fields, (RECORD,), ComparedValues())
@@ -94,7 +95,7 @@ def invalid_field_names(state: SideState) -> list[str]:
 def close(
     tx: Transaction, context: Context, comparison: EntryComparison, result: ComparedEntry
 ) -> EntryComparison:
-    """Record the result of a comparison. A difference counts as a medmost error until a clerk reviews it."""
+    """Record the result of a comparison. A difference blocks the promotion until a clerk reviews it."""
     previous = comparisons.by_id(tx, comparison.id)
     verdict = ComparisonVerdict.UNDECIDED if result.differing else ComparisonVerdict.EQUAL
     comparison = replace(

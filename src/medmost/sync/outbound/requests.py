@@ -21,12 +21,13 @@ from medmost.domain.record import Doc, Fields, Pair, Sent, Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, Hold, Presence
-from medmost.domain.wait_reasons import WaitReason
+from medmost.domain.wait_reasons import TRIAL_WAIT_REASONS, WaitReason
 from medmost.mapping.compiler import KindMapping
 from medmost.store.controls.held_changes import DELETES
 from medmost.store.records.conflicts import DetectedConflict
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
+from medmost.sync.double_entry.booked_slots import BookedSlots
 from medmost.sync.drift.held_fields import must_wait, omitted_values
 from medmost.sync.drift.labels import missing_labels
 from medmost.sync.inbound.references import with_stored_references
@@ -40,6 +41,7 @@ from medmost.sync.pairs.owners import blocking_policy, current_number_field
 from medmost.sync.pairs.planning import Plan, plan_pair
 from medmost.sync.pairs.portal_bookings import may_forward
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.trial_holds import holds_only_set_aside
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.stops.ping_pong import detect_ping_pong
@@ -53,7 +55,7 @@ NON_RETRY_REASONS = frozenset(
         *ACCESS_CODES,
         WaitReason.UNREACHABLE,
         WaitReason.RATE_LIMIT,
-        WaitReason.STAGE,
+        *TRIAL_WAIT_REASONS,
         WaitReason.STOP,
         WaitReason.DRAFT,
         WaitReason.FIRST_READING,
@@ -103,6 +105,7 @@ def prepare_request(
     stages: Mapped[str, Stage],
     polls: FirstPolls,
     search: CreateSearch,
+    booked_slots: BookedSlots,
 ) -> OutboundRequest | None:
     """Build the request for a claimed delivery, or return None if there is nothing to send now."""
     work = claim.work
@@ -119,6 +122,9 @@ def prepare_request(
     if (reason := wait_for_policy(work, row, side, plan)) is not None:
         claim.postpone(STAGE_RETRY_SECONDS, reason)
         return None
+    if (wait := booked_slots.wait_for(row, plan.merged.writes.get(side))) is not None:
+        claim.postpone(*wait)
+        return None
     return _prepare_planned(claim, plan, polls, search)
 
 
@@ -133,7 +139,8 @@ def _prepare_in_trial(
     else:
         permitted = plan.in_trial(pair) if sent is None else plan
     if permitted is None:
-        claim.postpone(STAGE_RETRY_SECONDS, WaitReason.STAGE)
+        is_set_aside = holds_only_set_aside(claim.work, claim.row, plan)
+        claim.postpone(STAGE_RETRY_SECONDS, WaitReason.SET_ASIDE if is_set_aside else WaitReason.STAGE)
         return None
     request = _prepare_planned(claim, permitted, polls, search)
     if request is not None:

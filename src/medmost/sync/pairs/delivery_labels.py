@@ -14,10 +14,12 @@ from medmost.domain.safety_stops import ChangeType
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.visibility import is_on_display
 from medmost.domain.wait_reasons import WaitReason
+from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.clinics import clinic_of
 from medmost.sync.pairs.delivery_ranks import rank_of
 from medmost.sync.pairs.planning import Plan
+from medmost.sync.pairs.trial_holds import holds_only_set_aside
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -33,18 +35,29 @@ def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
         if replaces_copy != delivery.replaces_copy:
             delivery.replaces_copy = replaces_copy
             work.save_delivery(delivery)
+        _label_set_aside(work, delivery, is_set_aside=holds_only_set_aside(work, row, plan))
         awaits_stage = delivery.state == DeliveryState.WAITING and delivery.reason == WaitReason.STAGE
         if awaits_stage and replaces_copy and plan.in_trial(pair) is not None:
             delivery.state = DeliveryState.DUE
             work.save_delivery(delivery)
         triggers = " ".join(_triggers(pair, kind, side, plan))
-        clinic = (clinic_of(row) or delivery.clinic) if triggers else ""
+        is_citizen_request = kind.is_appointment and side is Side.EMIAS
+        clinic = (clinic_of(row) or delivery.clinic) if triggers or is_citizen_request else ""
         if (triggers, clinic) != (delivery.triggers, delivery.clinic):
             delivery.triggers = triggers
             delivery.clinic = clinic
             if delivery.state == DeliveryState.WAITING and delivery.reason == WaitReason.STOP:
                 delivery.state = DeliveryState.DUE  # the stop may no longer apply
             work.save_delivery(delivery)
+
+
+def _label_set_aside(work: UnitOfWork, delivery: Delivery, *, is_set_aside: bool) -> None:
+    """Set or clear the reason by which `store.records.set_aside` finds a delivery."""
+    is_queued = delivery.state in (DeliveryState.DUE, DeliveryState.WAITING)
+    if is_queued and is_set_aside != (delivery.reason == WaitReason.SET_ASIDE):
+        delivery.state = DeliveryState.DUE
+        delivery.reason = WaitReason.SET_ASIDE if is_set_aside else ""
+        work.save_delivery(delivery)
 
 
 def _triggers(pair: Pair, kind: Kind, side: Side, plan: Plan) -> list[str]:

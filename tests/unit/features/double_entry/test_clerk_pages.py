@@ -15,6 +15,7 @@ import pytest
 from medmost.domain.record import Side
 from medmost.features.double_entry.cli import _print_entry
 from medmost.features.double_entry.schemas import Entry
+from medmost.features.double_entry.store import unsent_appointments
 from medmost.store.controls import stages
 from support.console.front_desk import CLINIC, DAY, OTHER_CLINIC, FrontDesk, front_desk, slot
 from support.memory.visits import ANNA
@@ -241,3 +242,21 @@ async def test_page_names_the_users_clinic(desk: FrontDesk) -> None:
     text = await page(desk, "clerk", "/entries?lang=en")
     assert "Поликлиника № 2" in text
     assert "All mismatches" not in text
+
+
+async def test_other_clinics_bookings_are_not_loaded(desk: FrontDesk) -> None:
+    await desk.book(PORTAL)
+    await desk.book(PORTAL, 11, organization_oid=OTHER_CLINIC)
+    assert len(await desk.env.database.read(lambda tx: unsent_appointments(tx, "visit", CLINIC))) == 1
+    assert len(await desk.env.database.read(lambda tx: unsent_appointments(tx, "visit", ""))) == 2
+
+
+async def test_known_clinics_are_offered_and_an_unknown_one_causes_a_warning(desk: FrontDesk) -> None:
+    await desk.book(EMIAS)
+    assert f'<option value="{CLINIC}">Поликлиника № 2' in await page(desk, "admin", "/users")
+    for clinic, unknown in ((CLINIC, None), ("all", None), (CLINIC[:-1], CLINIC[:-1])):
+        _, result = await desk.server.operate("user.role", name="clerk", role="clerk", organization=clinic)
+        assert result.get("unknown_organization") == unknown
+    account = {"name": "nina", "role": "clerk", "password": "seven green kettles", "organization": "ГП 2"}
+    assert (await desk.server.operate("user.add", **account))[1]["unknown_organization"] == "ГП 2"
+    assert "OID неизвестна" in await page(desk, "admin", "/users?clinic=unknown")

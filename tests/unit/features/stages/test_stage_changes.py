@@ -13,9 +13,10 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.domain.rollout.criteria import Condition
 from medmost.features.stages import service, transitions
-from medmost.features.stages.gate import format_condition
+from medmost.features.stages.gate import format_condition, start_round
 from medmost.features.stages.schemas import ApproveStage, SetStage, ShowStages
 from medmost.store.controls import safety_stops, trials
+from medmost.store.history import journal
 from support.console.server import console_env
 from support.memory.double_entry import Clerks, clerks
 from support.memory.samples import POLICY_NUMBER, iso_time
@@ -223,3 +224,41 @@ async def test_several_kinds_change_together_or_not_at_all(tmp_path: Path) -> No
 )
 def test_criteria_use_plain_numbers(name, threshold: float, present: float, text: str) -> None:
     assert format_condition(Condition(name, "", threshold, present, holds=False)).en == text
+
+
+async def return_as_release_0_8(team: Clerks, stage: str, **details: object) -> None:
+    """Store the journal entry and the round of an automatic return from `stage`."""
+
+    def write(tx, context, settings):
+        entry = {"act": "stage.back", "kind": "policy", "stage": "double-entry", "from": stage}
+        journal.append(tx, context.writer, context.clock.now(), entry | {"why": "fidelity"} | details, [])
+        start_round(tx, context, settings, "policy", "medmost")
+
+    await run(team, write)
+
+
+@pytest.mark.parametrize("restarts", [0, 1])
+async def test_return_for_unreviewed_differences_can_be_canceled(team: Clerks, restarts: int) -> None:
+    await move(team, "double-entry")
+    await enter_difference(team)
+    await return_as_release_0_8(team, "roll-out:5")
+    await move(team, *["double-entry"] * restarts)
+    (difference,) = await team.comparisons()
+    for verdict in ("medmost", "emias"):
+        with pytest.raises(Fatal, match="MM-STAGE-CANCEL"):
+            await cancel(team)
+        await team.record_verdict(difference, verdict)
+    assert await cancel(team) == "roll-out:5"
+    with pytest.raises(Fatal, match="MM-GATE-SHUT"):
+        await team.stage("policy", "roll-out:25")
+    with pytest.raises(Fatal, match="MM-STAGE-CANCEL"):
+        await cancel(team)
+
+
+@pytest.mark.parametrize("details", [{"why": "never"}, {"confirmed": True}])
+async def test_confirmed_return_in_any_round_prevents_the_cancellation(team: Clerks, details) -> None:
+    await move(team, "double-entry")
+    await return_as_release_0_8(team, "full", **details)
+    await return_as_release_0_8(team, "roll-out:1")
+    with pytest.raises(Fatal, match="MM-STAGE-CANCEL"):
+        await cancel(team)

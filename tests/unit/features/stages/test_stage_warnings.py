@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from medmost.config import describe, load_config
 from medmost.config.defaults import write_defaults
 from medmost.features.stages import cli
+from support import config_files
 from support.config_files import ENVIRON, write_config
 from support.console.server import console_env
 from support.memory.double_entry import DEMO, clerks
@@ -92,7 +93,7 @@ async def test_gate_starts_with_the_remaining_work(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("MEDMOST_LANG", "en")
-    async with clerks(tmp_path, replace(DEMO, thresholds={"cover": 1})) as staff:
+    async with clerks(tmp_path, replace(DEMO, thresholds={"cover": 1}, critical=("sex", "phone"))) as staff:
         await staff.stage("policy", "double-entry")
         await staff.enter_in_both("policy")
         gate = await staff.gate("policy")
@@ -104,3 +105,28 @@ async def test_gate_starts_with_the_remaining_work(
     assert not re.search("✓|e-value|->", printed)
     cli.print_gates([gate], show_all=True)
     assert "✓" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("days", "is_slow"), [(1, False), (2, True)])
+async def test_gate_names_the_alternatives_to_a_long_trial(tmp_path, monkeypatch, capsys, days, is_slow):
+    monkeypatch.setenv("MEDMOST_LANG", "en")
+    async with clerks(tmp_path) as staff:
+        await staff.stage("policy", "double-entry")
+        await staff.enter_in_both("policy")
+        staff.env.context.clock.ahead += days * 86400 - 600
+        cli.print_gates([await staff.gate("policy")])
+    printed = " ".join(capsys.readouterr().out.split())
+    assert f"days left: {49 * days}" in printed
+    assert ("lower gate.thresholds" in printed) == is_slow
+
+
+@pytest.mark.parametrize(
+    ("appended", "profile"),
+    [("", "clinic"), ("[gate]\ngrace = 5", "clinic"), ('[gate]\nprofile = "production"', "production")],
+)
+def test_init_selects_the_clinic_profile_and_allows_a_gate_table(tmp_path, appended, profile):
+    folder = config_files.write_config(tmp_path / "old")
+    assert load_config(folder, config_files.ENVIRON).gate.profile == "production"
+    settings = write_defaults(tmp_path / "new")[0].read_text().replace('"test"', '"stand"')
+    (folder / "medmost.toml").write_text(settings + appended)
+    assert load_config(folder, config_files.ENVIRON).gate.profile == profile

@@ -1,7 +1,7 @@
 """A healthy installation stays quiet for months (docs/en/reports.md, “Audit scope”).
 
 The clinic publishes slots two weeks ahead. Only the nightly audit and the publication of each day are
-played, and the clock skips the other hours.
+played, and the clock skips the other hours. The short form has a rotation of one week.
 """
 
 import asyncio
@@ -104,7 +104,7 @@ class Clinic(Site):
 
 def test_healthy_months_raise_no_alarm(tmp_path):
     async def scenario():
-        for day in range(DAYS_AHEAD + 1, DAYS_AHEAD + 1 + (70 if IS_FULL else 33)):
+        for day in range(DAYS_AHEAD + 1, DAYS_AHEAD + 1 + (70 if IS_FULL else 10)):
             site.skip_to(day, 3)
             await asyncio.sleep(IDLE_SECONDS + MINUTE)
             assert "slot" in (await site.last_audit())["partial"]
@@ -119,6 +119,8 @@ def test_healthy_months_raise_no_alarm(tmp_path):
     assert DAILY_SLOTS * (DAYS_AHEAD - 1) > MAX_SMALL_KIND_PAIRS
     with Clinic.create(tmp_path) as site:
         site.excuse_skipped_hours()
+        if not IS_FULL:
+            site.configure("medmost.toml", "[audit]\nrotation_days = 7")
         site.publish(200, count=1)  # it never ends, so no part of the list is skipped
         for day in range(1, DAYS_AHEAD + 1):
             site.skip_to(day, 9)

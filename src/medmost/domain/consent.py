@@ -56,6 +56,8 @@ class Suspension(DescribedEnum):
 
 AGE_SUSPENSIONS = frozenset({Suspension.REPRESENTATION_ENDED, Suspension.UNDERAGE, Suspension.EXPIRED})
 """Suspensions in which there is no valid consent. A new consent or a confirmed birth date ends them."""
+ENDING_SUSPENSIONS = frozenset({Suspension.REPRESENTATION_ENDED, Suspension.EXPIRED})
+"""Suspensions that end a consent, and so delete the same data as a withdrawal."""
 
 
 class AgeLimits(msgspec.Struct, frozen=True):

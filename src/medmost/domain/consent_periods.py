@@ -153,6 +153,8 @@ _END_OF_YEAR: Final = re.compile(
     r"|в течение|до(?= \d{4} ?[года.]* включительно)) ?(20\d\d)"
     r"(?: ?(?:(?:календарный )?года?|годы|гг?)\b|(?= *(?:$|[,;)]|включ)))"
 )
+_FOR_YEAR: Final = re.compile(r"(?:на|в течение)\D*(20\d\d)")
+_CONTINUATION: Final = re.compile(r"(?:\b(?:продл|пролонг)\w+[ |]+|(?:\d|\bгода?|\bг\.?) и )на 20\d\d")
 _END_OF_MONTH: Final = re.compile(r"\b(?:до конца|по) ([а-я]{3,8} 20\d\d)(?: ?(?:года?|г)\b)?")
 _END_OF_SIGNING_YEAR: Final = re.compile(
     r"\b(?:до конца (?:текущего )?(?:календарного )?года"
@@ -217,6 +219,12 @@ class Period(NamedTuple):
     ends_with_year: bool = False
     until_age: int | None = None
     is_unreadable: bool = False
+    first_year: int | None = None
+    """The year in «на 2028 год». Unlike `first_day`, it says nothing about the date of signing."""
+
+    @property
+    def starts_on(self) -> date | None:
+        return self.first_day or (date(self.first_year, 1, 1) if self.first_year else None)
 
     @property
     def needs_start(self) -> bool:
@@ -232,7 +240,7 @@ class Period(NamedTuple):
         return min(filter(None, days), default=None)
 
     def includes(self, today: date, signed: date | None = None) -> bool:
-        return (self.first_day or today) <= today <= (self.end(signed) or today)
+        return (self.starts_on or today) <= today <= (self.end(signed) or today)
 
 
 @lru_cache(1024)
@@ -342,6 +350,7 @@ class _Reader:
             last_days += sorted(other_days)[-1:]
         else:
             self._rest = _NUMBER_WITH_LETTER.sub("№", self._rest)
+        first_year = self._first_year()
         last_days += self._take_calendar_ends()
         ends_with_year = bool(self._take(_END_OF_SIGNING_YEAR))
         durations = self._take_durations()
@@ -365,6 +374,7 @@ class _Reader:
             ends_with_year=ends_with_year and not is_replaced,
             until_age=until_age,
             is_unreadable=self._is_unreadable,
+            first_year=first_year,
         )
 
     def _take(self, pattern: re.Pattern[str]) -> list[re.Match[str]]:
@@ -377,6 +387,13 @@ class _Reader:
 
     def _take_days(self, pattern: re.Pattern[str]) -> list[date]:
         return [self._day(match[1]) for match in self._take(pattern)]
+
+    def _first_year(self) -> int | None:
+        """Return the first year for which a consent is given. An extension continues an earlier term."""
+        if _CONTINUATION.search(self._rest):
+            return None
+        named = (_FOR_YEAR.match(match[0]) for match in _END_OF_YEAR.finditer(self._rest))
+        return min((int(match[1]) for match in named if match), default=None)
 
     def _take_calendar_ends(self) -> list[date]:
         """Read ends such as «до конца 2027 года» and «по март 2027»."""

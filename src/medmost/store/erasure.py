@@ -20,7 +20,7 @@ from medmost.domain.identity import person_of
 from medmost.domain.record import BOTH, POLICY, Fields
 from medmost.domain.states import Hold
 from medmost.store import key_ring, settings
-from medmost.store.controls import bulk_proposals, task_notes
+from medmost.store.controls import bulk_proposals, comparisons, task_notes
 from medmost.store.records import counterparts, erased_records, number_assignments, pairs
 from medmost.store.records.erased_records import ErasedRecordId
 from medmost.store.transaction import Transaction, lock_exclusive, query_in
@@ -40,7 +40,7 @@ _PAIR_STATEMENTS = (
     "DELETE FROM known_snils WHERE pair = ?",
     "DELETE FROM number_history WHERE pair = ?",
     "UPDATE number_assignment SET pair = 0, person = NULL, holder_index = NULL WHERE pair = ?",
-    "UPDATE comparison SET body = NULL, patient_index = NULL WHERE pair = ?",
+    "UPDATE comparison SET patient_index = NULL WHERE pair = ?",
 )
 _PATIENT_STATEMENTS = (
     "DELETE FROM citizen_report WHERE patient_index = ?",
@@ -50,7 +50,7 @@ _PATIENT_STATEMENTS = (
     "DELETE FROM former_patient WHERE patient_index = ?",
     "DELETE FROM number_history WHERE patient_index = ?",
     "DELETE FROM number_assignment WHERE patient_index = ?",
-    "UPDATE comparison SET body = NULL, patient_index = NULL WHERE patient_index = ?",
+    "UPDATE comparison SET patient_index = NULL WHERE patient_index = ?",
 )
 
 
@@ -66,13 +66,20 @@ def delete_rows(tx: Transaction, patients: Iterable[bytes]) -> None:
     Nothing is decrypted, so this also works if their keys have already been destroyed.
     """
     lock_exclusive(tx)
-    ids = sorted(pairs_of(tx, patients))
-    for statement in _PAIR_STATEMENTS:
-        tx.executemany(statement, [(id_,) for id_ in ids])
-    tx.executemany("DELETE FROM person_policy WHERE pair = ? OR other = ?", [(id_, id_) for id_ in ids])
+    comparisons.delete_values(tx, patients)
+    delete_pairs(tx, sorted(pairs_of(tx, patients)))
     for statement in _PATIENT_STATEMENTS:
         tx.executemany(statement, [(patient,) for patient in sorted(patients)])
     task_notes.delete_about(tx, patients)
+
+
+def delete_pairs(tx: Transaction, ids: list[int]) -> None:
+    """Delete pairs with all rows about them."""
+    for pair in sorted({comparison.pair for comparison in comparisons.of_pairs(tx, ids)}):
+        comparisons.delete_values_of_pair(tx, pair)
+    for statement in _PAIR_STATEMENTS:
+        tx.executemany(statement, [(id_,) for id_ in ids])
+    tx.executemany("DELETE FROM person_policy WHERE pair = ? OR other = ?", [(id_, id_) for id_ in ids])
     pairs.delete(tx, ids)
 
 

@@ -2,35 +2,67 @@
 
 from __future__ import annotations
 
-from medmost.domain.identity import person_of, same_holder
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from medmost.domain.identity import same_holder
 from medmost.domain.reasons import is_held
 from medmost.domain.record import POLICY
-from medmost.store import erasure
 from medmost.store.records import links, pairs, patients
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.replan import identifying_fields
+from medmost.sync.pairs.policy_identity import person_on
 
 
-def numbers_of_patient(tx: Transaction, context: Context, number: str) -> frozenset[bytes]:
-    """Return the blind indexes of this policy number and of the same patient's other numbers.
+class Scope(NamedTuple):
+    """The blind indexes of a patient's numbers, and the deleted cards whose numbers others have too."""
+
+    numbers: frozenset[bytes]
+    deleted_cards: list[int]
+
+
+def scope_of(tx: Transaction, context: Context, number: str) -> Scope:
+    """Return this policy number and the same patient's other numbers.
 
     Policies are connected to each other only while the patient has a link. The other policies of an unlinked
     patient are therefore found here, if their SNILS, birth date and full name are the same.
     """
-    cipher = context.cipher
-    numbers = patients.group(tx, links.patient_index(cipher, number))
-    own = [id_ for id_, kind in erasure.pairs_of(tx, numbers).items() if kind == POLICY]
-    for id_, row in pairs.by_ids(tx, cipher, own).items():
-        person = person_of(identifying_fields(row.pair) or {})
-        candidates = set(patients.with_snils(tx, cipher, person.snils)) - set(own) if person.snils else set()
-        for other in pairs.by_ids(tx, cipher, sorted(candidates)).values():
-            same = same_holder(person, person_of(identifying_fields(other.pair) or {})).answer == "same"
-            separated = "another" in (
-                patients.relation(tx, id_, other.pair.id),
-                patients.relation(tx, other.pair.id, id_),
-            )
+    numbers = patients.group(tx, links.patient_index(context.cipher, number))
+    own = _cards(tx, context, numbers)
+    deleted_cards = set()
+    # A deleted card may be that of the number's previous holder.
+    for card in [row for row in own if not row.pair.closed] or own[-1:]:
+        for other in _other_cards(tx, context, card):
+            if other.patient_index is None or other.patient_index in numbers:
+                continue
+            group = patients.group(tx, other.patient_index)
+            sharing = _cards(tx, context, group) if other.pair.closed else []
             # The records under a held policy's number may be another patient's.
-            if same and not (separated or is_held(other.pair)) and other.patient_index is not None:
-                numbers |= patients.group(tx, other.patient_index)
-    return numbers
+            if not is_held(other.pair) and all(_has_same_holder(context, card, row) for row in sharing):
+                numbers |= group
+            elif other.pair.closed:
+                deleted_cards.add(other.pair.id)
+    return Scope(numbers, sorted(deleted_cards))
+
+
+def _cards(tx: Transaction, context: Context, numbers: frozenset[bytes]) -> list[PairRow]:
+    """Return the policies under these numbers that describe a person, oldest first."""
+    rows = pairs.by_ids(tx, context.cipher, pairs.ids_of_patients(tx, numbers, [POLICY]))
+    return [rows[id_] for id_ in sorted(rows) if person_on(context, rows[id_])]
+
+
+def _other_cards(tx: Transaction, context: Context, card: PairRow) -> Iterator[PairRow]:
+    """Yield the policies of the same holder, unless an operator has found that they are another person's."""
+    person = person_on(context, card)
+    ids = patients.with_snils(tx, context.cipher, person.snils) if person and person.snils else []
+    for id_, other in pairs.by_ids(tx, context.cipher, set(ids) - {card.pair.id}).items():
+        relations = (patients.relation(tx, card.pair.id, id_), patients.relation(tx, id_, card.pair.id))
+        if "another" not in relations and _has_same_holder(context, card, other):
+            yield other
+
+
+def _has_same_holder(context: Context, card: PairRow, other: PairRow) -> bool:
+    first = person_on(context, card)
+    second = person_on(context, other)
+    return first is not None and second is not None and same_holder(first, second).answer == "same"

@@ -21,7 +21,7 @@ from medmost.features.audit.scratch_db import DIGEST_CACHE_FILE
 from medmost.features.common.service import kind_title
 from medmost.features.erasure.certificate import ErasureCertificate, render_certificate
 from medmost.features.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureCertificate
-from medmost.features.erasure.scope import numbers_of_patient
+from medmost.features.erasure.scope import scope_of
 from medmost.files.access import inherit_owner, make_directory, reason
 from medmost.mapping import cache
 from medmost.store import erasure
@@ -124,8 +124,8 @@ def _build_certificate(tx: Transaction, app: App, number: str, actor: str) -> Er
     """Collect the data for the certificate before the erasure makes it unreadable."""
     cipher = app.context.cipher
     now = app.context.clock.now()
-    patients = numbers_of_patient(tx, app.context, number)
-    known = erasure.pairs_of(tx, patients)
+    patients, deleted_cards = scope_of(tx, app.context, number)
+    known = erasure.pairs_of(tx, patients) | dict.fromkeys(deleted_cards, POLICY)
     consents = links.all_for_patients(tx, cipher, patients)
     if not known and not consents:
         raise Fatal("MM-ERASE-NOBODY", _("no patient with this policy number was found"))
@@ -175,11 +175,12 @@ def _erase(
     """Erase the patient. Return the journal entry and the entry for the recovery log."""
     cipher = app.context.cipher
     now = app.context.clock.now()
-    patients = numbers_of_patient(tx, app.context, certificate.policy)
-    ids = list(erasure.pairs_of(tx, patients))
+    patients, deleted_cards = scope_of(tx, app.context, certificate.policy)
+    ids = [*erasure.pairs_of(tx, patients), *deleted_cards]
     consent_marks = ended_consents.erasure_marks(tx, cipher, patients)
     ended_consents.add(tx, consent_marks, now)
     marks = erasure.erase(tx, cipher, patients, name=certificate.id, at=now, by=actor)
+    erasure.delete_pairs(tx, deleted_cards)
     app.context.pending_pairs.pop(ids)  # also remove the pairs from memory
     cache.clear_caches()
     entry = {"act": "person.erase", "actor": actor, "erasure": certificate.id, "records": len(ids)}

@@ -74,7 +74,7 @@ def listed_consent(row: Row, today: date) -> ListedConsent:
     for field, period in periods:
         if error := _term_error(period, start, field):
             raise error
-    starts = [(day, field) for field, period in periods if (day := period.first_day) and day > today]
+    starts = [(day, field) for field, period in periods if (day := period.starts_on) and day > today]
     starts_on, start_field = max(starts) if starts else (None, None)
     ends = [(day, field) for field, period in periods if (day := period.end(start))]
     if ages := [period.until_age for __, period in periods if period.until_age]:

@@ -106,6 +106,11 @@ def of_pair(tx: Transaction, cipher: Cipher, pair: int) -> list[Report]:
     return _read(tx, cipher, "WHERE pair = ? ORDER BY id", pair)
 
 
+def has_open(tx: Transaction, pair: int) -> bool:
+    rows = tx.execute("SELECT state FROM citizen_report WHERE pair = ?", (pair,)).fetchall()
+    return any(state == ReportState.OPEN for (state,) in rows)
+
+
 def of_author(tx: Transaction, cipher: Cipher, account: str) -> list[Report]:
     """Return the reports that an account has sent, newest first."""
     return _read(tx, cipher, "WHERE account_index = ? ORDER BY id DESC", cipher.blind("account", account))

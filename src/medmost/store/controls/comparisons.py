@@ -16,14 +16,14 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Side
 from medmost.domain.rollout.criteria import ComparisonVerdict
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, query_in
 
 WAITING: Final = "waiting"
 """The comparison is waiting for the second entry, until `due_at`."""
 ASKED: Final = "asked"
 """Shadow mode: the record is in a daily sample and awaits review. It is counted only after the review."""
 VOID: Final = "void"
-"""There is nothing to compare because the entry was withdrawn or no second record is expected."""
+"""There is nothing to compare: the entry was undone, no second one is expected or the values are deleted."""
 
 
 class EntryComparison(msgspec.Struct, frozen=True, kw_only=True):
@@ -83,6 +83,8 @@ class ComparedValues(msgspec.Struct, kw_only=True):
 
 _FIELD_NAMES: Final = EntryComparison.__struct_fields__
 _COLUMNS: Final = ", ".join(_FIELD_NAMES)
+# The concatenation makes SQLite use the index on the pair, not the one on the verdict.
+_AWAITS_REVIEW: Final = "verdict || '' IN ('undecided', 'asked')"
 _PLACEHOLDERS: Final = ", ".join("?" * (len(_FIELD_NAMES) - 1))
 _INSERT: Final = (
     f"INSERT INTO comparison ({', '.join(_FIELD_NAMES[1:])}) VALUES ({_PLACEHOLDERS}) RETURNING id"
@@ -144,11 +146,33 @@ def values_of(tx: Transaction, cipher: Cipher, comparison: EntryComparison) -> C
     )
 
 
-def delete_values(tx: Transaction, patients: Iterable[bytes]) -> None:
-    """Delete the stored values of patients whose consent has ended. The counters are retained."""
-    tx.executemany(
-        "UPDATE comparison SET body = NULL WHERE patient_index = ?", [(patient,) for patient in patients]
-    )
+def delete_values(tx: Transaction, patients: Iterable[bytes], at: float | None = None) -> None:
+    """Delete the values of patients whose consent has ended, and void their comparisons without a verdict."""
+    for patient in sorted(patients):
+        _discard(tx, "patient_index = ?", patient, at)
+
+
+def delete_values_of_pair(tx: Transaction, pair: int, at: float | None = None) -> None:
+    """Delete the values of a pair's comparisons, and void those that needed them for a review."""
+    _discard(tx, "pair = ? AND body IS NOT NULL", pair, at)
+
+
+def void_emptied(tx: Transaction, pairs: Sequence[int], at: float) -> None:
+    """Void the comparisons of these pairs that await a review although their values were deleted."""
+    query = f"SELECT id FROM comparison WHERE body IS NULL AND {_AWAITS_REVIEW} AND pair IN (?…)"
+    for (id_,) in list(query_in(tx, query, (), pairs)):
+        _discard(tx, "id = ?", id_, at)
+
+
+def _discard(tx: Transaction, condition: str, value: object, at: float | None) -> None:
+    """Delete the values of the matching comparisons. A verdict that has been given still counts."""
+    rows = tx.execute(f"SELECT {_COLUMNS} FROM comparison WHERE {condition}", (value,)).fetchall()
+    for comparison in map(_from_row, rows):
+        if comparison.verdict in (WAITING, ASKED, ComparisonVerdict.UNDECIDED):
+            closed_at = comparison.closed_at or at or comparison.opened_at
+            save(tx, msgspec.structs.replace(comparison, verdict=VOID, closed_at=closed_at), comparison)
+    if rows:
+        tx.execute(f"UPDATE comparison SET body = NULL WHERE {condition}", (value,))
 
 
 def void_pending(tx: Transaction, kind: str, first_round: int, at: float) -> None:
@@ -173,6 +197,22 @@ def unresolved_for_pair(tx: Transaction, pair: int) -> list[EntryComparison]:
         "AND verdict NOT IN ('equal', 'void', 'both-fine') ORDER BY id"
     )
     return [_from_row(row) for row in tx.execute(query, (pair,)).fetchall()]
+
+
+def of_pairs(tx: Transaction, pairs: Sequence[int]) -> list[EntryComparison]:
+    query = f"SELECT {_COLUMNS} FROM comparison WHERE pair IN (?…)"
+    return [_from_row(row) for row in query_in(tx, query, (), pairs)]
+
+
+def pairs_after(tx: Transaction, after: int, limit: int) -> list[int]:
+    """Return the next IDs of pairs that have a comparison."""
+    query = "SELECT DISTINCT pair FROM comparison WHERE pair > ? ORDER BY pair LIMIT ?"
+    return [pair for (pair,) in tx.execute(query, (after, limit))]
+
+
+def awaits_review(tx: Transaction, pair: int) -> bool:
+    query = f"SELECT 1 FROM comparison WHERE pair = ? AND {_AWAITS_REVIEW} LIMIT 1"
+    return tx.execute(query, (pair,)).fetchone() is not None
 
 
 def due(tx: Transaction, at: float, limit: int = 500) -> list[EntryComparison]:

@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from medmost.domain.consent import AGE_SUSPENSIONS, Suspension, age, has_term
+from medmost.domain.consent import AGE_SUSPENSIONS, ENDING_SUSPENSIONS, Suspension, age, has_term
 from medmost.domain.identity import (
     Person,
     Same,
@@ -30,6 +30,7 @@ from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.identity import history
+from medmost.sync.identity.consent_end import delete_medical_values
 from medmost.sync.identity.decisions import merge_people
 from medmost.sync.identity.review import protect_erased_patients, review_policies, separate_patients
 from medmost.sync.pairs.authorization import expiry_of
@@ -120,6 +121,9 @@ class LinkReview:
         self.affected |= related_numbers(work, numbers)
         for row in work.personal_records(self.affected):
             replan(work, row)
+        # A number loses its consent if its link ends, expires or stops covering it.
+        consented = [groups[link.id] for link in stored if link.suspension not in ENDING_SUSPENSIONS]
+        delete_medical_values(work, set[bytes]().union(*consented))
         if self.affected:
             work.context.schema_watch.to_read.update(Side)
 

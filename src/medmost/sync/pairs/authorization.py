@@ -9,7 +9,15 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
-from medmost.domain.consent import AGE_SUSPENSIONS, AgeLimits, Suspension, age, age_suspension, has_expired
+from medmost.domain.consent import (
+    AGE_SUSPENSIONS,
+    ENDING_SUSPENSIONS,
+    AgeLimits,
+    Suspension,
+    age,
+    age_suspension,
+    has_expired,
+)
 from medmost.domain.identity import Person, compare_with_consenter, person_of, same_person
 from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Pair, Side
@@ -107,6 +115,15 @@ def consent_of(
         quarantined = any(patients.is_quarantined(work.tx, number) for number in numbers)
         return Consent.SUSPENDED if quarantined else Consent.GIVEN
     return _consent_by_link(work, patient, viewer)
+
+
+def is_without_consent(work: WorkingSet, patient: bytes | None) -> bool:
+    """Return whether a patient's consent has ended or was never given. A doubt about it does not count."""
+    status = work.link_status(patient)
+    if status is None or status.suspension in ENDING_SUSPENSIONS:
+        return True
+    link = status.age_limited
+    return link is not None and expiry_of(link, work.context.ages, work.now) in ENDING_SUSPENSIONS
 
 
 def _is_policy_of(policy: Pair, viewer: Person) -> bool:

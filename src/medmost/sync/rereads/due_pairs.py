@@ -1,7 +1,7 @@
-"""Plan or read the appointments whose time has come (`store.records.rechecks`).
+"""Plan or read the pairs whose time has come (`store.records.rechecks`).
 
-These are retained slots that have passed, records that wait for a policy, and the appointments that an
-earlier release left for an operator.
+These are retained slots that have passed, records that wait for a policy, closed pairs with an open task, and
+the appointments that an earlier release left for an operator.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.stored_values import TASK_RECHECK_SECONDS, is_kept_for_task
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -23,12 +24,14 @@ def recheck_next_batch(tx: Transaction, context: Context) -> bool:
     if not (entries := rechecks.take_due(tx, context.clock.now())):
         return False
     work = UnitOfWork(tx, context, "read")
-    rows = {row.pair.id: row for row in work.open_pairs({id_ for id_, _ in entries})}
+    work.load({id_ for id_, _ in entries})
     for id_, side in entries:
-        if (row := rows.get(id_)) is None:
+        if (row := work.rows.get(id_)) is None or (side and row.pair.closed):
             continue
         if side:
             work.request_read(row.pair.kind, Side(side), row.pair.side(Side(side)).ref or "")
+        elif is_kept_for_task(work, row):
+            rechecks.add(tx, id_, work.now + TASK_RECHECK_SECONDS)
         else:
             _reopen_rejection(row.pair, context.kind(row.pair.kind))
             replan(work, row)

@@ -13,7 +13,6 @@ from medmost.domain.errors import Transient
 from medmost.domain.read_purposes import READ
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
-from medmost.store.controls import comparisons
 from medmost.store.database import Database
 from medmost.store.records import backlog, gaps, links, pairs, pending_reads, wakeups
 from medmost.store.records.deliveries import advance_history
@@ -21,6 +20,7 @@ from medmost.store.records.patients import group
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import compare_policies, finish
 from medmost.sync.drift import held_releases
+from medmost.sync.identity.consent_end import delete_medical_values
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.matching import previous_pairs
 from medmost.sync.matching.link_checks import review_next_batch
@@ -31,6 +31,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads import quarantine
 from medmost.sync.rereads.due_pairs import recheck_next_batch
 from medmost.sync.rereads.field_probes import read_probe_records
+from medmost.sync.rereads.leftover_values import clean_next_batch
 from medmost.sync.waits.optional_parents import restore_references
 
 MAX_UNPACED_REREADS: Final = 50
@@ -49,11 +50,9 @@ def close_link(tx: Transaction, context: Context, link_id: int, actor: str) -> b
     if patient is None:
         return False
     work = UnitOfWork(tx, context, "link.revoke")
-    for patient_index in work.group(patient):
-        work.load(pairs.ids_of_patient(tx, patient_index, personal_kinds(context)))
-    for row in list(work.rows.values()):
+    for row in work.personal_records(work.group(patient)):
         replan(work, row)
-    comparisons.delete_values(tx, work.group(patient))
+    delete_medical_values(work, work.group(patient))
     finish(work, link=link_id, actor=actor)
     compare_linked(tx, context, patient)
     return True
@@ -207,6 +206,7 @@ async def read_pending_records(
                 or search_next_batch(tx, context)
                 or links.mark_read(tx)
                 or _restore_references(tx, context)
+                or clean_next_batch(tx, context)
             )
         )
     probe_count = sum([await read_probe_records(context, database, poller) for poller in pollers.values()])

@@ -12,10 +12,12 @@ import msgspec
 from medmost import features
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.operations.base import Request, ResponseT, decode
+from medmost.operations.base import Request, ResponseT, WriteOperation, decode
 from medmost.operations.discovery import modules_of
 from medmost.operations.progress import Progress, no_progress
+from medmost.operations.viewer import VIEWER, Viewer, viewed_by
 from medmost.store.database import Reader, reading_on
+from medmost.store.history import record_views
 from medmost.systems.http.repeats import without_repeats
 from medmost.translation import gettext as _
 
@@ -49,7 +51,18 @@ async def run(app: App, request: Request[ResponseT], progress: Progress = no_pro
         else:
             with without_repeats():  # a user is waiting for it
                 response = await handler(app, request)
+        if (viewer := VIEWER.get()) is not None and viewer.views:
+            await _journal_views(app, viewer)
     return response
+
+
+async def _journal_views(app: App, viewer: Viewer) -> None:
+    """Journal the views that are new. Reloading a page does not wait for the database's writer."""
+    now = app.context.clock.now
+    if await app.database.read(lambda tx: record_views.new_entries(tx, viewer.name, viewer.views, now())):
+        await app.database.write(
+            lambda tx: record_views.append(tx, app.context.writer, viewer.name, viewer.views, now())
+        )
 
 
 async def operate(
@@ -66,5 +79,6 @@ async def operate(
     if name not in REQUESTS:
         raise Fatal("MM-CLI-OPERATION", _("no such operation: {name}").format(name=name))
     request = decode(REQUESTS[name], args)
-    response = await run(app, request, progress)
+    with viewed_by(Viewer(request.actor if isinstance(request, WriteOperation) else "operator")):
+        response = await run(app, request, progress)
     return request.exit_code(response), msgspec.to_builtins(response)

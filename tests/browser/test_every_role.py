@@ -49,6 +49,7 @@ CONDITIONAL_ACTIONS = {
     "/pairs/{pair:int}/leave",
     "/pairs/accept",
     "/pairs/{pair:int}/reopen",
+    "/pairs/{pair:int}/report",
     "/pairs/{pair:int}/withdrawn",
     "/pairs/{pair:int}/identity",
     "/links/{id_:int}/confirm",

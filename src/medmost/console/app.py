@@ -18,7 +18,7 @@ from litestar.static_files import create_static_files_router
 from litestar.types import ControllerRouterHandler, Message, Scope
 
 from medmost import __version__, console, features
-from medmost.auth.roles import Right, SignedInUser
+from medmost.auth.roles import RIGHTS, Right, SignedInUser
 from medmost.console import routes
 from medmost.console.api_names import PublishedDocument, operation_id
 from medmost.console.error_handlers import on_http, on_medmost, on_other, on_recursion
@@ -29,6 +29,7 @@ from medmost.features.citizen import views as citizen
 from medmost.operations.base import Request, ResponseT, WriteOperation
 from medmost.operations.conditions import Conditions
 from medmost.operations.discovery import modules_of
+from medmost.operations.viewer import Viewer, viewed_by
 from medmost.translation import gettext as _
 from medmost.web.guards import SAFE_METHODS, WebRequest, check_origin, guard, language_cookie, optional_user
 from medmost.web.ports import ConsolePorts
@@ -63,13 +64,16 @@ _ROUTES: Final = [
 
 
 def ports_for(user: SignedInUser | None, ports: ConsolePorts) -> ConsolePorts:
-    """Return the ports for one request, with every state-changing operation attributed to `user`."""
+    """Return the ports for one request, with every change and every view attributed to `user`."""
 
     async def run(request: Request[ResponseT]) -> ResponseT:
-        if user is not None and isinstance(request, WriteOperation):
+        if user is None:
+            return await ports.run(request)
+        if isinstance(request, WriteOperation):
             request.actor = user.name
             request.from_cli = False
-        return await ports.run(request)
+        with viewed_by(Viewer(user.name, RIGHTS[user.role])):
+            return await ports.run(request)
 
     return replace(ports, run=run)
 

@@ -230,7 +230,7 @@ ROUTES: Final = (
     route("GET /api/v1/bookings", booking.ShowBookings, "bookings", query={"day": Day}),
     route("GET /api/v1/journal", journal.ListJournal, "journal",
           query={"act": ShortText, "actor": ShortText, "way": CorrelationId, "before": Before, "since": Since,
-                 "by_people": ByPeople}),
+                 "by_people": ByPeople, "patient": PatientOf}),
     route("POST /api/v1/journal/verify", journal.VerifyJournal, "journal"),
     # signed documents
     route("GET /api/v1/documents", documents.ListDocuments, "documents",
@@ -253,6 +253,7 @@ ROUTES: Final = (
     route("GET /api/v1/users", users.ListUsers, "users"),
     route("GET /api/v1/reports", citizen.ListReports, "work", query={"state_": ReportState, "after": After}),
     route("GET /api/v1/pairs/{pair:int}/reports", citizen.ListRecordReports, "work", by_user=VALUES),
+    route("POST /api/v1/pairs/{pair:int}/reports", citizen.FileReport, "work", body=("text",)),
     route("POST /api/v1/reports/{id_:int}/decide", citizen.DecideReport, "work", body=("confirmed", "reply")),
     route("POST /api/v1/links/search", links.FindLinks, "links", body=("text",)),
     route("POST /api/v1/links/{id_:int}/confirm", links.ConfirmLink, "links"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import datetime
 from enum import Enum
 from typing import Any, Final, Literal, NamedTuple
@@ -284,6 +285,11 @@ class PendingDecision(msgspec.Struct, rename={"pending_sides": "todo"}):
 
     value: Any
     pending_sides: list[Side]
+
+
+def bare_code(code: str) -> str:
+    """Return the first word of a system's error code, because any further text may quote the record."""
+    return re.split(r"[\s:]", code)[0]
 
 
 class Rejection(msgspec.Struct, frozen=True):

@@ -224,3 +224,11 @@ class Missing(FastStrEnum):
 
 ABSENT = (Missing.AWAITS_SAMPLE, Missing.AWAITS_RECORD)
 UNDECIDED = (*ABSENT, Missing.MOVED)
+
+
+class View(FastStrEnum):
+    """How a user saw a record's values, the most detailed first. The value is the journal's action."""
+
+    RECORD = "record.view"
+    DOUBLE_ENTRY = "double-entry.view"
+    LIST = "record.list"

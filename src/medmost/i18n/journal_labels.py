@@ -95,6 +95,8 @@ ACTION_LABELS: Final = Choices(
         "poll_changes": Label("Read by polling"),
         "poll_whole": Label("Read in full"),
         "read": Label("Record fetched from a system"),
+        "record_list": Label("Records viewed in a list"),
+        "record_view": Label("Record viewed"),
         "report_confirmed": Label("Citizen's report confirmed"),
         "report_error": Label("Citizen reported an error"),
         "report_not_mine": Label("Citizen reported another person's record"),
@@ -125,6 +127,7 @@ ACTION_LABELS: Final = Choices(
         "user_passkey": Label("Passkey added"),
         "user_passwd": Label("Password changed"),
         "user_role": Label("Role changed"),
+        "values_clean": Label("Leftover values deleted"),
         "webhook": Label("A system reported a change"),
     }
 )

@@ -54,11 +54,7 @@ def purge_journal(tx: Transaction, cipher: Cipher, before: float) -> int:
         )
         tx.executemany(
             "DELETE FROM journal_way WHERE way = ? AND writer = ? AND seq = ?",
-            [
-                (correlation_id, writer, seq)
-                for seq, entry in entries
-                for correlation_id in journal.correlation_ids(entry)
-            ],
+            [(key, writer, seq) for seq, entry in entries for key in journal.search_keys(entry)],
         )
         tx.execute("DELETE FROM journal WHERE writer = ? AND seq <= ?", (writer, rows[-1][0]))
         journal.set_chain_start(tx, cipher, writer, rows[-1][0], rows[-1][2])

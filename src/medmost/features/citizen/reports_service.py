@@ -16,7 +16,8 @@ import msgspec
 
 from medmost.app import App
 from medmost.domain.errors import Fatal, Refused
-from medmost.domain.states import PairState
+from medmost.domain.states import PairState, View
+from medmost.domain.visibility import is_on_display
 from medmost.features.citizen import history
 from medmost.features.citizen.history import SentRecord
 from medmost.features.citizen.policies import PolicyChoice, accessible_holders
@@ -24,10 +25,12 @@ from medmost.features.citizen.schemas import (
     MAX_TEXT_LENGTH,
     CitizenReport,
     DecideReport,
+    FileReport,
     ListRecordReports,
     ListReports,
 )
 from medmost.features.common.service import deliver
+from medmost.operations.viewer import disclose
 from medmost.store.channels import citizen_reports
 from medmost.store.channels.citizen_reports import Report, ReportContents, ReportState, Topic
 from medmost.store.controls import task_items
@@ -117,6 +120,21 @@ def submit(
                 max_reports=MAX_REPORTS
             ),
         )
+    contents = ReportContents(choice.holder.oid, text)
+    return _open_report(tx, context, row, topic, contents, link=choice.link.id, author=author)
+
+
+def _open_report(
+    tx: Transaction,
+    context: Context,
+    row: PairRow,
+    topic: Topic,
+    contents: ReportContents,
+    *,
+    link: int,
+    author: str,
+) -> int:
+    pair = row.pair.id
     # Releases 0.1.0 and 0.2.0 would send the record, and clear its block when they save the pair.
     if topic is Topic.NOT_MINE and is_shared(tx) and not tx.exclude_old_releases():
         raise Refused(
@@ -127,21 +145,21 @@ def submit(
     id_ = citizen_reports.add(
         tx,
         context.cipher,
-        ReportContents(choice.holder.oid, text),
+        contents,
         pair=pair,
-        link=choice.link.id,
+        link=link,
         kind=row.pair.kind,
         topic=topic,
         patient=row.patient_index,
         author=author,
-        at=now,
+        at=context.clock.now(),
     )
     index_clinics(tx, [row])  # the report's task writes to the record's own clinic
     work = UnitOfWork(tx, context, f"report.{topic}")
     if topic is Topic.NOT_MINE:
         work.emit_event("disputed", "", row.pair.kind, NOT_MINE)
     _update_block(work, pair)
-    finish(work, actor="citizen", report=id_)
+    finish(work, actor=contents.filed_by or "citizen", report=id_)
     return id_
 
 
@@ -212,15 +230,51 @@ async def list_reports(app: App, request: ListReports) -> list[CitizenReport]:
         after=request.after or 0,
         limit=request.limit or DEFAULT_PAGE_SIZE,
     )
-    return [_line(report) for report in await app.database.read(read)]
+    return await app.database.read(lambda tx: _lines(tx, app.context, read(tx)))
 
 
 async def list_record_reports(app: App, request: ListRecordReports) -> list[CitizenReport]:
     """Return the open and the decided reports about a record."""
-    reports = await app.database.read(
-        lambda tx: citizen_reports.of_pair(tx, app.context.cipher, request.pair)
-    )
-    return [_line(report) for report in reports if request.values or report.topic is Topic.NOT_MINE]
+
+    def read(tx: Transaction) -> list[CitizenReport]:
+        reports = citizen_reports.of_pair(tx, app.context.cipher, request.pair)
+        permitted = [report for report in reports if request.values or report.topic is Topic.NOT_MINE]
+        return _lines(tx, app.context, permitted)
+
+    return await app.database.read(read)
+
+
+async def file_report(app: App, request: FileReport) -> CitizenReport:
+    """Store "This is not my record" for a caller. It needs no link, because a copy outlasts a consent.
+
+    Raises:
+        Refused: MM-REPORT-TEXT, MM-REPORT-RECORD or MM-REPORT-UPGRADE.
+    """
+    contents = ReportContents("", clean_text(request.text, required=False), filed_by=request.actor)
+    context = app.context
+
+    def blocking(tx: Transaction) -> list[Report]:
+        reports = citizen_reports.of_pair(tx, context.cipher, request.pair)
+        return [report for report in reports if report.blocks_record]
+
+    def write(tx: Transaction) -> CitizenReport:
+        lock_exclusive(tx)
+        row = context.load_pairs(tx, [request.pair]).get(request.pair)
+        if row is None or not _is_medical_record(context, row):
+            raise Refused("MM-REPORT-RECORD", _("only a patient's existing medical record can be reported"))
+        if not blocking(tx):
+            _open_report(tx, context, row, Topic.NOT_MINE, contents, link=0, author="")
+        return _lines(tx, context, blocking(tx))[0]
+
+    report = await app.database.write(write)
+    await make_durable(app.database, context, report.id)
+    app.wakeup.notify("notify")
+    return report
+
+
+def _is_medical_record(context: Context, row: PairRow) -> bool:
+    is_personal = context.declared_kind(row.pair.kind).personal
+    return is_personal and row.patient_index is not None and not row.pair.closed
 
 
 async def decide_report(app: App, request: DecideReport) -> CitizenReport:
@@ -254,7 +308,7 @@ async def decide_report(app: App, request: DecideReport) -> CitizenReport:
         work = UnitOfWork(tx, context, f"report.{state}")
         _update_block(work, report.pair)
         finish(work, actor=request.actor, report=report.id)
-        return _line(citizen_reports.by_id(tx, context.cipher, report.id) or report)
+        return _lines(tx, context, [citizen_reports.by_id(tx, context.cipher, report.id) or report])[0]
 
     decided = await app.database.write(decide)
     await make_durable(app.database, context, decided.id)
@@ -262,7 +316,14 @@ async def decide_report(app: App, request: DecideReport) -> CitizenReport:
     return decided
 
 
-def _line(report: Report) -> CitizenReport:
+def _lines(tx: Transaction, context: Context, reports: Sequence[Report]) -> list[CitizenReport]:
+    rows = pairs.by_ids(tx, context.cipher, {report.pair for report in reports if report.blocks_record})
+    shown = {id_ for id_, row in rows.items() if is_on_display(row.pair)}
+    disclose(View.LIST, *(report.pair for report in reports if report.contents.text))
+    return [_line(report, is_shown=report.blocks_record and report.pair in shown) for report in reports]
+
+
+def _line(report: Report, *, is_shown: bool) -> CitizenReport:
     return CitizenReport(
         id=report.id,
         pair=report.pair,
@@ -274,4 +335,6 @@ def _line(report: Report) -> CitizenReport:
         created_at=report.created_at,
         decided_at=report.decided_at,
         decided_by=report.decided_by,
+        filed_by=report.contents.filed_by,
+        is_shown=is_shown,
     )

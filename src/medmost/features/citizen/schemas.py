@@ -17,7 +17,8 @@ class CitizenReport(Struct, kw_only=True):
     """A citizen's report about a record.
 
     `topic` is `not_mine` or `error`, and `state` is `open`, `confirmed` or `rejected`. `text` is the
-    citizen's own input, so clients must treat it as plain text.
+    citizen's own input, so clients must treat it as plain text. `filed_by` is the operator who entered a
+    caller's report. `is_shown` is true if Gosuslugi still displays a record that this report blocks.
     """
 
     id: int
@@ -30,6 +31,8 @@ class CitizenReport(Struct, kw_only=True):
     created_at: float
     decided_at: float | None
     decided_by: str | None
+    filed_by: str = ""
+    is_shown: bool = False
 
 
 @operation("report.list", Right.VALUES)
@@ -50,6 +53,17 @@ class ListRecordReports(Request[list[CitizenReport]]):
 
     pair: int
     values: bool = False
+
+
+@operation("report.file", Right.WORK)
+class FileReport(WriteOperation[CitizenReport]):
+    """Report for a caller that a record is not theirs
+
+    This blocks the record like the citizen's own report. If one blocks it already, that report is returned.
+    """
+
+    pair: int
+    text: Annotated[str, Meta(max_length=2 * MAX_TEXT_LENGTH)] = ""
 
 
 @operation("report.decide", Right.WORK)

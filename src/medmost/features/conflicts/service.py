@@ -13,7 +13,7 @@ from medmost.domain import decisions, pairing
 from medmost.domain.errors import Fatal
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Side
-from medmost.domain.states import Presence
+from medmost.domain.states import Presence, View
 from medmost.features.assignments import store as assignments
 from medmost.features.assignments.service import check_not_assigned_to_other
 from medmost.features.common.service import (
@@ -44,6 +44,7 @@ from medmost.features.conflicts.schemas import (
     Undone,
 )
 from medmost.i18n.choices import RESOLUTION_LABELS
+from medmost.operations.viewer import disclose
 from medmost.store.controls import task_items
 from medmost.store.records import conflicts, pairs
 from medmost.store.records.conflicts import StoredConflict
@@ -74,6 +75,8 @@ async def list_conflicts(app: App, request: ListConflicts) -> list[ConflictRow]:
         return stored, pairs.by_ids(tx, app.context.cipher, {conflict.pair for conflict in stored})
 
     stored, rows = await app.database.read(read)
+    if request.values:
+        disclose(View.LIST, *rows)
     return [
         ConflictRow(
             id=conflict.id,
@@ -144,6 +147,8 @@ async def show_conflict(app: App, request: ShowConflict) -> Conflict:
             raise Fatal("MM-CLI-NOCONFLICT", _("conflict {id} does not exist").format(id=request.id))
         row = pairs.by_ids(tx, app.context.cipher, [conflict.pair]).get(conflict.pair)
         line = conflict_line(app, conflict, row, request.values)
+        if request.values:
+            disclose(View.RECORD, conflict.pair)
         successor = _superseding_conflict(tx, app, conflict)
         result = Conflict(**structs.asdict(line), asked_anew=successor.id if successor else None)
         if row is not None and conflict.state == "open" and conflict.field == WHOLE_RECORD:
@@ -165,6 +170,8 @@ async def show_conflict(app: App, request: ShowConflict) -> Conflict:
 
 def conflict_line(app: App, conflict: StoredConflict, row: PairRow | None, values: bool) -> ConflictLine:
     """Build the list entry for a conflict on the pair `row`. If `values` is true, include both values."""
+    if values:
+        disclose(View.LIST, conflict.pair)
     return ConflictLine(
         id=conflict.id,
         kind=conflict.kind,

@@ -9,7 +9,7 @@ from functools import partial
 from medmost.app import App
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
-from medmost.domain.states import DocumentState
+from medmost.domain.states import DocumentState, View
 from medmost.domain.values import parse
 from medmost.features.common.service import kind_title, parse_record_key, resolve_kinds
 from medmost.features.documents.cda.render import DataProblem
@@ -34,6 +34,7 @@ from medmost.features.documents.schemas import (
 from medmost.features.documents.signatures import invalid_signature
 from medmost.features.documents.signing_queue import document_changed_error, sign
 from medmost.features.documents.visibility import document_kinds, visibility_warnings
+from medmost.operations.viewer import disclose
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentFilter, StoredDocument
 from medmost.store.records import pairs, patients
@@ -139,6 +140,7 @@ async def show_document(app: App, request: ShowDocument) -> DocumentFile:
         document = await app.database.read(
             partial(_load_if_consented, app=app, id_=request.id, signer=request.signer)
         )
+        disclose(View.RECORD, document.pair)
         return DocumentFile(
             id=document.id,
             edition=document.edition,
@@ -156,6 +158,7 @@ async def show_document(app: App, request: ShowDocument) -> DocumentFile:
         if not open_rows:
             raise Fatal("MM-CLI-NOPAIR", _("there is no pair with this key"))
         draft = app.drafts.build(tx, open_rows[0], max(1, open_rows[0].pair.gosuslugi.version + 1))
+        disclose(View.RECORD, open_rows[0].pair.id)
         return DocumentFile(
             id=None,
             edition=draft.edition,

@@ -8,13 +8,15 @@ from medmost.app import App
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.record import Fields
 from medmost.domain.rollout.double_entry import organization
-from medmost.features.common.service import append_journal_entry, available_fields, resolve_kinds
+from medmost.domain.states import View
+from medmost.features.common.service import available_fields, resolve_kinds
 from medmost.features.double_entry import store
 from medmost.features.double_entry.pending import pending_requests, portal_values
 from medmost.features.double_entry.schemas import ListPending, NameEntries, PendingEntry, PendingPage
 from medmost.features.pairs.clinics_service import clinic_names
 from medmost.features.pairs.labels_service import name_rows
 from medmost.features.pairs.schemas import RecordName
+from medmost.operations.viewer import disclose
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.working_set import WorkingSet
@@ -49,7 +51,7 @@ async def list_pending(app: App, request: ListPending) -> PendingPage:
         return PendingPage(rows, len(requests), end if end < len(requests) else None)
 
     page = await app.database.read(read)
-    await _journal_view(app, request.actor, [row.pair for row in page.rows])
+    disclose(View.DOUBLE_ENTRY, *(row.pair for row in page.rows))
     return page
 
 
@@ -85,12 +87,5 @@ async def name_entries(app: App, request: NameEntries) -> list[RecordName]:
         ]
 
     names = await app.database.read(read)
-    await _journal_view(app, request.actor, [name.pair for name in names])
+    disclose(View.DOUBLE_ENTRY, *(name.pair for name in names))
     return names
-
-
-async def _journal_view(app: App, actor: str, pairs: list[int]) -> None:
-    """Record a view. It is not indexed by pair, because each reload would extend the records' histories."""
-    if pairs:
-        entry = {"act": "double-entry.view", "actor": actor, "count": len(pairs), "viewed": sorted(pairs)}
-        await app.database.write(lambda tx: append_journal_entry(tx, app, entry))

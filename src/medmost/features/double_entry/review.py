@@ -9,16 +9,22 @@ from msgspec.structs import replace
 from medmost.domain.errors import Fatal
 from medmost.domain.rollout.criteria import USER_ERRORS, ComparisonVerdict
 from medmost.domain.rollout.double_entry import RECORD
+from medmost.domain.states import View
+from medmost.features.double_entry.access import may_see_values
 from medmost.features.double_entry.schemas import Correction, Entry, EntryLine
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.mapping.compiler import KindMapping
+from medmost.operations.viewer import disclose
 from medmost.store.controls import comparisons
-from medmost.store.controls.comparisons import ASKED, EntryComparison
+from medmost.store.controls.comparisons import ASKED, VOID, ComparedValues, EntryComparison
 from medmost.store.history import journal
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.expected_write import compare_entry
+from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.translation import gettext as _
 from medmost.translation import pgettext
 
@@ -85,7 +91,7 @@ def record_verdict(
 
 
 def _is_shadow(comparison: EntryComparison) -> bool:
-    return comparison.due_at == 0
+    return comparison.due_at == 0 and comparison.verdict != VOID
 
 
 # ---------------------------------------------------------------- lists
@@ -97,11 +103,17 @@ def entry_details(
     if _is_shadow(comparison):
         verdicts = {RIGHT: _("correct").as_dict(), **verdicts}
     entry = Entry(**_common_fields(tx, context, comparison), answers=verdicts, codes={})
-    if values:
-        stored = comparisons.values_of(tx, context.cipher, comparison)
-        entry.would_write = stored.expected
-        entry.entered = stored.shown
-        entry.reason = stored.reason
+    if not values:
+        return entry
+    stored = comparisons.values_of(tx, context.cipher, comparison)
+    entry.withheld = not may_see_values(WorkingSet(tx, context), comparison, stored.partner)
+    if entry.withheld:
+        stored = ComparedValues()
+    else:
+        disclose(View.DOUBLE_ENTRY, comparison.pair)
+    entry.would_write = stored.expected
+    entry.entered = stored.shown
+    entry.reason = stored.reason
     return entry
 
 
@@ -161,8 +173,11 @@ def corrections(
         tx, USER_ERRORS, kinds, organization=organization, unmended=True, after=after, limit=limit
     )
     rows = context.load_pairs(tx, {comparison.pair for comparison in page})
+    work = WorkingSet(tx, context)
     pending = []
     for comparison in page:
+        if _has_lost_patient(work, comparison, rows.get(comparison.pair)):
+            continue
         result = (
             compare_entry(context, rows[comparison.pair], comparison) if comparison.pair in rows else None
         )
@@ -171,3 +186,10 @@ def corrections(
                 Correction(**_common_fields(tx, context, comparison), correct_at=comparison.verdict)
             )
     return pending, page[-1].id if len(page) == limit else None
+
+
+def _has_lost_patient(work: WorkingSet, comparison: EntryComparison, row: PairRow | None) -> bool:
+    """Return whether a record can no longer be named, because of an erasure or the end of a consent."""
+    if row is None:
+        return comparison.patient_index is None
+    return authorize(work, row.patient_index, row.pair) is Access.NO_CONSENT

@@ -63,7 +63,8 @@ class Entry(EntryLine, kw_only=True):
     """A comparison with details. `answers` lists the available verdicts.
 
     `would_write` (medmost's values) and `entered` (the user's values) are only included for users who are
-    allowed to review the comparison.
+    allowed to review the comparison. They are empty if they are `withheld` because of the user's role or a
+    missing consent.
     """
 
     answers: dict[str, LocalizedText]
@@ -71,6 +72,7 @@ class Entry(EntryLine, kw_only=True):
     entered: Fields | UnsetType | None = UNSET
     reason: str | UnsetType = UNSET
     codes: dict[str, dict[str, str]]
+    withheld: bool = False
 
 
 @operation("entries.show", Right.RECORDS)

@@ -14,6 +14,7 @@ from medmost.features.assignments import store as assignments
 from medmost.features.assignments.service import check_not_assigned_to_other
 from medmost.features.common.service import coded_value_labels, field_title, resolve_kinds
 from medmost.features.double_entry import review
+from medmost.features.double_entry.access import may_review
 from medmost.features.double_entry.corrections_sheet import check_sheet, write_sheet
 from medmost.features.double_entry.schemas import (
     Corrections,
@@ -38,7 +39,9 @@ GROUPING_KEYS = ("kind", "day", "operation", "organization", "field")
 
 async def list_entries(app: App, request: ListEntries) -> EntryPage:
     """Return the comparisons after `after`, oldest first. By default, only those without a verdict."""
-    kinds = resolve_kinds(app, request.kind or None)
+    kinds = [kind for kind in resolve_kinds(app, request.kind or None) if may_review(app.context, kind)]
+    if not kinds:
+        return EntryPage([], None, {})
     verdicts = (request.verdict,) if request.verdict else review.OPEN_VERDICTS
     limit = request.limit
     organization = request.organization or ""

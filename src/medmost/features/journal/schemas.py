@@ -25,7 +25,8 @@ class JournalPage(Struct):
 class ListJournal(Request[JournalPage]):
     """List journal entries, newest first, filtered by action, actor or correlation ID.
 
-    `since` is a Unix timestamp. If `by_people` is true, only user actions are returned.
+    `since` is a Unix timestamp. If `by_people` is true, only user actions are returned. `patient` is a pair
+    ID, and selects the views of that patient's records. `viewed` then omits other patients' records.
     """
 
     act: str | None = None
@@ -35,6 +36,7 @@ class ListJournal(Request[JournalPage]):
     since: float | None = None
     by_people: bool = False
     limit: int = 50
+    patient: int | None = None
 
 
 class Verified(Struct):

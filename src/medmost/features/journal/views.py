@@ -9,6 +9,7 @@ import msgspec
 from litestar import Response, get, post
 
 from medmost.auth.roles import Right
+from medmost.domain.states import View
 from medmost.domain.values.moscow_time import MOSCOW, start_of_day
 from medmost.features.common.views import record_names
 from medmost.features.journal.schemas import JournalPage, ListJournal, VerifyJournal
@@ -22,11 +23,13 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
 JOURNAL: Final = {"right": Right.JOURNAL}
+MAX_PAIR_ID: Final = 2**53
 DEFAULT_INCIDENT_PERIOD: Final = timedelta(days=7)
 SUGGESTED_ACTIONS: Final = (
     INCIDENTS,
     "sign-in",
     "sign-in.refused",
+    *(view.value for view in View),
     "conflict.resolve",
     "conflict.restore",
     "dead.retry",
@@ -60,6 +63,7 @@ class Filter(msgspec.Struct, kw_only=True):
     since: str = ""
     until: str = ""
     people: str = ""
+    patient: str = ""
 
 
 def _parse_filter(request: WebRequest) -> Filter:
@@ -67,6 +71,9 @@ def _parse_filter(request: WebRequest) -> Filter:
     form = Filter(**{name: request.query_params.get(name, "").strip() for name in names})
     if form.act == INCIDENTS and not form.since:
         form.since = str(datetime.now(MOSCOW).date() - DEFAULT_INCIDENT_PERIOD)
+    is_pair_id = form.patient.isascii() and form.patient.isdigit() and len(form.patient) < MAX_DIGITS
+    if not (is_pair_id and int(form.patient) <= MAX_PAIR_ID):
+        form.patient = ""
     return form
 
 
@@ -77,6 +84,7 @@ def _build_request(form: Filter, before: str = "") -> ListJournal:
         act=form.act,
         actor=form.actor,
         way=form.way,
+        patient=int(form.patient) if form.patient else None,
         by_people=bool(form.people),
         since=start_of_day(form.since),
         before=float(before) if before_valid else start_of_day(form.until, later=1),
@@ -84,8 +92,8 @@ def _build_request(form: Filter, before: str = "") -> ListJournal:
 
 
 def listed_pairs(entry: dict[str, Any]) -> list[int]:
-    """Return the IDs of the first few records that an entry affected, starting with the held ones."""
-    states = entry.get("pairs") or {}
+    """Return the IDs of the first few records that an entry names, starting with the held ones."""
+    states = entry.get("pairs") or dict.fromkeys(entry.get("viewed", ()), "")
     ordered = sorted(states, key=lambda pair: states[pair].partition(" ")[0] not in MANUAL_REVIEW_STATES)
     return [int(pair) for pair in ordered[:MAX_LISTED_RECORDS]]
 

@@ -109,8 +109,8 @@ NOTIFICATIONS: Final = {
         NotificationText(
             "Since {since}, citizens have reported records that are not theirs: {count} ({code}). "
             "Data type: {kind}.\n"
-            "The records are hidden and are no longer sent. One patient's data may have been "
-            "disclosed to another.\n"
+            "Gosuslugi shows delivered records until the reports are confirmed. One patient's data may "
+            "have been disclosed to another.\n"
             "Review “Tasks” in the web console, and decide whether to report an incident."
         ),
     ),

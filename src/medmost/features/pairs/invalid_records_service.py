@@ -10,11 +10,13 @@ from msgspec import UNSET
 from medmost.app import App
 from medmost.domain.kinds import Style
 from medmost.domain.record import BOTH, Problem, Side
+from medmost.domain.states import View
 from medmost.features.common.service import field_title, masked_key, resolve_kinds
 from medmost.features.pairs.schemas import ListCauses, ProposedChange, UnreadCause, UnreadRecord
 from medmost.mapping.amendments import Amendment
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.invalid_values import field_rules, unknown_code, wire_value, without_row_numbers
+from medmost.operations.viewer import disclose
 from medmost.store.controls import drift
 from medmost.store.records import causes as cause_index
 from medmost.store.records import pairs
@@ -91,6 +93,8 @@ def _example(app: App, row: PairRow, side: Side, problem: Problem, include_value
     state = row.pair.side(side)
     mapping = app.context.mappings[row.pair.kind]
     value = wire_value(mapping, side, problem.field, state.doc) if include_value else UNSET
+    if include_value:
+        disclose(View.LIST, row.pair.id)
     return UnreadRecord(pair=row.pair.id, ref=state.ref, key=masked_key(app, row), value=value)
 
 

@@ -7,8 +7,10 @@ from typing import Any, Final
 
 from medmost.app import App
 from medmost.domain.record import POLICY
+from medmost.domain.states import View
 from medmost.features.common.service import available_fields, coded_value_labels, masked_key
 from medmost.features.pairs.schemas import DescribePairs, MaskedRecord, NamePairs, RecordName
+from medmost.operations.viewer import disclose
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -44,7 +46,9 @@ def name_rows(
         RecordName(row.pair.id, patient_names.get(row.pair.id, ""), _summary(app, row, study_date))
         for row in rows
     ]
-    return [name for name in names if name.person or name.about]
+    labels = [name for name in names if name.person or name.about]
+    disclose(View.LIST, *(name.pair for name in labels))
+    return labels
 
 
 def policy_numbers(tx: Transaction, app: App, rows: Collection[PairRow]) -> dict[int, str]:

@@ -14,7 +14,7 @@ from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.reasons import HOLDS, Reason, reasons_of, review_reason
 from medmost.domain.record import BOTH
-from medmost.domain.states import PairState, Presence
+from medmost.domain.states import PairState, Presence, View
 from medmost.features.assignments import store as assignments
 from medmost.features.assignments.service import check_not_assigned_to_other
 from medmost.features.common.service import (
@@ -30,6 +30,7 @@ from medmost.features.pairs.schemas import (
     ShowIdentity,
 )
 from medmost.features.pairs.service import resolve_pairs
+from medmost.operations.viewer import disclose
 from medmost.store.controls import task_items
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
@@ -105,6 +106,7 @@ async def show_identity(app: App, request: ShowIdentity) -> IdentityReview:
     """Read a held pair again, and return the people between whom an operator must decide."""
     kind, ids = await resolve_pairs(app, ReleasePair(pair=request.pair))
     records = await _fetch_held_records(app, kind.name, ids, accept=False)
+    disclose(View.RECORD, request.pair)
 
     def read(tx: Transaction) -> IdentityReview:
         return describe_identity(

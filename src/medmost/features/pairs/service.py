@@ -13,8 +13,9 @@ from medmost.domain import history
 from medmost.domain.errors import Fatal
 from medmost.domain.insurance import DIFFERENCES
 from medmost.domain.kinds import Kind, Style
-from medmost.domain.reasons import rejection_of, review_reason, review_reasons
-from medmost.domain.record import BOTH, POLICY, Pair, Problem, Rejection, Side, SideState
+from medmost.domain.reasons import review_reason, review_reasons
+from medmost.domain.record import BOTH, POLICY, Pair, Problem, Side, SideState
+from medmost.domain.states import View
 from medmost.domain.wait_reasons import explain
 from medmost.features.common.service import (
     build_record_filter,
@@ -27,6 +28,7 @@ from medmost.features.common.service import (
 )
 from medmost.features.documents.remd.outcomes import registered_versions
 from medmost.features.pairs import suspended
+from medmost.features.pairs.error_texts import declined_text, failure_text, rejection_text
 from medmost.features.pairs.schemas import (
     GAP,
     INSURANCE,
@@ -48,6 +50,7 @@ from medmost.features.pairs.schemas import (
 )
 from medmost.features.pairs.search import find_pair_ids
 from medmost.mapping.invalid_values import wire_value
+from medmost.operations.viewer import disclose
 from medmost.store.channels import policy_checks
 from medmost.store.history import journal
 from medmost.store.records import causes, deliveries, gaps, pairs
@@ -100,18 +103,16 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
     kind = row.pair.kind
     pair = row.pair
     gosuslugi, emias = (SideSummary(pair.side(side).ref, pair.side(side).presence) for side in BOTH)
+    if values:
+        disclose(View.LIST, pair.id)
     return PairSummary(
         pair=pair.id,
         kind=kind,
         key=masked_key(app, row),
         state=row.state,
         hold=review_reason(pair),
-        refused=_rejection_text(pair),
-        problems=[
-            _invalid_field(app, pair, side, item, values)
-            for side in BOTH
-            for item in pair.side(side).problems
-        ],
+        refused=rejection_text(app, pair, values),
+        problems=invalid_fields(app, pair, values),
         gaps=_gaps(app, pair, values),
         gosuslugi=gosuslugi,
         emias=emias,
@@ -119,9 +120,10 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
     )
 
 
-def _rejection_text(pair: Pair) -> str | None:
-    rejection = rejection_of(pair)
-    return None if rejection is None else str(rejection)
+def invalid_fields(app: App, pair: Pair, values: bool) -> list[InvalidField]:
+    return [
+        _invalid_field(app, pair, side, item, values) for side in BOTH for item in pair.side(side).problems
+    ]
 
 
 def _gaps(app: App, pair: Pair, values: bool) -> list[InvalidField]:
@@ -198,7 +200,7 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         kind_title=kind_title(app, kind_name),
         key=masked_key(app, row),
         fields=fields,
-        unfit=pair_line(app, row, include_values).problems,
+        unfit=invalid_fields(app, row.pair, include_values),
         titles={field: field_title(app, kind_name, field) for field in fields},
         codes=coded_value_labels(app, kind_name),
         open={conflict.field: conflict.id for conflict in conflicts if conflict is not None},
@@ -217,12 +219,6 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
     )
 
 
-def declined_text(pair: Pair) -> str | None:
-    """Return the last rejection of a citizen's request, in the system's own words."""
-    declined = pair.declined
-    return None if declined is None else str(Rejection(Side.EMIAS, declined.code, declined.detail))
-
-
 def _insurance(tx: Transaction, row: PairRow) -> InsuranceCheck | None:
     if not row.pair.is_policy:
         return None
@@ -236,20 +232,23 @@ def _insurance(tx: Transaction, row: PairRow) -> InsuranceCheck | None:
 def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) -> dict[str, Any]:
     """Return the fields of a `PairCard`: current and baseline values, planned writes and history."""
     merged = plan_pair(WorkingSet(tx, app.context), row).merged
+    if include_values:
+        disclose(View.RECORD, row.pair.id)
     return {
         "pair": row.pair.id,
         "kind": row.pair.kind,
         "state": row.state,
         "hold": review_reason(row.pair),
-        "refused": _rejection_text(row.pair),
-        "declined": declined_text(row.pair),
+        "refused": rejection_text(app, row.pair, include_values),
+        "declined": declined_text(row.pair, include_values),
         "sides": {side.value: _card_side(row.pair.side(side), include_values) for side in BOTH},
         "would_do": {side.value: (plan.op, sorted(plan.fields)) for side, plan in merged.writes.items()},
         "gaps": _gaps(app, row.pair, include_values),
         "waiting_records": deliveries.count_waiting_for(tx, f"{PARENT_REASON_PREFIX}{row.pair.id}"),
         "conflicts": sorted(merged.conflicts),
         "deliveries": [
-            _delivery(delivery, row.pair) for delivery in deliveries.of_pairs(tx, [row.pair.id]).values()
+            _delivery(delivery, row.pair, include_values)
+            for delivery in deliveries.of_pairs(tx, [row.pair.id]).values()
         ],
         "story": [orjson.loads(entry) for entry in journal.pair_history(tx, row.pair.id)],
         "history": _history(row.pair, app.context.kind(row.pair.kind)) if include_values else [],
@@ -287,7 +286,7 @@ def _card_side(state: SideState, include_values: bool) -> CardSide:
     )
 
 
-def _delivery(row: deliveries.Delivery, pair: Pair) -> PairDelivery:
+def _delivery(row: deliveries.Delivery, pair: Pair, include_values: bool) -> PairDelivery:
     message = explain(row.reason)
     return PairDelivery(
         side=row.side,
@@ -297,7 +296,7 @@ def _delivery(row: deliveries.Delivery, pair: Pair) -> PairDelivery:
         next=row.not_before,
         reason=row.reason,
         why=message.as_dict(),
-        response=pair.failures.get(row.side),
+        response=failure_text(pair, row.side, include_values),
         correlation=row.correlation,
     )
 

@@ -7,7 +7,7 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import RECORDS, VALUES, WORK, Right
 from medmost.domain.reasons import RULES, Reason
-from medmost.features.citizen.schemas import ListRecordReports
+from medmost.features.citizen.schemas import MAX_TEXT_LENGTH, FileReport, ListRecordReports
 from medmost.features.common.views import fingerprint_of, record_names
 from medmost.features.conflicts.views import field_comparisons
 from medmost.features.links.schemas import FollowLink
@@ -56,6 +56,7 @@ async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
         else [],
         record_names=await record_names(request, ports, [pair]),
         history=history,
+        max_report_length=MAX_TEXT_LENGTH,
         withdrawn_at=copy_removed_at(details.story, pair),
         fingerprint=fingerprint,
         delivery_state_labels=DELIVERY_STATE_LABELS,
@@ -99,6 +100,13 @@ async def accept_identity(request: WebRequest, ports: Ports, pair: Id) -> Redire
 async def confirm_withdrawal(request: WebRequest, ports: Ports, pair: Id) -> Redirect:
     await ports.run(ReleasePair(pair=pair, withdrawn=True))
     return Redirect(return_address(request, f"/pairs/{pair}"), status_code=303)
+
+
+@post("/pairs/{pair:int}/report", include_in_schema=False, opt=WORK, status_code=303)
+async def file_report(request: WebRequest, ports: Ports, pair: Id) -> Redirect:
+    """Record a caller's report that the record is not theirs."""
+    await ports.run(FileReport(pair, str((await request.form()).get("text", ""))))
+    return Redirect(f"/pairs/{pair}", status_code=303)
 
 
 async def _release(request: WebRequest, ports: ConsolePorts, operation: ReleasePair) -> Redirect:

@@ -11,6 +11,7 @@ from medmost.domain.attribution import UNKNOWN_START, all_same
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.identity import Person, person_of
 from medmost.domain.record import POLICY, Side
+from medmost.domain.states import View
 from medmost.domain.visibility import Consent
 from medmost.features.common.service import available_fields
 from medmost.features.links.evidence import differing_attributes
@@ -30,6 +31,7 @@ from medmost.features.patients.schemas import (
     ShowPatient,
 )
 from medmost.features.status.collect import status
+from medmost.operations.viewer import disclose
 from medmost.store.records import backlog, cursors, links, number_assignments, pairs, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
@@ -87,6 +89,8 @@ async def show_patient(app: App, request: ShowPatient) -> Patient:
         records.sort(key=lambda item: item.date, reverse=True)
         records.sort(key=lambda item: (item.record.pair not in first, _BY_URGENCY.index(item.visible)))
         people = [person_of(available_fields(app, row)) for row in policies if request.values]
+        if request.values:
+            disclose(View.RECORD, *policy_ids)
         return Patient(
             pair=request.pair,
             name=_names(people),

@@ -18,6 +18,7 @@ from medmost.domain import safety_stops as safety_stop_rules
 from medmost.domain.errors import Fatal
 from medmost.domain.merge import PlannedWrite
 from medmost.domain.record import Side
+from medmost.domain.states import View
 from medmost.features.common.service import (
     append_journal_entry,
     coded_value_labels,
@@ -40,6 +41,7 @@ from medmost.features.safety_stops.schemas import (
 )
 from medmost.features.status.collect import safety_stops_status
 from medmost.logging import mask_user_text
+from medmost.operations.viewer import disclose
 from medmost.store import settings
 from medmost.store.controls import bulk_proposals, held_changes, safety_stops
 from medmost.store.controls.bulk_proposals import BulkProposal
@@ -149,6 +151,7 @@ def _held_fields(app: App, row: PairRow, side: Side, planned: PlannedWrite | Non
     if planned is None or planned.op != "put":
         return []
     kind = row.pair.kind
+    disclose(View.LIST, row.pair.id)
     current_values = row.pair.side(side).current or {}
     code_labels = coded_value_labels(app, kind)
     return [

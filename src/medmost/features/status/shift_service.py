@@ -6,6 +6,7 @@ import orjson
 from msgspec import structs
 
 from medmost.app import App
+from medmost.domain.states import View
 from medmost.features.common.service import kind_title
 from medmost.features.status.schemas import PersonsActs, ShiftReport, ShiftTrouble, ShowShift
 from medmost.store.history import incidents, journal
@@ -15,7 +16,7 @@ from medmost.store.transaction import Transaction
 HOUR = 3600.0
 MAX_INCIDENTS = 200
 MAX_ACTIONS = 10_000
-IGNORED_ACTIONS = ("sign-in", "sign-in.refused", "sign-out")
+IGNORED_ACTIONS = ("sign-in", "sign-in.refused", "sign-out", View.RECORD, View.LIST)
 
 
 async def show_shift(app: App, request: ShowShift) -> ShiftReport:
@@ -43,7 +44,7 @@ def _report_incident(app: App, incident: StoredIncident) -> ShiftTrouble:
 
 
 def _count_actions(entries: list[str]) -> list[PersonsActs]:
-    """Count the journal entries by user and action, most recent first. Sign-ins and sign-outs are ignored."""
+    """Count the journal entries by user and action, most recent first. Sign-ins and views are ignored."""
     actions: dict[tuple[str, str], PersonsActs] = {}
     for entry in map(orjson.loads, entries):
         if entry["act"] in IGNORED_ACTIONS:

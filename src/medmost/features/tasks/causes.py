@@ -170,8 +170,10 @@ CAUSES: Final = {
     **_review(
         "disputed",
         "",
-        _REPLY,
-        severity=SERIOUS,
+        Label(
+            "Gosuslugi still shows a delivered record until the report is confirmed. "
+            "Check the record with the clinic today and reply to the citizen."
+        ),
         hides=False,
         request=Label("The patient reports that these records are not theirs. Tell us whose they are."),
     ),

@@ -72,13 +72,13 @@ REPORT_LABELS: Final = {
                 "The record is sent as usual. If the error is real, have it corrected in the source system."
             ),
             "not_mine": Label(
-                "The record is hidden from the citizen and is not sent. Ask the clinic whose it is. Do "
+                "Changes to the record are not sent. Ask the clinic whose it is. Do "
                 "not name another patient in your reply."
             ),
         }
     ),
     "confirm_button_labels": Choices(
-        {"error": Label("Confirm the error"), "not_mine": Label("Not theirs: keep it blocked")}
+        {"error": Label("Confirm the error"), "not_mine": Label("Not theirs: remove from Gosuslugi")}
     ),
     "reject_button_labels": Choices(
         {"error": Label("No error found"), "not_mine": Label("It is theirs: unblock it")}

@@ -24,9 +24,10 @@ from medmost.features.documents.remd.client import load_error_actions
 from medmost.features.documents.remd.outcomes import registered_versions
 from medmost.features.links.evidence import differing_attributes
 from medmost.features.pairs.choices import ATTRIBUTE_LABELS
+from medmost.features.pairs.error_texts import rejection_text
 from medmost.features.pairs.labels_service import name_rows, policy_numbers
 from medmost.features.pairs.schemas import InvalidField
-from medmost.features.pairs.service import pair_line
+from medmost.features.pairs.service import invalid_fields
 from medmost.features.tasks import store, titles
 from medmost.features.tasks.causes import (
     CAUSES,
@@ -221,7 +222,8 @@ def _grouped(
     rows = pairs.by_ids(tx, app.context.cipher, {pair for pair, __ in examples})
     for pair, group in examples:
         if group.cause in ("refused", "correction_held"):
-            group.refused = mask((pair_line(app, rows[pair]).refused or "").partition(" ")[2])
+            text = rejection_text(app, rows[pair].pair, values=bool(remarks))
+            group.refused = mask((text or "").partition(" ")[2])
         group.problems = [
             problem if problem.reason == "unknown_code" else structs.replace(problem, value=UNSET)
             for problem in _invalid_fields(app, rows[pair], group.side)
@@ -230,7 +232,7 @@ def _grouped(
 
 
 def _invalid_fields(app: App, row: PairRow, side: str) -> list[InvalidField]:
-    problems = pair_line(app, row, values=True).problems if row.state == PairState.INVALID else []
+    problems = invalid_fields(app, row.pair, values=True) if row.state == PairState.INVALID else []
     return [problem for problem in problems if problem.side == side]
 
 

@@ -32,6 +32,7 @@ class _Source(NamedTuple):
     detail: str = "''"
     kind: str = "kind"
     pair: str = "pair"
+    exposed: str = "0"
 
 
 _HOLDS: Final = "drift WHERE ended_at IS NULL AND risk = 'breaking'"
@@ -50,6 +51,9 @@ _SOURCES: Final = {
         "citizen_report WHERE state = 'open' AND NOT (topic = 'not_mine' AND EXISTS "
         "(SELECT 1 FROM pair_cause WHERE pair = citizen_report.pair AND cause = 'disputed'))",
         "created_at",
+        # The copy is on display even if the pair is listed for another cause, or its consent has ended.
+        exposed="CASE WHEN topic = 'not_mine' AND EXISTS (SELECT 1 FROM pair WHERE id = citizen_report.pair "
+        "AND g_presence = 'here') THEN 1 ELSE 0 END",
     ),
     "confirmed_error": _Source(
         "citizen_report WHERE state = 'confirmed' AND topic = 'error' AND source_version = "
@@ -74,7 +78,8 @@ _SOURCES: Final = {
 }
 _TABLES: Final = {
     cause: f"(SELECT '{cause}' AS cause, {source.kind} AS kind, {source.detail} AS detail, "
-    f"{source.pair} AS pair, 0 AS exposed, {source.since} AS since FROM {source.rows})"
+    f"{source.pair} AS pair, {source.exposed} AS exposed, "
+    f"{source.since} AS since FROM {source.rows})"
     for cause, source in _SOURCES.items()
 }
 _CLINIC: Final = "COALESCE((SELECT organization FROM record_clinic WHERE record_clinic.pair = item.pair), '')"

@@ -36,6 +36,7 @@ POST /api/v1/links/{id}/confirm: Возобновить приостановле
 POST /api/v1/links/{id}/revoke: Отозвать подключение
 GET /api/v1/reports: Обращения граждан, начиная со старых
 GET /api/v1/pairs/{pair}/reports: Обращения граждан по одной записи
+POST /api/v1/pairs/{pair}/reports: Зарегистрировать обращение о чужой записи, принятое по телефону
 POST /api/v1/reports/{id}/decide: Подтвердить или отклонить обращение гражданина
 GET /api/v1/crosswalks: Таблицы кодов и полученные коды, которых в них нет
 GET /api/v1/crosswalks/{name}: Одна таблица кодов, её поля и недостающие коды

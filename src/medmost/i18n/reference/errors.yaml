@@ -901,17 +901,17 @@ linking:
         - "Обновите список обращений."
     MM-REPORT-NOT-MINE:
       en:
-        - "A citizen reported that a record is not theirs. It is hidden and is not sent."
+        - "A citizen reported that a record is not theirs. Gosuslugi shows its copy until an operator confirms the report."
         - "Check the record with the clinic, and decide the report under Tasks."
       ru:
-        - "Гражданин сообщил о чужой записи. Она скрыта и не передаётся."
+        - "Гражданин сообщил о чужой записи. Её копия видна на Госуслугах, пока оператор не подтвердит обращение."
         - "Проверьте запись вместе с поликлиникой и примите решение в разделе «Задачи»."
     MM-REPORT-RECORD:
       en:
-        - "The reported record is not in the citizen's list."
+        - "The reported record is not in the citizen's list, or is not an existing medical record."
         - "Reload the list of records."
       ru:
-        - "Записи из обращения нет в списке гражданина."
+        - "Записи из обращения нет в списке гражданина, либо она удалена или не является медицинской."
         - "Обновите список записей."
     MM-REPORT-TEXT:
       en:
@@ -2147,10 +2147,10 @@ notifications:
         - См. [«Клиника перенесла запись другому пациенту»](troubleshooting.md#клиника-перенесла-запись-другому-пациенту).
     MM-NTF-DISPUTED:
       en:
-        - "A citizen reported that a record is not theirs. It is hidden and is not sent."
+        - "A citizen reported that a record is not theirs. Gosuslugi shows its copy until an operator confirms the report."
         - "Check the record with the clinic, and decide the report under Tasks."
       ru:
-        - "Гражданин сообщил о чужой записи. Она скрыта и не передаётся."
+        - "Гражданин сообщил о чужой записи. Её копия видна на Госуслугах, пока оператор не подтвердит обращение."
         - "Проверьте запись вместе с поликлиникой и примите решение в разделе «Задачи»."
     MM-NTF-OUTDATED:
       en:

@@ -262,7 +262,7 @@ class PostgresqlDatabase(Database):
                     server.close()
 
         try:
-            return await loop.run_in_executor(self._reader_threads[reader], run)
+            return await loop.run_in_executor(self._reader_threads[reader], copy_context().run, run)
         except _NoConnection:  # the server is down, or has no connection to spare
             with reading_on(Reader.SYNC):
                 return await self.read(work)

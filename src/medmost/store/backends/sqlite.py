@@ -159,7 +159,7 @@ class SqliteDatabase(Database):
         thread = self._other_threads.get(reader)
         run = self._run_read if thread is None else partial(self._run_other_read, reader)
         return await asyncio.get_running_loop().run_in_executor(
-            thread or self._reader_thread, self._translate_errors, run, work
+            thread or self._reader_thread, copy_context().run, partial(self._translate_errors, run, work)
         )
 
     def _translate_errors(self, run: Callable[..., T], *args: Work[T]) -> T:

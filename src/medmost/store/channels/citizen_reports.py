@@ -31,6 +31,7 @@ class ReportContents(msgspec.Struct, frozen=True):
     holder: str
     text: str
     reply: str = ""
+    filed_by: str = ""  # the operator who entered a caller's report
 
 
 class Report(msgspec.Struct, frozen=True):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextvars import ContextVar
 from typing import Any, NamedTuple
 
@@ -95,7 +95,7 @@ def append(
     )
     tx.executemany(
         "INSERT INTO journal_way (way, writer, seq) VALUES (?,?,?) ON CONFLICT DO NOTHING",
-        [(correlation_id, writer, seq) for correlation_id in correlation_ids(entry)],
+        [(key, writer, seq) for key in search_keys(entry)],
     )
     tx.executemany(
         "INSERT INTO journal_pair (pair, writer, seq) VALUES (?,?,?) ON CONFLICT DO NOTHING",
@@ -103,9 +103,14 @@ def append(
     )
 
 
-def correlation_ids(entry: dict[str, Any]) -> list[str]:
-    """Return the distinct correlation IDs in an entry."""
-    return sorted({entry.get("correlation", ""), *entry.get("ways", {}).values()} - {""})
+def search_keys(entry: dict[str, Any]) -> list[str]:
+    """Return an entry's keys in `journal_way`: its correlation IDs, and the pairs that a user viewed."""
+    views = map(_view_key, (*entry["viewed"], *entry.get("patients", ()))) if "viewed" in entry else ()
+    return sorted({entry.get("correlation", ""), *entry.get("ways", {}).values(), *views} - {""})
+
+
+def _view_key(pair: int) -> str:
+    return f"view {pair}"
 
 
 class JournalPosition(NamedTuple):
@@ -295,6 +300,7 @@ def newest(
     act: str | None = None,
     actor: str | None = None,
     correlation_id: str | None = None,
+    viewed: Collection[int] | None = None,
     before: float | None = None,
     since: float = 0.0,
     by_people: bool = False,
@@ -304,6 +310,7 @@ def newest(
 
     Args:
         correlation_id: The ID that traces a change from its detection to the resulting write.
+        viewed: Return only the views of these pairs.
         before: Return only entries that are older than this time.
         by_people: Return only actions that users performed.
     """
@@ -321,6 +328,11 @@ def newest(
         filters.append(
             _Filter(listed, (correlation_id,), "entry LIKE ? ESCAPE '!'", (_pattern("", correlation_id),))
         )
+    if viewed is not None:
+        keys = tuple(map(_view_key, sorted(viewed))) or ("",)
+        placeholders = ",".join("?" * len(keys))
+        named = f"(writer, seq) IN (SELECT writer, seq FROM journal_way WHERE way IN ({placeholders}))"
+        filters.append(_Filter(named, keys, "1 = 0", ()))
     if by_people:
         automatic = _pattern('"actor":', SYSTEM_ACTOR)
         filters += [_HAS_ACTOR, _Filter("actor != ?", (SYSTEM_ACTOR,), "entry NOT LIKE ?", (automatic,))]

@@ -42,7 +42,7 @@ journal = Table(
 journal_way = Table(
     "journal_way",
     metadata,
-    Column("way", String, nullable=False),  # correlation ID
+    Column("way", String, nullable=False),  # see `journal.search_keys`
     Column("writer", String, nullable=False),
     Column("seq", INT64, nullable=False),
     PrimaryKeyConstraint("way", "writer", "seq"),

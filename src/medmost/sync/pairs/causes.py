@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 
 from medmost.domain.reasons import review_reason
-from medmost.domain.record import BOTH, Pair
+from medmost.domain.record import BOTH, Pair, bare_code
 from medmost.domain.states import PairState
 from medmost.domain.visibility import shows_outdated_copy, shows_wrong_copy
 from medmost.i18n.field_errors import error_code
@@ -58,7 +57,7 @@ def _detail(pair: Pair) -> str:
             return f"{side} {field} {error_code(problem.reason, problem.allowed)}"
     if pair.rejection is None:
         return ""
-    code = re.split(r"[\s:]", pair.rejection.code)[0]  # any further text may quote the record
+    code = bare_code(pair.rejection.code)
     return mask(f"{pair.rejection.system} {code}".strip())[:MAX_DETAIL_LENGTH]
 
 

@@ -183,7 +183,7 @@ async def test_patient_is_named_only_to_reviewers_of_the_clinic(desk: FrontDesk)
     await desk.limit("clerk", OTHER_CLINIC)
     assert await named("clerk") == {False}
     _, journal = await desk.server.operate("journal.page", act="double-entry.view")
-    assert [(row["actor"], row["viewed"]) for row in journal["rows"]] == [("clerk", [comparison.pair])] * 7
+    assert [(row["actor"], row["viewed"]) for row in journal["rows"]] == [("clerk", [comparison.pair])]
 
 
 async def test_record_without_a_clinic_is_named_only_without_a_limit(desk: FrontDesk) -> None:

@@ -13,6 +13,7 @@ import re
 import time
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
+from functools import lru_cache
 from pathlib import Path
 from typing import Final, Literal
 from uuid import UUID, uuid4
@@ -90,6 +91,8 @@ class ErrorAction(msgspec.Struct, frozen=True):
     en: str
 
 
+_BEFORE_DETAIL: Final = ". РЭМД: "
+_NO_REASON_ADVICE: Final = ErrorAction("", *_("REMD rejected the request without a reason"))
 _UNKNOWN_CODE_ADVICE: Final = ErrorAction("", *_("REMD returned an unknown code"))
 
 
@@ -128,6 +131,18 @@ def load_error_actions(own: Path | None = None) -> dict[str, ErrorAction]:
     file = own / ERRORS if own is not None and (own / ERRORS).is_file() else BUILTIN_TEMPLATES_DIR / ERRORS
     with file.open(encoding="utf-8-sig", newline="") as rows:
         return {row["code"]: ErrorAction(row["next"], row["ru"], row["en"]) for row in csv.DictReader(rows)}
+
+
+def advice_in(reason: str, own: Path) -> str:
+    """Return medmost's advice from the start of a rejection's reason, without the text from РЭМД."""
+    advice = reason.partition(_BEFORE_DETAIL)[0]
+    return advice if advice in _advice_texts(own) else ""
+
+
+@lru_cache(1)
+def _advice_texts(own: Path) -> frozenset[str]:
+    general = (_UNKNOWN_CODE_ADVICE, _SEARCH_REJECTED_ADVICE, _NO_REASON_ADVICE)
+    return frozenset(action.ru for action in (*load_error_actions(own).values(), *general))
 
 
 class RemdClient:
@@ -313,12 +328,11 @@ def _classify_errors(errors: Iterable[tuple[str, str]], advice: Mapping[str, Err
         return rejected
     if transient is not None:
         return RemdResponse("refused" if transient.code == NUMBER_TAKEN else "later", error=transient)
-    no_reason = ErrorAction("", *_("REMD rejected the request without a reason"))
-    return RemdResponse("refused", error=_rejection(_FALLBACK_CODE, "", no_reason))
+    return RemdResponse("refused", error=_rejection(_FALLBACK_CODE, "", _NO_REASON_ADVICE))
 
 
 def _rejection(code: str, detail: str, advice: ErrorAction) -> Refused:
-    reason = f"{advice.ru}. РЭМД: {detail}" if detail else advice.ru
+    reason = f"{advice.ru}{_BEFORE_DETAIL}{detail}" if detail else advice.ru
     local_code = _CODE_BY_CATEGORY.get(advice.next, _FALLBACK_CODE)
     return Refused(
         local_code, verbatim("{advice} ({code})").format(advice=advice, code=code), said=code, reason=reason

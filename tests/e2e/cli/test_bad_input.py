@@ -76,7 +76,9 @@ class Environment:
         return result
 
     async def get_pair(self, number: str) -> Body:
-        pairs: list[Body] = await run_operation(self.systems, "pairs.show", kind="policy", key=number)
+        pairs: list[Body] = await run_operation(
+            self.systems, "pairs.show", kind="policy", key=number, values=True
+        )
         assert len(pairs) == 1
         return pairs[0]
 

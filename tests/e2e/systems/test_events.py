@@ -96,7 +96,9 @@ async def test_statuses_arrive_once_despite_faults(tmp_path: Path) -> None:
         await add_status(systems, ref, 3, "Услуга оказана", "2026-12-23T11:00:07+03:00")
 
         async def fetch_rejected() -> Any:
-            return (await try_operation(systems, "pairs.list", state="refused", kind="request"))[1]
+            return (await try_operation(systems, "pairs.list", state="refused", kind="request", values=True))[
+                1
+            ]
 
         (waiting,) = await until(fetch_rejected, "the rejection arrived through the queue", 90)
         assert "Статус не поддерживается" in waiting["refused"]

@@ -226,3 +226,21 @@ def test_date_cells() -> None:
 def test_dates_and_renewals_are_not_part_of_a_papers_text() -> None:
     stored = {"text": "№ 2", "last_day": "2030-12-24", "previous": {"text": "№ 1"}}
     assert without_added_keys(stored) == {"text": "№ 2"}
+
+
+@pytest.mark.parametrize(
+    ("text", "first_year"),
+    [
+        ("на 2028 год", 2028),
+        ("в течение 2028 года", 2028),
+        ("на 2028-2029 годы", 2028),
+        ("до конца 2028 года", None),
+        ("продлено на 2028 год", None),
+        ("на 2027 и на 2028 год", None),
+    ],
+)
+def test_named_year_starts_on_january_1(text: str, first_year: int | None) -> None:
+    period = read_period(text)
+    assert period.starts_on == (first_year and date(first_year, 1, 1))
+    assert period.includes(date(2027, 12, 20)) is (first_year is None)
+    assert period.first_day is None, "it would count as the date of signing"

@@ -6,6 +6,7 @@ error has only the system, the code and medmost's own advice.
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from medmost.app import TEMPLATES_DIR, App
@@ -17,8 +18,12 @@ from medmost.logging import mask
 from medmost.operations.rights import Right
 from medmost.operations.viewer import disclose, viewer_may
 
-_OWN_CODES: Final = frozenset({"dropped", "MM-CHANNEL-NONE", "MM-DOC-CANCEL", "MM-DOC-FIELD", "MM-DOC-NONE"})
-"""The rejections that medmost words itself, without any of the record's values."""
+_OWN_CODES: Final = frozenset(
+    {"dropped", "MM-CHANNEL-NONE", "MM-DOC-CANCEL", "MM-DOC-FIELD", "MM-DOC-FILE", "MM-DOC-NONE"}
+)
+"""The rejections that medmost words itself. They contain values only in quotation marks."""
+_QUOTATIONS: Final = re.compile("«.*»", re.DOTALL)
+_HTTP_STATUS: Final = re.compile(r"HTTP \d{3}\b")
 
 
 def rejection_text(app: App, pair: Pair, values: bool) -> str | None:
@@ -26,9 +31,13 @@ def rejection_text(app: App, pair: Pair, values: bool) -> str | None:
     rejection = rejection_of(pair)
     if rejection is None:
         return None
-    if rejection.code in _OWN_CODES or _reveal(pair, values):
+    if _reveal(pair, values):
         return str(rejection)
-    advice = advice_in(rejection.detail, app.config.folder / TEMPLATES_DIR)
+    advice = ""
+    if rejection.code in _OWN_CODES:
+        advice = _QUOTATIONS.sub("«…»", rejection.detail)
+    elif app.context.declared_kind(pair.kind).channel == "remd":
+        advice = advice_in(rejection.detail, app.config.folder / TEMPLATES_DIR)
     return str(Rejection(rejection.system, _code(rejection.code), advice))
 
 
@@ -57,4 +66,5 @@ def _reveal(pair: Pair, values: bool) -> bool:
 
 
 def _code(text: str) -> str:
-    return mask(bare_code(text))
+    status = _HTTP_STATUS.match(text)
+    return status[0] if status else mask(bare_code(text))

@@ -53,7 +53,9 @@ async def test_explanation_is_stored_until_the_delivery_ends(tmp_path: Path, for
         (pair,) = await env.database.read(
             lambda tx: tx.execute("SELECT id FROM pair WHERE kind = 'visit'").fetchone()
         )
-        (delivery,) = (await run("pairs.card", pair=pair))["deliveries"]
+        (masked,) = (await run("pairs.card", pair=pair))["deliveries"]
+        (delivery,) = (await run("pairs.card", pair=pair, values=True))["deliveries"]
+        assert delivery["response"] == f"{masked['response']}: {TEXT}"
         assert (delivery["state"], TEXT in delivery["response"]) == ("waiting", True)
         records = (await run("patients.show", pair=pair))["records"]
         assert [item["cause"]["code"] for item in records if item["record"]["pair"] == pair] == ["failing"]

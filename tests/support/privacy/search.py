@@ -15,8 +15,8 @@ from medmost.crypto.cipher import Cipher
 from medmost.features.exports.print_views import SHEETS
 from medmost.features.exports.views import RIGHTS as EXPORTS
 from medmost.features.tasks.evidence import RECORD_LISTS
-from medmost.store import reencrypt
-from medmost.store.records import compression
+from medmost.store import erasure, reencrypt
+from medmost.store.records import compression, links
 from medmost.store.transaction import Transaction, is_shared
 from support.console.server import ConsoleEnv
 from support.memory.app import MemoryEnv
@@ -91,8 +91,12 @@ async def _requests(server: ConsoleEnv) -> list[list[tuple[str, str, dict[str, A
 
     (run,) = (await server.operate("runs.list", what="audit"))[1]
     report = (await server.operate("runs.show", what="audit", id=run["id"]))[1]["report"]
+    # The other patients' pairs store no medical values. Their patient pages and findings are still opened.
+    current = links.patient_index(server.backend.context.cipher, NUMBERS["current"])
+    records = await server.backend.database.read(lambda tx: erasure.pairs_of(tx, [current]))
+    policies = await ids("pair WHERE kind = 'policy'")
     values = {
-        "pair": await ids("pair"),
+        "pair": sorted({*records, *policies}),
         "task": [task["id"] for task in (await server.operate("tasks.list"))[1]],
         "recipient": ["emias", "gosuslugi"],
         "kind": ["result", "visit"],
@@ -103,7 +107,7 @@ async def _requests(server: ConsoleEnv) -> list[list[tuple[str, str, dict[str, A
         **{name: ["none"] for name in ("name", "code", "of", "path", "file_path")},
     }
     by_path = {name: {"id_": await ids(table)} for name, table in _TABLE_BY_PATH.items()}
-    by_path["patients"] = {"pair": await ids("pair WHERE kind = 'policy'")}
+    by_path["patients"] = {"pair": policies}
     requests = [[("GET", f"/tasks?cause={cause}", {}) for cause in RECORD_LISTS]]
     for route in server.console.routes:
         if "GET" in route.methods and route.path not in _ENDLESS:

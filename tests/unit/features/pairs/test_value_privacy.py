@@ -18,7 +18,7 @@ from medmost.sync.rereads import leftover_values
 from support.console.server import app_of, console_env
 from support.memory.app import memory_env
 from support.memory.patients import document, records, result
-from support.privacy.marked_patients import NUMBERS, MarkedPatients, mark
+from support.privacy.marked_patients import DAYS_LATER, NUMBERS, MarkedPatients, mark
 from support.privacy.search import stored_marks
 
 HOUR = 3601
@@ -126,7 +126,8 @@ async def test_cleanup_spares_consents_that_last(
     monkeypatch.setattr(leftover_values, "BATCH_SIZE", 1)
     await site.run_background_work()
     assert await medical_marks(site) == {mark("expired", "delete"), mark("current", "delete")}
-    await site.end_consents()
+    site.skip(DAYS_LATER * 86_400)
+    await site.run_background_work()
     assert await medical_marks(site) == {mark("current", "delete")}
 
 

@@ -165,6 +165,7 @@ async def demo(options: argparse.Namespace) -> int:
                 visit = await prepare_visit(folder, options, people, portal_url, emias_url)
             environment = {
                 "MEDMOST_NOTICES__LANG": lang(),
+                "MEDMOST_LEGAL__IN_PERSON_SERVICES": "[]",  # all results are fictional
                 **os.environ,
                 "MEDMOST_CONSOLE__PORT": str(console),
             }

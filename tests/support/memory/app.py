@@ -210,7 +210,11 @@ async def memory_env(
         for kind in context.mappings:
             stages.set_stage(tx, kind, stage)
 
-    await database.write(initialize)
+    try:
+        await database.write(initialize)
+    except BaseException:
+        await database.close()
+        raise
     database.keys = key_ring.CipherKeys(context.cipher)
     systems = systems or {side: MemorySystem(side, _now) for side in BOTH}
     engine = Engine(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from typing import Any
 
 from medmost.domain.record import Side
@@ -10,6 +11,7 @@ from medmost.sync.stops.safety_stops import release
 from support.memory.app import MemoryEnv, mappings
 
 ANNA, BORIS, VERA = PATIENTS = "7756410834123459", "7752410895000045", "7754240826000015"
+VISIT_YEAR = datetime.now(UTC).year + 3  # most tests run on the real clock, and need an upcoming visit
 _PEOPLE = {
     ANNA: {"last_name": "Журавушкина", "snils": "11223344595", "birth_date": "1980-03-04"},
     BORIS: {"last_name": "Чайкин", "snils": "08765430300", "birth_date": "1970-08-09"},
@@ -24,7 +26,10 @@ def document(kind: str, side: Side, **fields: Any) -> dict[str, Any]:
 
 
 def visit(side: Side, patient: str, hour: int, status: str = "booked", **fields: Any) -> dict[str, Any]:
-    times = {"starts_at": f"2030-03-15T{hour:02}:00:00+03:00", "ends_at": f"2030-03-15T{hour:02}:15:00+03:00"}
+    times = {
+        "starts_at": f"{VISIT_YEAR}-03-15T{hour:02}:00:00+03:00",
+        "ends_at": f"{VISIT_YEAR}-03-15T{hour:02}:15:00+03:00",
+    }
     usual = {"policy_number": patient, "status": status, "cancel_reason": None}
     return document("visit", side, **(usual | times | fields))
 

@@ -56,7 +56,7 @@ _EXPLANATIONS: Final = {
     "clinic_only": (Label("the channel does not send this record"), _COPY),
     "horizon": (Label("older than the history horizon"), _COPY),
     "restricted": (
-        Label("the clinic has restricted this record"),
+        Label("restricted by the clinic, or to be communicated in person"),
         Label("Only the clinic can disclose it. Do not tell the citizen its contents."),
     ),
 }

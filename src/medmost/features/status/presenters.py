@@ -78,7 +78,7 @@ class KindView(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     title: str
-    stage: str
+    stage: str  # empty for the usual one, `full`
     pairs: str
     share: float  # 0…100
     percent: str
@@ -340,7 +340,7 @@ def _kind_view(name: str, status: KindStatus, lang: Lang, titles: Titles) -> Kin
     return KindView(
         name=name,
         title=kind_name(name, lang, titles),
-        stage=stage_name(status.stage, lang),
+        stage="" if status.stage == "full" else stage_name(status.stage, lang),
         pairs=format_number(pairs, lang),
         share=in_sync * 1000 // exchanged / 10 if exchanged > 0 else 100,
         percent=_percent(in_sync, exchanged, lang),

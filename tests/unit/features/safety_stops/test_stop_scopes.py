@@ -20,7 +20,16 @@ from medmost.store.records import deliveries
 from support.console.server import app_of
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.backlog import days_ago
-from support.memory.patients import ANNA, BORIS, document, records, register_patients, result, visit
+from support.memory.patients import (
+    ANNA,
+    BORIS,
+    VISIT_YEAR,
+    document,
+    records,
+    register_patients,
+    result,
+    visit,
+)
 
 ALLOWED = 6
 
@@ -39,7 +48,7 @@ class City:
         self.fields: dict[str, dict[str, Any]] = {}
 
     def new_visit(self, side: Side, clinic: int, patient: str = ANNA) -> str:
-        day = f"{2030 + next(self._days)}-03-15"
+        day = f"{VISIT_YEAR + next(self._days)}-03-15"
         times = {"starts_at": f"{day}T09:00:00+03:00", "ends_at": f"{day}T09:15:00+03:00"}
         fields = times | {"organization_oid": oid(clinic)}
         ref = self.env.systems[side].put("visit", visit(side, patient, 9, **fields))

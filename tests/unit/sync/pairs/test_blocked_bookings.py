@@ -17,7 +17,7 @@ from medmost.sync.outbound.send import Outcome, send
 from medmost.sync.rereads.patient_links import close_link
 from support.memory.clinic import ANNA, FIRST, SECOND
 from support.memory.conflicts import resolve_conflicts
-from support.memory.patients import records, visit, visits
+from support.memory.patients import VISIT_YEAR, records, visit, visits
 
 BLOCKS = {
     "suspended": lambda tx, context: report_death(tx, context, 1),
@@ -163,7 +163,7 @@ async def test_move_without_a_link_is_undone_until_the_agreed_slot_has_passed(cl
     await clinic.wait_minutes(2)
     assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
     assert all(baseline.keys().isdisjoint({"policy_number", "comment"}) for baseline in await baselines())
-    clinic.clock.at = datetime.fromisoformat("2030-03-16T03:00:00+03:00").timestamp()
+    clinic.clock.at = datetime.fromisoformat(f"{VISIT_YEAR}-03-16T03:00:00+03:00").timestamp()
     await clinic.wait_minutes(1)
     assert await baselines() == [None, None]
 

@@ -17,13 +17,13 @@ from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA
 from support.memory.conflicts import open_fields
-from support.memory.patients import document, records, visit, visits
+from support.memory.patients import VISIT_YEAR, document, records, visit, visits
 
 BLOCKS = {
     "suspended": lambda tx, context: report_death(tx, context, 1),
     "revoked": lambda tx, context: close_link(tx, context, 1, "citizen"),
 }
-MORNING = datetime.fromisoformat("2030-03-15T09:30:00+03:00").timestamp()
+MORNING = datetime.fromisoformat(f"{VISIT_YEAR}-03-15T09:30:00+03:00").timestamp()
 
 
 async def book(clinic, hour, side=Side.EMIAS):

@@ -74,6 +74,8 @@ async def test_closed_pair_loses_its_values_after_the_review(site: MarkedPatient
     await site.synchronize()
     await site.stage("visit", "double-entry")
     site.change(Side.GOSUSLUGI, "visit", ref, comment="other")
+    await site.read()
+    site.change(Side.EMIAS, "visit", site.env.emias.refs("visit")[0], comment="mistyped")
     for seconds in (site.env.context.entry_grace_seconds + 1, 0):
         await site.read()
         site.skip(seconds)

@@ -6,7 +6,7 @@ from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.reasons import WRONG_COPY, reasons_of
 from medmost.operations.rights import Right
 from medmost.operations.viewer import viewer_may
-from medmost.store.controls.comparisons import EntryComparison
+from medmost.store.controls.comparisons import EntryComparison, values_of
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
@@ -31,6 +31,13 @@ def may_see_values(work: WorkingSet, comparison: EntryComparison, partner: int |
     is_forbidden = any(reasons_of(row.pair) & WRONG_COPY for row in rows.values())
     needs_operator = is_forbidden or Access.SUSPENDED in access
     return may_review(context, comparison.kind) and not (needs_operator and _is_clerk())
+
+
+def may_judge(work: WorkingSet, comparison: EntryComparison) -> bool:
+    """Return whether the user may give a verdict. A clerk cannot approve values that are withheld."""
+    if not _is_clerk():
+        return True
+    return may_see_values(work, comparison, values_of(work.tx, work.context.cipher, comparison).partner)
 
 
 def _is_clerk() -> bool:

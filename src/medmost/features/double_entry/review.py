@@ -10,7 +10,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.rollout.criteria import USER_ERRORS, ComparisonVerdict
 from medmost.domain.rollout.double_entry import RECORD
 from medmost.domain.states import View
-from medmost.features.double_entry.access import may_see_values
+from medmost.features.double_entry.access import may_judge, may_see_values
 from medmost.features.double_entry.schemas import Correction, Entry, EntryLine
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.mapping.compiler import KindMapping
@@ -65,7 +65,9 @@ def record_verdict(
         (*VERDICTS, RIGHT) if comparison is not None and _is_shadow(comparison) else tuple(VERDICTS)
     )
     reviewable = (*VERDICTS, *OPEN_VERDICTS)
-    hidden = comparison is not None and organization not in ("", comparison.organization)
+    hidden = comparison is not None and not (
+        organization in ("", comparison.organization) and may_judge(WorkingSet(tx, context), comparison)
+    )
     if comparison is None or hidden or not (comparison.verdict in reviewable or _is_shadow(comparison)):
         raise Fatal("MM-ENTRY-NONE", _("comparison {id} is not among the differences").format(id=id_))
     if verdict not in valid_verdicts:

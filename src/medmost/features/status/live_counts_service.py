@@ -10,6 +10,7 @@ from medmost.app import App
 from medmost.auth.roles import Role
 from medmost.domain.record import Side
 from medmost.features.double_entry import review
+from medmost.features.double_entry.access import may_review
 from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES
 from medmost.features.status.schemas import (
     Carried,
@@ -47,6 +48,7 @@ LISTS: Final[dict[str, tuple[state_counts.CountedTable, tuple[str, ...]]]] = {
 async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
     """Return the number of conflicts, held records, pending proposals and other open items, by list."""
     kinds = list(app.context.mappings)
+    hidden = [kind for kind in kinds if not may_review(app.context, kind)]
     open_incidents = await app.notifier.open_incidents()
 
     def query(tx: Transaction) -> dict[str, int]:
@@ -63,7 +65,7 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
             "conflicts": conflicts.count(tx, "open", kinds),
             "waiting": state_counts.count(tx, "pair", MANUAL_REVIEW_STATES, kinds),
             "dead": deliveries.count_failed(tx),
-            "entries": comparisons.count(tx, review.OPEN_VERDICTS, request.organization),
+            "entries": comparisons.count(tx, review.OPEN_VERDICTS, request.organization, except_kinds=hidden),
             "documents": documents.count_unsigned(tx),
             **(
                 {"signing": documents.count_to_sign(tx, app.context.cipher, request.doctor)}

@@ -12,6 +12,7 @@ from msgspec import structs
 
 from medmost.auth.roles import Role
 from medmost.domain.consent import Suspension
+from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.record import POLICY, Side
 from medmost.features.tasks import store
 from medmost.features.tasks.causes import (
@@ -172,6 +173,8 @@ def _party(problem: Problem, is_widespread: bool) -> Party:
         return Party.PORTAL
     if problem.cause == "refused" and side == Side.EMIAS:
         return Party.OPERATOR  # the change came from a citizen, so the clinic has nothing to correct
+    if problem.cause == "entry" and problem.kind not in DOUBLE_ENTRY_KINDS:
+        return Party.OPERATOR  # clerks do not see samples of results and vaccinations
     return CAUSES[problem.cause].party
 
 

@@ -281,11 +281,15 @@ def page(
     ]
 
 
-def count(tx: Transaction, verdicts: Sequence[str], organization: str = "") -> int:
+def count(
+    tx: Transaction, verdicts: Sequence[str], organization: str = "", *, except_kinds: Sequence[str] = ()
+) -> int:
     """Return the number of comparisons with one of `verdicts`, optionally filtered by `organization`."""
     condition, values = ("AND organization = ?", [organization]) if organization else ("", [])
+    if except_kinds:
+        condition += f" AND kind NOT IN ({_in_list(except_kinds)})"
     query = f"SELECT COUNT(*) FROM comparison WHERE verdict IN ({_in_list(verdicts)}) {condition}"
-    return int(tx.execute(query, [*verdicts, *values]).fetchone()[0])
+    return int(tx.execute(query, [*verdicts, *values, *except_kinds]).fetchone()[0])
 
 
 def count_by_verdict(

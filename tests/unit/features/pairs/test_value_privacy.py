@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from medmost.domain.errors import Unusable
 from medmost.domain.record import Pair, Rejection, Side
 from medmost.features.documents.remd.client import load_error_actions
 from medmost.features.pairs.error_texts import rejection_text
@@ -131,6 +132,27 @@ async def test_cleanup_spares_consents_that_last(
     site.skip(DAYS_LATER * 86_400)
     await site.run_background_work()
     assert await medical_marks(site) == {mark("current", "delete")}
+
+
+async def test_cleanup_spares_a_new_link_and_a_previous_number(
+    site: MarkedPatients, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    env = site.env
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(replan, "erase_closed", lambda *_: None)
+        for patient in ("withdrawn", "current"):
+            ref, _ = await deliver(site, patient, "deleted")
+            await site.close_records([(Side.EMIAS, "result", ref, "delete")])
+        await run(site, "link.revoke", id=site.links["withdrawn"])
+        await env.link(NUMBERS["withdrawn"])
+        card = env.emias.refs("policy")[list(NUMBERS).index("current")]
+        site.change(Side.EMIAS, "policy", card, policy_number="7700000000000031")
+        await site.synchronize()
+    await env.database.write(lambda tx: settings.delete(tx, leftover_values.POSITION))
+    await site.run_background_work()
+    assert await medical_marks(site) == {mark("withdrawn", "deleted"), mark("current", "deleted")}
+    await run(site, "link.revoke", id=site.links["current"])
+    assert await medical_marks(site) == {mark("withdrawn", "deleted")}
 
 
 async def test_consent_also_expires_during_another_suspension(site: MarkedPatients) -> None:
@@ -263,3 +285,24 @@ async def test_operator_files_a_callers_report(site: MarkedPatients, is_withdraw
     await run(site, "report.decide", id=report["id"], confirmed=True, reply="Удалена")
     assert site.env.gosuslugi.refs("result") == []
     assert "still shows" not in await get(site, "operator", f"/pairs/{pair}?lang=en")
+
+
+async def test_samples_of_results_are_the_operators_work(site: MarkedPatients) -> None:
+    await site.run_trials(("current",))
+    (sample,) = await site.comparisons("asked")
+    outcomes = {}
+    for role in ("clerk", "operator"):
+        async with site.server.browser(role) as client:
+            _, counts = await client.request("GET", "/counts")
+            await client.request("POST", f"/api/v1/entries/{sample.id}", {"verdict": "right"})
+        outcomes[role] = (counts["/tasks"], counts["/entries"], await site.comparisons("asked"))
+    assert outcomes == {"clerk": (1, 1, [sample]), "operator": (2, 2, [])}
+
+
+async def test_only_values_need_a_writable_database(site: MarkedPatients) -> None:
+    _, pair = await deliver(site)
+    site.env.database._writer.execute("PRAGMA query_only = on")
+    assert (await run(site, "pairs.card", pair=pair))["pair"] == pair
+    with pytest.raises(Unusable):
+        await run(site, "pairs.card", pair=pair, values=True)
+    site.env.database._writer.execute("PRAGMA query_only = off")

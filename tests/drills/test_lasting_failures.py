@@ -171,7 +171,7 @@ def test_lasting_failure_is_reported_once_and_ends_by_itself(tmp_path, monkeypat
         site.poll()
         seconds = await site.until(notifications, (limit_minutes + 5) * MINUTE)
         assert seconds >= (limit_minutes - 1) * MINUTE
-        await asyncio.sleep(2 * HOUR if IS_FULL else MINUTE)
+        await asyncio.sleep(20 * MINUTE if IS_FULL else MINUTE)
         (notification,) = notifications()
         signs = await site.signs()
         (stalled,) = signs.status.stalled_routes

@@ -29,6 +29,7 @@ from support.e2e.smtp_server import MailHandler, mail_server, mailbox
 
 # Apprise imports the deprecated `imghdr` module.
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
+CALM_SECONDS = 300  # after which the end of an outage is announced
 START = datetime(2026, 11, 23, 7, 0, tzinfo=UTC)
 DUTY = ContactSettings(
     support="Поддержка: 8-800-000-00-00", people=(Recipient(name="Дежурный", urls=("duty://one",)),)
@@ -104,7 +105,7 @@ async def test_outage_sends_one_alert_and_one_recovery() -> None:
         await harness.emit("unreachable", code="MM-SYS-CONNECT")
         await harness.advance(2)
     await harness.emit("reachable")
-    await harness.advance(60)
+    await harness.advance(CALM_SECONDS + 60)
     assert harness.titles == ["medmost: ЕМИАС: нет связи", "medmost: ЕМИАС: связь восстановлена"]
     assert "не отвечает с 23.11.2026 10:00:00 МСК" in harness.sent[0][2]
     assert "до 23.11.2026 10:02:00 МСК (2 мин)" in harness.sent[1][2]
@@ -132,7 +133,7 @@ async def test_flapping_during_outage_sends_no_extra_notifications() -> None:
         await harness.emit("unreachable")
         await harness.advance(5)
     await harness.emit("reachable")
-    await harness.advance(60)
+    await harness.advance(CALM_SECONDS + 60)
     assert len(harness.titles) == 2
 
 
@@ -141,7 +142,7 @@ async def test_outage_is_reported_despite_late_tick() -> None:
     await harness.emit("unreachable")
     harness.now += timedelta(seconds=40)
     await harness.emit("reachable")
-    harness.now += timedelta(seconds=40)
+    harness.now += timedelta(seconds=CALM_SECONDS)
     await harness.emit("unreachable")
     await harness.advance(1)
     assert harness.titles == ["medmost: ЕМИАС: нет связи", "medmost: ЕМИАС: связь восстановлена"]
@@ -153,7 +154,7 @@ async def test_second_outage_is_reported_again() -> None:
         await harness.emit("unreachable")
         await harness.advance(30)
         await harness.emit("reachable")
-        await harness.advance(30)
+        await harness.advance(CALM_SECONDS + 30)
     assert len(harness.titles) == 4
 
 
@@ -174,7 +175,7 @@ async def test_open_outage_survives_a_restart() -> None:
     await harness.advance(20)
     harness.restart()
     await harness.emit("reachable")
-    await harness.advance(20)
+    await harness.advance(CALM_SECONDS + 20)
     assert len(harness.titles) == 2
 
 
@@ -309,9 +310,9 @@ async def test_recovery_is_never_sent_before_its_alert() -> None:
     await harness.emit("unreachable")
     await harness.advance(20)
     await harness.emit("reachable")
-    await harness.advance(16)
+    await harness.advance(CALM_SECONDS + 16)
     harness.failing_urls = set()
-    await harness.advance(60)
+    await harness.advance(240)
     assert harness.titles == ["medmost: ЕМИАС: нет связи", "medmost: ЕМИАС: связь восстановлена"]
 
 
@@ -368,8 +369,22 @@ async def test_unacknowledged_incident_is_escalated() -> None:
     await harness.advance(2 * 60)
     assert [url for url, _, _ in harness.sent] == ["duty://one", "duty://two"]
     await harness.emit("reachable")
-    await harness.advance(60)
+    await harness.advance(CALM_SECONDS + 60)
     assert sorted(url for url, _, _ in harness.sent[2:]) == ["duty://one", "duty://two"]
+
+
+@pytest.mark.parametrize("returns", [True, False])
+async def test_escalation_waits_while_an_outage_seems_to_be_over(returns: bool) -> None:
+    harness = NotifierHarness(TWO_CONTACTS)
+    await harness.emit("unreachable")
+    await harness.advance(13 * 60, step=10)
+    await harness.emit("reachable")
+    await harness.advance(CALM_SECONDS - 10, step=10)
+    assert len(harness.sent) == 1
+    if returns:
+        await harness.emit("unreachable")
+    await harness.advance(60)
+    assert [url for url, _, _ in harness.sent[1:]] == ["duty://two" if returns else "duty://one"]
 
 
 async def test_acknowledged_incident_is_not_escalated() -> None:
@@ -382,7 +397,7 @@ async def test_acknowledged_incident_is_not_escalated() -> None:
     assert [incident["acknowledged"] for incident in await harness.notifier.open_incidents()] == [True]
     await harness.advance(20 * 60, step=10)
     await harness.emit("reachable")
-    await harness.advance(60)
+    await harness.advance(CALM_SECONDS + 60)
     assert {url for url, _, _ in harness.sent} == {"duty://one"}
     assert len(harness.sent) == 2
     assert await harness.notifier.open_incidents() == []
@@ -422,7 +437,7 @@ async def test_incident_is_reported_when_silence_expires() -> None:
     await harness.advance(20)
     assert harness.titles == ["medmost: ЕМИАС: нет связи"]
     await harness.emit("reachable")
-    await harness.advance(20)
+    await harness.advance(CALM_SECONDS + 20)
     assert harness.titles[1:] == ["medmost: ЕМИАС: связь восстановлена"]
 
 
@@ -679,7 +694,7 @@ async def test_invalid_mailbox_causes_no_delay_or_duplicates() -> None:
         await harness.emit("unreachable")
         await harness.advance(120, step=60)
         await harness.emit("reachable")
-        await harness.advance(120, step=60)
+        await harness.advance(CALM_SECONDS + 120, step=60)
     safety_stop, outage, recovery = dict.fromkeys(title for _, title in mailboxes.messages)
     valid = ("chief", "copy", "duty")
     assert sorted(mailboxes.messages) == sorted(

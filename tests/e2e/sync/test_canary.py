@@ -68,7 +68,7 @@ async def cause_failures(env: CanaryEnv, portal: str) -> None:
     await systems.faults("emias", {"effect": "status", "code": 503})
     await until(lambda: subject(env, "нет связи"), "the notice of an outage", 40)
     await systems.faults("emias")
-    await until(lambda: subject(env, "связь восстановлена"), "its all-clear", 40)
+    await until(lambda: subject(env, "связь восстановлена"), "its all-clear", 160)
     await until(lambda: subject(env, "отказ"), "the notification of a rejection")
 
 

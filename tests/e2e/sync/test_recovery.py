@@ -264,7 +264,7 @@ async def test_outage_is_reported_and_changes_catch_up(systems: Systems) -> None
         await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)2223344")
         await systems.start("emias")
         await until(lambda: has_phone(systems, emias_ref, "+79162223344"), "the change at EMIAS", within=60)
-        await until(lambda: is_logged(service, "MM-NTF-CLEAR"), "the all-clear", within=60)
+        await until(lambda: is_logged(service, "MM-NTF-CLEAR"), "the all-clear", within=90)
         await check_restart_after_kill(systems, service, gosuslugi_ref, emias_ref)
 
 

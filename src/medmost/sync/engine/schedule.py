@@ -1,8 +1,8 @@
 """Schedule the polling of each kind and system, by default every 5 to 15 minutes depending on load.
 
 A cycle that a rate limit (HTTP 429) ends multiplies the interval by 1.5, and a complete one shortens it by a
-tenth of the range. An outage does not affect the interval, because the outage monitor triggers a poll of
-every kind when it ends. A list that fails while its system is reachable is retried with exponential backoff.
+tenth of the range. An outage does not affect the interval, because the polls that it interrupts are
+repeated when it ends. A list that fails while its system is reachable is retried with exponential backoff.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from medmost.features.audit.verify_range import RangeVerifier
 from medmost.features.runs.slices.store import Slice
 from medmost.sync.inbound import single_record
 from medmost.sync.matching import previous_pairs
-from medmost.sync.pairs import planning, replan
+from medmost.sync.pairs import planning, stored_values
 from medmost.sync.rereads.patient_links import close_link
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.horizon import DAY, dated, prune, started
@@ -35,7 +35,7 @@ RESTRICTED = {"confidentialityCode": "R"}
 def earlier_release() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(planning, "plan_retractions", lambda *_: {})
-        patch.setattr(replan, "summary_of", lambda *_: None)
+        patch.setattr(stored_values, "summary_of", lambda *_: None)
         patch.setattr(previous_pairs, "restore", lambda *_: None)
         for name in ("update_summary", "is_correction", "verify_mismatch"):
             patch.setattr(single_record, name, lambda *_, **__: False)

@@ -9,8 +9,9 @@ import pytest
 
 from drills.harness import DAY, MINUTE
 from drills.outside_parts import FERZL, FailingSite, federal_only, is_write
+from medmost.domain.routes import BOOKINGS
 from medmost.store import settings
-from medmost.store.history import events
+from medmost.store.history import events, streaks
 
 
 def drill(services=""):
@@ -41,6 +42,9 @@ async def test_bad_record_among_successful_ones_is_no_incident(site):
     await wait(site, 25)
     assert bad not in site.copies()
     assert site.notified() == []
+    site.fail("gosuslugi", "down", is_write)  # a record cannot cause status 503
+    assert await site.until(site.notified, 35 * MINUTE) >= 15 * MINUTE
+    assert site.notified() == ["MM-NTF-FAILING"]
 
 
 @drill()
@@ -125,6 +129,27 @@ async def test_change_that_needs_no_call_to_the_hub_is_no_success(site):
     await wait(site, 8)
     signs = await site.signs()
     assert [channel.name for channel in signs.overview.channels if not channel.works] == ["FER"]
+
+
+@drill(federal_only())
+async def test_wait_for_a_verdict_does_not_join_two_brief_failures(site):
+    site.confirms = False
+    for minutes in (15, 1):
+        site.fail("remd", "down")
+        site.add_document()
+        await wait(site, 0.5)
+        site.failures.clear()
+        await wait(site, minutes)
+    assert site.notified() == []
+
+
+@drill(federal_only())
+async def test_bookings_in_an_outage_do_not_count_toward_a_second_incident(site):
+    site.fail("emias", "down")
+    await site.until(site.notified, 2 * MINUTE)
+    for _ in range(3):
+        assert not await site.book()
+        assert BOOKINGS not in await site.app.database.read(streaks.load)
 
 
 @drill(FERZL)

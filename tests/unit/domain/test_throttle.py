@@ -78,3 +78,14 @@ def test_outage_sets_no_limit():
     throttle = Throttle()
     assert not any(send(throttle, now, 503) for now in range(10))
     assert not throttle.is_limited(10)
+
+
+def test_one_success_opens_a_closed_limit():
+    throttle = Throttle()
+    for request in range(3):
+        ticket = throttle.start("/a", 0, request=request)
+        throttle.reject(ticket, 0, may_be_outage=False)
+        throttle.finish(ticket)
+    assert throttle.is_closed(1)
+    send(throttle, 1, 200)
+    assert not throttle.is_closed(10)

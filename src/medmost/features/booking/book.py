@@ -30,7 +30,7 @@ from medmost.store.channels import availability, bookings
 from medmost.store.channels.bookings import BookingAction, CallOutcome
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database
-from medmost.store.history import journal, streaks
+from medmost.store.history import incidents, journal, streaks
 from medmost.store.records import pairs, refs
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
@@ -372,11 +372,11 @@ class BookingHandler:
         return outcome
 
     def _count_booking(self, tx: Transaction, outcome: CallOutcome, result: Outcome | None) -> None:
-        """Count a success or a technical failure. A taken slot or another rejection is neither."""
+        """Count a success or a technical failure. A rejection is neither, and an outage has its own alert."""
         now = self._context.clock.now()
         if outcome is CallOutcome.DONE:
             streaks.add_result(tx, routes.BOOKINGS, now, None)
-        elif outcome is CallOutcome.LATE:
+        elif outcome is CallOutcome.LATE and Side.EMIAS not in incidents.unavailable_systems(tx):
             code = result.error.code if result is not None and result.error is not None else "MM-SYS-LOST"
             streaks.add_result(tx, routes.BOOKINGS, now, code)
 

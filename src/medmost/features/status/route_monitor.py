@@ -142,7 +142,7 @@ class _Review:
         known = {*streak.pairs, *streak.accepted, *streak.isolated}
         queued = self._queued(route, known)
         streak = streak.without(known - queued.keys())
-        if streak.cause is not None or not streak.pairs:
+        if streak.cause is not None or not streak.failures:
             return streak
         active = [queued[pair] for pair in streak.pairs if self._is_active(queued[pair])]
         streak = streak.held(self._now, is_held=not active or self._is_explained(streak))

@@ -7,6 +7,7 @@ from collections.abc import Collection
 import msgspec
 
 from medmost.domain.routes import RouteName
+from medmost.store import settings
 from medmost.store.rows import insert, select_rows
 from medmost.store.transaction import Transaction
 
@@ -90,6 +91,16 @@ def ongoing(tx: Transaction, events: Collection[str]) -> list[StoredIncident]:
 def unavailable_systems(tx: Transaction) -> set[str]:
     """Return the systems that have an outage or deny access."""
     return {incident.system for incident in ongoing(tx, ("unreachable", "token"))}
+
+
+def confirm_unavailable(tx: Transaction, system: str, now: float) -> None:
+    """Record that a process still finds a system unavailable."""
+    settings.set_setting(tx, f"unavailable.{system}", str(now))
+
+
+def last_confirmed_at(tx: Transaction, incident: StoredIncident) -> float:
+    """Return the latest time at which any process has reported an outage or denied access."""
+    return max(incident.since, float(settings.setting(tx, f"unavailable.{incident.system}") or 0))
 
 
 def outage_start(tx: Transaction, system: str) -> float | None:

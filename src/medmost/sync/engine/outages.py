@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
 from datetime import datetime
+from functools import partial
 
 import structlog
 
@@ -36,6 +37,10 @@ HEALTHY_PROBE_SECONDS = 60.0
 """The interval for any other system. A write does not show the system's time, or that lists work."""
 TOKEN_REJECTION_SECONDS = 30.0
 """How long a system must reject new tokens before that counts as denied access."""
+CONFIRM_SECONDS = 60.0
+ABANDONED_SECONDS = 300.0
+"""How often a worker confirms its incident, and the time without that after which another worker ends it."""
+CLOSING_EVENTS = {"unreachable": "reachable", "token": "token-ok"}
 INTERRUPTED_WRITE_CODES = ("MM-SYS-DOWN", "MM-SYS-LOST")
 """The error codes of writes that were interrupted by an outage and may have been applied."""
 LIST_ERROR_CODES = ("MM-SYS-PAGE", RESPONSE_TOO_LARGE, RECORD_FAILED, failures.INTERNAL)
@@ -83,6 +88,7 @@ class OutageMonitor:
         self._probed_at: dict[Side, float] = {}
         self._check_requested_at: dict[Side, float] = {}
         self._tokens_rejected_at: dict[Side, float] = {}
+        self._reviewed_at: dict[Side, float] = {}
         self._has_worked: set[Side] = set()
         self._subscribed: set[Side] = set()
         self._auth_failed: set[Side] = set()
@@ -191,6 +197,7 @@ class OutageMonitor:
             self._auth_failed.discard(side)
             await self._emit_event("token-ok", side)
         if is_reachable == self.reachable[side]:
+            await self._review_shared_incidents(side, works=error is None)
             return
         self.reachable[side] = is_reachable
         code = "" if error is None or is_reachable else error.code  # a recovery ends an outage of any code
@@ -209,10 +216,27 @@ class OutageMonitor:
         if side in self._has_worked:
             return
         self._has_worked.add(side)
-        closing_events = {"unreachable": "reachable", "token": "token-ok"}
-        for incident in await self._database.read(lambda tx: incidents.ongoing(tx, closing_events)):
-            if incident.system == side:
-                await self._emit_event(closing_events[incident.event], side)
+        for incident in await self._database.read(partial(_open_incidents, side=side)):
+            await self._emit_event(CLOSING_EVENTS[incident.event], side)
+
+    async def _review_shared_incidents(self, side: Side, *, works: bool) -> None:
+        """Confirm this worker's incident, or end those of a worker that has stopped.
+
+        Nothing else would end them, and an open one suppresses the alerts about stale lists and writes.
+        """
+        now = self._context.clock.now()
+        if not self._database.shared or 0 <= now - self._reviewed_at.get(side, 0.0) < CONFIRM_SECONDS:
+            return
+        self._reviewed_at[side] = now
+        if side in self._auth_failed or not self.reachable[side]:
+            await self._database.write(partial(incidents.confirm_unavailable, system=side.value, now=now))
+        elif works:
+            for incident in await self._database.read(partial(_open_incidents, side=side)):
+                confirmed_at = await self._database.read(
+                    partial(incidents.last_confirmed_at, incident=incident)
+                )
+                if abs(now - confirmed_at) >= ABANDONED_SECONDS:
+                    await self._emit_event(CLOSING_EVENTS[incident.event], side)
 
     async def after_poll(self, side: Side, kind: str, error: MedmostError | None) -> None:
         """Process the result of a polling cycle, emitting an event if a list fails or recovers.
@@ -266,6 +290,10 @@ class OutageMonitor:
             lambda tx: events.add_event(tx, now, event, system=side.value, kind=kind, code=code)
         )
         self._wakeup.notify("notify")
+
+
+def _open_incidents(tx: Transaction, side: Side) -> list[incidents.StoredIncident]:
+    return [incident for incident in incidents.ongoing(tx, CLOSING_EVENTS) if incident.system == side]
 
 
 def _is_outage(error: MedmostError) -> bool:

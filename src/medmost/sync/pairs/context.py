@@ -154,8 +154,8 @@ class Context:
     normalized_kinds: frozenset[str] = frozenset()
     guesses: tuple[str, ...] = ()  # the unconfirmed lines of a drafted system file, which block all writes
     # Booking is enabled, so availability is indexed (`sync.pairs.availability`).
-    uses_ferzl: bool = False
     booking_enabled: bool = False
+    uses_ferzl: bool = False
     unlinked_bookings: UnlinkedBookings = UnlinkedBookings.IGNORE
     booking_basis: str = ""  # the legal basis for forwarding such a booking, for the journal
     # Measured number of seconds by which each system's clock is ahead of the local clock.

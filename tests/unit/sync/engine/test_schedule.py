@@ -319,6 +319,20 @@ async def poll_results(env: MemoryEnv, event: str) -> int:
     return sum(row[2] == event for row in await env.database.read(lambda tx: events.events_after(tx, 0)))
 
 
+async def test_outage_postpones_staleness_by_its_own_length(tmp_path: Path) -> None:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        fresh = Freshness(env.context, env.database, PollInterval())
+        available = dict.fromkeys(BOTH, clock.at)
+        await env.engine.poll_once()
+        clock.at += fresh.limit - 10
+        await fresh.check(dict.fromkeys(BOTH))
+        for seconds, is_stale in ((10_000, False), (20, True)):
+            clock.at += seconds
+            await fresh.check(available)
+            assert bool(fresh.stale) == is_stale
+
+
 async def test_unavailable_system_is_not_reported_as_stale(tmp_path: Path) -> None:
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:

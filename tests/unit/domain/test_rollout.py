@@ -122,6 +122,12 @@ def test_each_criterion_blocks_gate_independently(
     assert unmet_criteria(clean(**overrides)) == blocking
 
 
+def test_tolerated_differences_may_be_unreviewed() -> None:
+    tolerant = replace(PRODUCTION, differences=5)
+    assert is_gate_open(gate(clean(unreviewed=5), tolerant))
+    assert not is_gate_open(gate(clean(unreviewed=6), tolerant))
+
+
 def test_empty_trial_does_not_open_gate() -> None:
     conditions = gate(TrialStatistics(fields={"birth_date": Count()}), PRODUCTION)
     assert {condition.name for condition in conditions if not condition.holds} >= {

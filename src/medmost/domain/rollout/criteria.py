@@ -315,7 +315,7 @@ def _double_entry_criteria(program: TrialStatistics, profile: Profile) -> list[C
         *(_cover(program, profile, operation) for operation in profile.covered),
         _at_most("freshness", "p95", profile.fresh_p95, program.fresh_p95),
         _at_most("freshness", "p99", profile.fresh_p99, program.fresh_p99),
-        _at_most("review", "", 0, program.unreviewed),
+        _at_most("review", "", profile.differences, program.unreviewed),
     ]
 
 

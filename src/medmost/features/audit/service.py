@@ -171,8 +171,12 @@ async def _update_gates(app: App, report: AuditReport, unresolved: list[AuditFin
         if not finding.awaits_stage:
             refs = {} if finding.what in WRONG_COPIES else finding.refs  # no comparison excuses a wrong copy
             differing.setdefault(finding.kind, []).append(refs)
-    # An audit of some slices can block a promotion, but it is not the audit that a promotion needs.
-    kinds = [kind for kind in report.kinds if kind not in report.partial or kind in differing]
+    # An incomplete audit can block a promotion, but it is not the audit that a promotion needs.
+    kinds = [
+        kind
+        for kind, counts in report.kinds.items()
+        if kind in differing or not (kind in report.partial or counts.registry_unavailable)
+    ]
     await app.database.write(lambda tx: record_audit_result(tx, app.context, kinds, differing))
 
 

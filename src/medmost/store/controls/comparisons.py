@@ -243,14 +243,16 @@ def overdue_entries(tx: Transaction, kind: str, round_: int) -> list[EntryCompar
 def unentered_pairs(tx: Transaction, kind: str, source: Side, organization: str) -> set[int]:
     """Return the pairs that are behind, with an entry in `source` that is neither matched nor reviewed.
 
-    A void create is included, because it may have been mistaken for another record's mistyped second entry.
+    A void create may have been mistaken for a mistyped second entry, so it is included until that review.
     An empty `organization` selects all organizations.
     """
     query = (
         "SELECT pair.id FROM comparison JOIN pair ON pair.id = comparison.pair "
         "WHERE verdict IN ('waiting', 'undecided', 'void') AND comparison.kind = ? AND source = ? "
         "AND ? IN ('', organization) AND pair.state = 'behind' "
-        "AND (verdict != 'void' OR 'never' IN (g_presence, e_presence))"
+        "AND (verdict != 'void' OR 'never' IN (g_presence, e_presence) AND comparison.patient_index IN ("
+        "SELECT patient_index FROM comparison AS typo "
+        "WHERE typo.verdict = 'undecided' AND typo.operation = 'create' AND typo.answered = 1))"
     )
     return {pair for (pair,) in tx.execute(query, (kind, source.value, organization))}
 

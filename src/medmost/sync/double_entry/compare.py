@@ -16,6 +16,7 @@ from medmost.store.controls.comparisons import VOID, WAITING, EntryComparison
 from medmost.store.controls.trials import Trial
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry.expected_write import close, compare_entry, invalid_field_names
+from medmost.sync.double_entry.false_matches import undo_false_match
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -42,6 +43,8 @@ def record_entry(
     if trial is None or held or _predates(observation, trial.began_at):
         return
     names = _entered_fields(work, row, observation, before)
+    if previous_presence == Presence.NEVER:
+        undo_false_match(work, row, observation.side)
     pending = None
     for comparison in comparisons.unresolved_for_pair(work.tx, row.pair.id):
         if comparison.verdict != WAITING:

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain.record import Side
-from medmost.features.audit import schemas, sliced
+from medmost.features.audit import schemas, service, sliced
 from medmost.features.citizen import history
 from medmost.features.patients.coverage import measure_coverage
 from medmost.features.stages import gate
@@ -128,6 +128,12 @@ async def test_copy_that_awaits_its_withdrawal_is_unexplained(desk):
     assert await criterion(desk, "audit", "result") == 0
 
 
+async def test_audit_that_missed_the_registry_does_not_count(desk):
+    report = schemas.AuditReport(started="", kinds={"visit": schemas.KindCounts(registry_unavailable=1)})
+    await service._update_gates(desk.server.app, report, [])
+    assert await criterion(desk, "audit") is None
+
+
 def test_held_writes_leave_room_for_other_findings():
     report = schemas.AuditReport(started="", kinds={"result": schemas.KindCounts()})
     finding = schemas.AuditFinding(kind="result", what="differing", refs={})
@@ -238,3 +244,40 @@ async def test_slot_stays_free_if_another_booking_looks_like_its_mistyped_entry(
         await desk.read()
     await desk.expire_grace_period()
     assert await portal_slot(desk) == "Свободно"
+
+
+async def book_similar_visits(desk):
+    """Make two bookings, of which the clinic's is taken for a mistyped second entry."""
+    await take_slot(desk)
+    desk.enter(PORTAL, "visit", policy_number=ANNA, cancel_reason=None, **slot(11))
+    await desk.read()
+    visit = await desk.book(EMIAS)
+    await desk.expire_grace_period()
+    return visit
+
+
+async def test_slot_of_a_mistyped_entry_is_taken_after_the_review(desk):
+    await book_similar_visits(desk)
+    (difference,) = await desk.comparisons()
+    await desk.record_verdict(difference, "emias")
+    assert await portal_slot(desk) == "Занято"
+
+
+async def test_mistyped_entry_that_is_replaced_is_an_error_by_staff(desk):
+    await desk.edit(EMIAS, await book_similar_visits(desk), status="cancelled")
+    await desk.book(EMIAS, 11)
+    await desk.expire_grace_period()
+    assert ((await desk.gate("visit")).trial.people, await criterion(desk, "review")) == (1, 0)
+
+
+@pytest.mark.parametrize("first", [EMIAS, PORTAL])
+async def test_similar_bookings_each_await_their_own_entry(desk, first):
+    hours = {EMIAS: 11, PORTAL: 10}
+    await book_similar_visits(desk)
+    await desk.book(first, hours[first])
+    await desk.expire_grace_period()
+    assert await criterion(desk, "review") == 1
+    assert await portal_slot(desk) == ("Свободно" if first is EMIAS else "Занято")
+    await desk.book(first.other, hours[first.other])
+    trial = (await desk.gate("visit")).trial
+    assert (trial.compared, trial.ours, trial.people, await criterion(desk, "review")) == (2, 0, 0, 0)

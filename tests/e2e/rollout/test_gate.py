@@ -145,6 +145,7 @@ async def test_kind_with_errors_is_rolled_back_automatically(tmp_path: Path) -> 
         assert await current_stage(team) == "double-entry"
         (rollback,) = [entry for entry in await journal_entries(team) if entry["act"] == "stage.back"]
         assert (rollback["from"], rollback["why"]) == ("roll-out:1", "fidelity")
+        assert rollback["confirmed"]
         events = await team.env.database.read(lambda tx: event_log.events_after(tx, 0))
         assert [event[2:] for event in events if event[2] == "brake"] == [
             ("brake", "", "policy", "MM-GATE-BACK")

@@ -128,6 +128,22 @@ async def test_copy_that_awaits_its_withdrawal_is_unexplained(desk):
     assert await criterion(desk, "audit", "result") == 0
 
 
+async def test_trial_does_not_explain_a_record_that_the_rollout_has_reached(desk):
+    await add_history(desk)
+    await desk.env.database.write(lambda tx: tx.execute("UPDATE pair SET bucket = 0"))
+    await force_stage(desk, "roll-out:1")
+    await audit(desk)
+    assert await criterion(desk, "audit") == 1
+
+
+async def test_pending_comparison_does_not_excuse_a_wrong_copy(desk):
+    refs = {"gosuslugi": await desk.book(PORTAL)}
+    finding = schemas.AuditFinding(kind="visit", what="misplaced_copy", refs=refs)
+    report = schemas.AuditReport(started="", kinds={"visit": schemas.KindCounts()})
+    await service._update_gates(desk.server.app, report, [finding])
+    assert await criterion(desk, "audit") == 1
+
+
 async def test_audit_that_missed_the_registry_does_not_count(desk):
     report = schemas.AuditReport(started="", kinds={"visit": schemas.KindCounts(registry_unavailable=1)})
     await service._update_gates(desk.server.app, report, [])
@@ -234,6 +250,14 @@ async def test_slot_that_arrives_first_waits_for_its_visit(desk, fields, expecte
     assert await desk.trials.check() == {(EMIAS, "visit")}
     await desk.book(EMIAS, **fields)
     assert await portal_slot(desk) == expected
+
+
+async def test_slot_stops_waiting_for_visits_that_are_not_read(desk):
+    await take_slot(desk)
+    await desk.env.engine.poll_once(["slot"])
+    desk.skip(1801)
+    await desk.env.engine.deliverers[PORTAL].run_until_idle(0.0)
+    assert await desk.env.states("slot") == {"level": 1}
 
 
 @pytest.mark.parametrize("sides", [(EMIAS, PORTAL), (PORTAL, EMIAS)])

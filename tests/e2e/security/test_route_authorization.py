@@ -136,6 +136,7 @@ async def test_clerk_accesses_only_own_organization(env: ConsoleEnv) -> None:
                     kind="policy",
                     round=1,
                     pair=MISSING_PAIR_ID,
+                    patient_index=bytes(16),
                     source=Side.EMIAS,
                     operation="update",
                     verdict=verdict,

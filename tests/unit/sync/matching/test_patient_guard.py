@@ -119,7 +119,10 @@ def test_records_of_possibly_different_patients_are_held(work: UnitOfWork) -> No
     check_same_person(work, row, next_version(work, "policy"))
     assert (row.pair.hold, work._events) == (None, set())
     check_same_person(work, row, other)
-    assert (row.pair.hold, work._events) == (Hold.IDENTITY, {("ambiguous", "emias", "policy", "MM-IDENTITY")})
+    assert (row.pair.hold, work._events) == (
+        Hold.IDENTITY,
+        {("ambiguous", "emias", "policy", "MM-IDENTITY", 0)},
+    )
 
 
 @pytest.mark.parametrize("case", ["deleted", "unreadable", "no record", "a visit"])

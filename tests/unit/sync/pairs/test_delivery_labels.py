@@ -170,7 +170,8 @@ SHOWN = pair_of("result", EDITED, record())
 )
 def test_write_is_held_only_for_the_change_that_causes_it(pair, plan, triggers):
     delivery = labeled(pair, plan, next(iter(plan.merged.writes), PORTAL))
-    assert (delivery.triggers, delivery.clinic) == (triggers, "1.2" if triggers else "")
+    is_booking = pair.kind == "visit" and CLINIC in plan.merged.writes  # a clerk's page selects it by clinic
+    assert (delivery.triggers, delivery.clinic) == (triggers, "1.2" if triggers or is_booking else "")
 
 
 def test_delivery_becomes_urgent_if_its_copy_must_be_retracted():

@@ -217,7 +217,7 @@ def test_record_with_other_patient_is_quarantined(work: UnitOfWork) -> None:
     row.pair.emias.current = example("visit", policy_number=BORIS)
     replan(work, row)
     assert (row.pair.hold, row.state, row.patient_index) == (Hold.QUARANTINED, PairState.QUARANTINED, patient)
-    assert ("quarantined", "", "visit", "MM-OTHER-PERSON") in work._events
+    assert ("quarantined", "", "visit", "MM-OTHER-PERSON", 0) in work._events
 
 
 @pytest.mark.parametrize(("hold", "follows"), [(None, True), (Hold.IDENTITY, False)])

@@ -132,7 +132,7 @@ def test_delivery_is_failed_deliveryed_after_three_days(work: UnitOfWork) -> Non
     wait(work, row, delivery, 5.0, WaitReason.UNREACHABLE)
     assert (delivery.state, work._events) == (
         DeliveryState.FAILED,
-        {("dead", "gosuslugi", "policy", "MM-DELIVERY-DEAD")},
+        {("dead", "gosuslugi", "policy", "MM-DELIVERY-DEAD", 0)},
     )
 
 

@@ -20,6 +20,7 @@ from simulation.runner import silent_plan
 from simulation.silent_oracle import SilentLog, key_of
 from simulation.silent_runs import OLD_SECONDS, SYSTEM, SilentProcess, SilentSimulation
 from simulation.system_model import EPOCH
+from support.seeds import seeds
 
 DAYS = 30 if os.environ.get("MEDMOST_FULL") else 1
 DAY = 86_400.0
@@ -170,7 +171,7 @@ class OrdinaryMonth(SilentSimulation):
 
 
 @pytest.mark.timeout(900 * DAYS)
-@pytest.mark.parametrize("daily_bookings", [20, 240], ids=["small clinic", "large clinic"])
+@pytest.mark.parametrize("daily_bookings", seeds([20, 240]), ids=["small clinic", "large clinic"])
 def test_ordinary_work_needs_no_operator(monkeypatch, daily_bookings):
     for module, name in ((engine, "WATCH_SECONDS"), (outages, "PROBE_SECONDS"), (deliver, "IDLE_SECONDS")):
         monkeypatch.setattr(module, name, 60.0)

@@ -13,6 +13,7 @@ import pytest
 
 from simulation.database import memory_directory
 from simulation.runner import RunResult, random_plan, run_plan
+from support.seeds import seeds
 
 REGRESSIONS = (5, 11, 13, 1013)
 """Seeds that revealed bugs:
@@ -38,7 +39,7 @@ def test_fault_free_run_converges(directory: Path) -> None:
     assert sum(result.synced.values()) > 80
 
 
-@pytest.mark.parametrize("seed", REGRESSIONS)
+@pytest.mark.parametrize("seed", seeds(REGRESSIONS))
 def test_regression_seed_passes(seed: int, directory: Path) -> None:
     assert not run_plan(random_plan(seed), directory).problems
 
@@ -56,7 +57,7 @@ def test_link_follows_patient_to_new_policy(new_policy_run: RunResult) -> None:
     assert new_policy_run.faults["new policy"]
 
 
-@pytest.mark.parametrize("seed", CORRECTION_SEEDS)
+@pytest.mark.parametrize("seed", seeds(CORRECTION_SEEDS))
 def test_reassigned_record_reaches_correct_patient(seed: int, directory: Path) -> None:
     """If a clinic reassigns a record, no copy remains with the previous patient."""
     kinds = ("policies", ("results", "visits", "vaccinations")[seed % 3])

@@ -21,7 +21,7 @@ async def test_confirmed_bookings_exist_despite_faults(seed: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", seeds(range(2)))
 async def test_confirmed_bookings_exist_with_two_processes_on_postgresql(
     seed: int, fresh_postgresql: FreshDatabase
 ) -> None:

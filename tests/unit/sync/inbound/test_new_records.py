@@ -26,7 +26,9 @@ SIZE = 40
 PAGES = 4
 
 
-@pytest.mark.parametrize("seeds", [range(1), pytest.param(range(1, 8), marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "seeds", [range(1), pytest.param(range(1, 8), marks=[pytest.mark.slow, pytest.mark.release])]
+)
 def test_fast_path_stores_same_rows_as_general_path(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seeds: range
 ) -> None:

@@ -19,7 +19,7 @@ domain_texts merge pairing unconfirmed_writes identity safety_stops history valu
 schedule evidence rollout double_entry bulkheads reassigned_pairs kinds typed paths mapping_row_paths
 stages waiting typos undo_snapshots contact_addresses restore_rules consent_rules xml_text
 consent_periods record_bounds error_messages reasons priorities marks rereads wrong_copies_in_trials
-throttle maintenance_seconds pass_costs
+throttle maintenance_seconds pass_costs routes
 """.split()
 SLOW_TESTS = """
 every_row_is_needed invariants_hold_in_every
@@ -51,6 +51,7 @@ sys.exit(exit_code)
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(900)
 def test_domain_has_full_branch_coverage(tmp_path: Path) -> None:
     """Property-based tests do not count, because their examples change with the source code."""
     tests = [f"tests/{find_test_file(name)}" for name in DOMAIN_TESTS]

@@ -3,6 +3,7 @@
 import pytest
 
 from medmost.domain.errors import Fatal, MedmostError, Refused, Transient
+from medmost.domain.record import bare_code
 from medmost.translation import Message
 
 
@@ -16,3 +17,7 @@ def test_error_accepts_a_message_or_two_texts(error_class: type[MedmostError]) -
         assert (error.ru, error.en, str(error)) == ("сбой {}", "failure {}", "MM-TEST-CODE: failure {}")
     with pytest.raises(TypeError):
         error_class("MM-TEST-CODE", "an untranslated text")
+
+
+def test_bare_code_omits_text_that_may_quote_a_record():
+    assert {bare_code(code) for code in ("MISMATCH", "MISMATCH: Ivanova", "MISMATCH Ivanova")} == {"MISMATCH"}

@@ -44,3 +44,14 @@ def test_only_the_same_error_of_the_same_service_shares_an_incident():
     assert failing(None, streak=bookings).stalled([first]).cause == first.cause
     assert failing(2, code="MM-SYS-DENIED").stalled([first]).cause != first.cause
     assert failing(None, streak=Streak(routes.FERZL)).stalled([first]).cause != first.cause
+
+
+def test_write_that_never_failed_is_not_remembered():
+    assert failing(1).handed_over(2) == failing(1)
+
+
+def test_time_on_hold_does_not_count():
+    streak = failing(1).held(150, is_held=False).held(200, is_held=True).held(300, is_held=True)
+    assert not streak.has_lasted(5000, 900)
+    resumed = streak.held(5000, is_held=False)
+    assert [resumed.has_lasted(now, 900) for now in (5799, 5800)] == [False, True]

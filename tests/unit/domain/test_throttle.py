@@ -82,10 +82,11 @@ def test_outage_sets_no_limit():
 
 def test_one_success_opens_a_closed_limit():
     throttle = Throttle()
-    for request in range(3):
+    for request in range(5):
         ticket = throttle.start("/a", 0, request=request)
         throttle.reject(ticket, 0, may_be_outage=False)
         throttle.finish(ticket)
     assert throttle.is_closed(1)
+    assert throttle.concurrency(1) == 1
     send(throttle, 1, 200)
     assert not throttle.is_closed(10)

@@ -645,7 +645,7 @@ async def test_statistics_follow_comparison_updates(state: Database) -> None:
             comparisons.sum_counters(tx, ["policy"], ("day", "organization"))[0]["organization"] == "1.2.643"
         )
         assert (comparisons.patients(tx, "policy", 1), comparisons.lag(tx, "policy", 1, 0.95)) == (2, 3.0)
-        assert comparisons.since(tx, "policy", 1, 0.0, 9e9) == (2, 0)
+        assert comparisons.since(tx, "policy", 1, 0.0) == (2, 0)
         assert [comparison.pair for comparison in comparisons.due(tx, 5.0)] == [3]
         assert [comparison.pair for comparison in comparisons.unresolved_for_pair(tx, 2)] == [2]
         assert comparisons.explained(tx, [1, 2, 3]) == {2, 3}

@@ -128,7 +128,9 @@ async def test_get_requests_do_not_change_state(env: ConsoleEnv) -> None:
     await env.create_conflicts(1)
 
     async def snapshot() -> list[object]:
-        queries = [f"SELECT * FROM {name}" for name in ("journal", "conflict", "delivery", "pair", "account")]  # noqa: S608  # table names are constants
+        queries = [f"SELECT * FROM {name}" for name in ("conflict", "delivery", "pair", "account")]  # noqa: S608  # table names are constants
+        # A view of a patient's values is journaled.
+        queries.append("SELECT * FROM journal WHERE act NOT IN ('record.view', 'record.list')")
         return await env.backend.database.read(lambda tx: [tx.execute(query).fetchall() for query in queries])
 
     for role in (Role.SENIOR, Role.ADMIN, Role.LINK_OFFICER, Role.SECURITY):

@@ -274,7 +274,11 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         parts = [str(fields.get(name) or "") for name in self.key]
         if not self.personal and not self.is_policy:
             return " ".join(part for part in parts if part)
-        return f"{parts[0][:2]}******{parts[0][-4:]}" if len(parts[0]) > 8 else "*" * len(parts[0])
+        return _mask(parts[0])
+
+    def masked_patient(self, fields: Fields) -> str:
+        """Return the masked policy number of a personal record's patient."""
+        return _mask(str(fields.get(self.patient or "") or ""))
 
     def key_released(self, fields: Fields | None) -> bool:
         """Return whether the record has released its natural key, as a canceled visit frees its slot.
@@ -311,3 +315,7 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
                 reached = {state for states in field.order.values() for state in states}
                 return fields.get(field.name) not in reached
         return True
+
+
+def _mask(text: str) -> str:
+    return f"{text[:2]}******{text[-4:]}" if len(text) > 8 else "*" * len(text)

@@ -232,3 +232,13 @@ class View(FastStrEnum):
     RECORD = "record.view"
     DOUBLE_ENTRY = "double-entry.view"
     LIST = "record.list"
+
+
+class Loss(FastStrEnum):
+    """The change that a record lacks after it has returned to a replaced version. The values are stored."""
+
+    DELETION = "deletion"
+    RESTRICTION = "restriction"
+    PATIENT = "patient"  # the move to another patient
+    CORRECTION = "correction"
+    CHANGE = "change"  # of a record that both systems edit, so a repair can send it again

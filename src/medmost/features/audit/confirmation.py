@@ -82,6 +82,7 @@ class _CheckResult(msgspec.Struct, kw_only=True):
     key: str = ""
     is_recent: bool = False
     known: KnownPair | None = None
+    has_gone_back: bool = False  # to an earlier version that is not restricted
 
 
 class Confirmer:
@@ -133,7 +134,9 @@ class Confirmer:
             return CandidateVerdict(
                 account=check.what, finding=_finding(candidate, check) if check.what == "foreign" else None
             )
-        state, fields = explain_difference(kind, check.what, check.fields, check.known)
+        state, fields = explain_difference(
+            kind, check.what, check.fields, check.known, has_gone_back=check.has_gone_back
+        )
         if state is not None:
             return CandidateVerdict(account=check.what, state=state)
         check.fields = fields
@@ -195,6 +198,9 @@ class Confirmer:
             check.is_recent = any(self._is_recent(record.observation) for record in present.values())
             check.what, check.fields = await self._classify(candidate.kind, present, known_pair)
             check.what = refine_finding_type(check.what, versions, known_pair)
+            source = present.get(Side.EMIAS)
+            if source and source.reading and not source.reading.restricted and known_pair:
+                check.has_gone_back = known_pair.is_newer_than(versions)
         return check
 
     async def _classify(

@@ -8,7 +8,7 @@ from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.placeholders import unreadable_record
 from medmost.domain.record import Observation, Side
 from medmost.store.database import Database
-from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.rereads.witnesses import require_witness
 from medmost.systems.contract import System
 from medmost.systems.isolation import may_concern_one_record
@@ -31,3 +31,15 @@ async def read_record(
         if is_other_kind:
             raise
     return unreadable_record(system.side, kind, ref)
+
+
+async def read_current(
+    context: Context, database: Database, system: System, kind: str, ref: str
+) -> MappedObservation | None:
+    """Return a record as a repair ingests it, with the time of its request."""
+    started_at = context.clock.now()
+    if (observation := await read_record(context, database, system, kind, ref)) is None:
+        return None
+    record = context.map_observation(observation)
+    record.read_at = started_at
+    return record

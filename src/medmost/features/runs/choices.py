@@ -89,6 +89,7 @@ AUDIT_LABELS: Final = Choices(
         "outdated_copy": Label("outdated copy on display"),
         "misplaced_copy": Label("copy that the citizen must not see"),
         "changed_at_restore": Label("deleted or replaced around a restore"),
+        "lost_at_restore": Label("lost in the restore"),
         "slot_leaked": Label("reserved without a visit"),
         "orphan": Label("refer to a missing record"),
         "recalled": Label("unchanged since the last audit"),

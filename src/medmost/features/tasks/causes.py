@@ -10,6 +10,7 @@ from medmost.auth.roles import RIGHTS, Role
 from medmost.domain.consent import Suspension
 from medmost.domain.reasons import RULES, Reason
 from medmost.domain.record import POLICY
+from medmost.domain.states import Loss
 from medmost.features.tasks.schemas import Task
 from medmost.i18n.choices import REASON_LABELS
 from medmost.i18n.labels import Choices, Label
@@ -197,6 +198,23 @@ CAUSES: Final = {
         command="records release",
     ),
     **_review(
+        "went_back",
+        "MM-WENT-BACK",
+        Label(
+            "The clinic's system returns an earlier version, probably after a restore from a backup. "
+            "Gosuslugi is unchanged. Have the clinic enter the lost change again, and follow “Recovering "
+            "from data loss”. If the earlier version is correct, release the record with the command."
+        ),
+        party=Party.CLINIC,
+        request=Label(
+            "Your system has lost changes to these records. Enter each change again before you edit the "
+            "record in any other way, because a saved record is published. If the system was restored from "
+            "a backup, tell us the time of that backup."
+        ),
+        hides=False,
+        command="records release",
+    ),
+    **_review(
         "moved_value",
         "",
         Label(
@@ -312,6 +330,16 @@ CAUSES: Final = {
 """By code, the most urgent first."""
 CAUSE_LABELS: Final = Choices({name: cause.label for name, cause in CAUSES.items()})
 CAUSE_ADVICE: Final = Choices({name: cause.advice for name, cause in CAUSES.items()})
+LOSS_LABELS: Final = Choices(
+    {
+        Loss.DELETION: Label("the clinic has lost the record's deletion"),
+        Loss.RESTRICTION: Label("the clinic has lost a restriction"),
+        Loss.PATIENT: Label("the clinic has lost the record's move to another patient"),
+        Loss.CORRECTION: Label("the clinic has lost a correction"),
+        Loss.CHANGE: Label("the clinic has lost a move, cancellation or edit"),
+    }
+)
+"""The labels for the detail of the cause `went_back`."""
 REMD_WITHDRAWAL: Final = "remd_withdrawal"
 REMD_DOCTOR: Final = "remd_doctor"
 SHARED_NUMBER: Final = "shared_number"

@@ -31,6 +31,7 @@ from medmost.features.pairs.service import invalid_fields
 from medmost.features.tasks import store, titles
 from medmost.features.tasks.causes import (
     CAUSES,
+    LOSS_LABELS,
     REMD_DOCTOR,
     REMD_WITHDRAWAL,
     SHARED_NUMBER,
@@ -240,6 +241,8 @@ def _impersonal_remark(tx: Transaction, app: App, problem: Problem, pair: int, l
     """Name the field or the details that are in question, without any value."""
     if problem.cause == "conflict":
         return field_title(app, problem.kind, problem.detail)[lang]
+    if problem.cause == "went_back":
+        return LOSS_LABELS[lang][problem.detail]
     if problem.cause == "insurance":
         check = policy_checks.of_pairs(tx, [pair]).get(pair)
         return INSURANCE_LABELS[lang].get(check.finding, "") if check else ""

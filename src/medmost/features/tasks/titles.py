@@ -9,7 +9,7 @@ from medmost.app import App
 from medmost.domain.consent import Suspension
 from medmost.domain.record import Side
 from medmost.features.common.service import field_title, kind_title
-from medmost.features.tasks.causes import CAUSES, PARTY_LABELS, Party
+from medmost.features.tasks.causes import CAUSES, LOSS_LABELS, PARTY_LABELS, Party
 from medmost.features.tasks.grouping import IDENTITY_REVIEW, TaskGroups
 from medmost.features.tasks.store import Problem
 from medmost.i18n.field_errors import invalid_reason
@@ -77,6 +77,8 @@ def _distinctions(app: App, key: Problem, others: Iterable[Problem], lang: Lang)
 
 
 def _problem_title(app: App, problem: Problem, lang: Lang) -> str:
+    if problem.cause == "went_back":
+        return _detail(app, problem, lang)
     label = CAUSES[problem.cause].label.text(lang)
     if problem.cause == "invalid" and problem.detail:
         field, reason = _invalid_field(app, problem, lang)
@@ -103,6 +105,8 @@ def description(app: App, task: TaskGroups, lang: Lang) -> str:
 def _detail(app: App, problem: Problem, lang: Lang) -> str:
     if not problem.detail or problem.cause == "brake":
         return problem.detail
+    if problem.cause == "went_back":
+        return LOSS_LABELS[lang][problem.detail]
     if problem.cause == "link":
         return Message.of(Suspension(problem.detail)).text(lang)
     if problem.cause in ("conflict", "drift", "labels"):

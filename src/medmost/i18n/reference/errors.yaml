@@ -578,6 +578,13 @@ rollout:
       ru:
         - Не удалось записать отчёт, или его формат неизвестен.
         - Укажите файл .html, .xlsx или .json в каталоге, доступном для записи.
+    MM-AUDIT-TIME:
+      en:
+        - The time in `--emias-restored-to` is invalid or in the future.
+        - Specify the time of the backup, such as `2027-03-15T02:00`. Without an offset, it is Moscow time.
+      ru:
+        - Время в `--emias-restored-to` указано неверно или ещё не наступило.
+        - Укажите время резервной копии, например `2027-03-15T02:00`. Время без смещения считается московским.
     MM-RUN-NONE:
       en:
         - No audit, dry run or migration has this ID.
@@ -948,6 +955,13 @@ linking:
       ru:
         - система клиники приняла изменение гражданина, но с тех пор возвращает прежнюю запись или не находит её
         - уточните в клинике; если изменение потеряно, выполните `medmost audit --repair`, а если клиника его отменила — `medmost records release --pair ID`
+    MM-WENT-BACK:
+      en:
+        - the clinic system returns a version of the record that it had replaced or deleted, so medmost does not publish it
+        - have the clinic enter the lost change again, and follow *Recovering from data loss*; if the earlier version is correct, run `medmost records release --pair ID`
+      ru:
+        - система клиники возвращает версию записи, которую она уже заменила или удалила, поэтому medmost её не публикует
+        - попросите клинику заново внести потерянное изменение и выполните инструкцию «Действия после потери данных»; если верна прежняя версия, выполните `medmost records release --pair ID`
     MM-NOT-WITHDRAWN:
       en:
         - a system rejected the withdrawal of a wrong or outdated copy

@@ -22,7 +22,7 @@ class PairCause(NamedTuple):
     """The most urgent reason why a pair needs an operator. It contains no values.
 
     Attributes:
-        detail: `SIDE FIELD REASON` for an invalid value, or `SIDE CODE` for a rejection.
+        detail: `SIDE FIELD REASON` for an invalid value, `SIDE CODE` for a rejection, or a `Loss`.
         variant: A keyed digest that invalid records share if all their errors are the same.
         exposed: 1 if Gosuslugi still displays a copy that must be withdrawn.
         outdated: 1 if it displays such a copy, or one that is missing a held change.

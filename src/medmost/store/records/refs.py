@@ -189,3 +189,9 @@ def query_previous_keys(tx: Transaction, kind: str, keys: Sequence[bytes]) -> De
 
 def by_previous_keys(tx: Transaction, kind: str, keys: Sequence[bytes]) -> dict[bytes, int]:
     return query_previous_keys(tx, kind, keys)()
+
+
+def of_pair(tx: Transaction, pair: int, side: str) -> list[str]:
+    """Return the current and the previous refs of a pair on one side."""
+    query = "SELECT ref FROM alias WHERE pair = ? AND side = ? ORDER BY ref"
+    return [ref for (ref,) in tx.execute(query, (pair, side))]

@@ -42,9 +42,8 @@ def end_first_reason(
         apply_reports(work, pair)
     if reason in (Reason.SURPLUS, Reason.DUPLICATE) or (reason is Reason.ORPHANED and accept):
         pair.holds.discard(Hold(reason))
-    elif reason is Reason.WRITE_NOT_SHOWN and accept:
-        pair.written_at = 0.0  # the next read confirms the clinic's state
-        pair.suspicion = pair.suspicion and replace(pair.suspicion, is_accepted=True)
+    elif reason in (Reason.WRITE_NOT_SHOWN, Reason.WENT_BACK):
+        _repeat_suspected_read(pair, work.now, accept=accept)
     elif reason is Reason.MOVED_VALUE and accept:
         for note in [note for note in pair.retained if note.status is Missing.MOVED]:
             release(work, pair, note.side, note.field)
@@ -59,6 +58,16 @@ def end_first_reason(
         elif not pair.is_policy:
             decisions.assign_to_recipient(work, row)
         work.add_journal_note("reason", "same_person" if same_person else "identity")
+
+
+def _repeat_suspected_read(pair: Pair, now: float, *, accept: bool) -> None:
+    """Make the next read of a held record due. After an acceptance, it confirms the clinic's state."""
+    assert pair.suspicion is not None
+    pair.suspicion = replace(pair.suspicion, due_at=now)
+    if accept:
+        pair.emias.was_deleted = False
+        pair.written_at = 0.0
+        pair.suspicion = replace(pair.suspicion, is_accepted=True, is_listed=False, opened_at=now, lost=None)
 
 
 def end_quarantine(pair: Pair) -> None:

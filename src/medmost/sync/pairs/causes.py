@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from medmost.domain.reasons import review_reason
+from medmost.domain.reasons import Reason, loss_of, review_reason
 from medmost.domain.record import BOTH, Pair, bare_code
 from medmost.domain.states import PairState
 from medmost.domain.visibility import shows_outdated_copy, shows_wrong_copy
@@ -34,7 +34,7 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
         if exposed or row.state in causes.STATES:
             state = str(row.state)
             cause = review_reason(pair) or (state if state in causes.STATES else "withdrawing")
-            detail = _detail(pair) if cause in ("invalid", "refused", "correction_held") else ""
+            detail = _detail(pair, cause)
             variant = _variant(context, pair) if state == PairState.INVALID else ""
             kind = context.kind(pair.kind)
             outdated = kind.personal and shows_outdated_copy(pair, kind, row.state, row.behind)
@@ -50,7 +50,11 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
         causes.delete(tx, ended)
 
 
-def _detail(pair: Pair) -> str:
+def _detail(pair: Pair, cause: str) -> str:
+    if cause == Reason.WENT_BACK:
+        return str(loss_of(pair))
+    if cause not in ("invalid", "refused", "correction_held"):
+        return ""
     for side in reversed(BOTH):
         for problem in pair.side(side).problems:
             field = mask(without_row_numbers(problem.field))[:MAX_DETAIL_LENGTH]

@@ -43,7 +43,7 @@ def _record(work: UnitOfWork, row: PairRow, read: Reread, *, has_failed: bool) -
     suspicion = pair.suspicion
     has_copy = pair.emias.presence == Presence.HERE and pair.gosuslugi.presence == Presence.HERE
     is_unsettled = has_failed and suspicion is not None and pair.emias.presence == Presence.HERE
-    if not (has_copy or is_unsettled):
+    if not (has_copy or is_unsettled or pair.emias.was_deleted):
         if suspicion is not None:
             end_suspicion(work, row)
     elif suspicion is None or not rereads.repeats(read, suspicion):

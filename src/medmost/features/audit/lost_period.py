@@ -1,0 +1,246 @@
+"""Find and recover the records that the clinic got after the backup from which it was restored.
+
+The audit matches records by key, so it misses IDs that have been exchanged. Every record of the period is
+therefore read by its ID, and all lost ones are detached before any is matched.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+from functools import partial
+from typing import Final, NamedTuple
+
+from medmost.app import App
+from medmost.domain.errors import Fatal
+from medmost.domain.read_purposes import REPAIR
+from medmost.domain.record import BOTH, Side
+from medmost.domain.states import Presence
+from medmost.domain.values.moscow_time import MOSCOW
+from medmost.features.audit.confirmation import MAX_CONCURRENT_READS
+from medmost.features.audit.reads import read_current
+from medmost.features.audit.schemas import MAX_LISTED, AuditFinding, AuditReport
+from medmost.store.records import pair_queries, refs
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import finish
+from medmost.sync.inbound.ingest import ingest_mapped
+from medmost.sync.inbound.single_record import ingest_record
+from medmost.sync.matching import lost_records
+from medmost.sync.matching.lost_records import Evidence
+from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.rereads.witnesses import require_witness
+from medmost.translation import gettext as _
+
+PAGE: Final = 100
+MATCH: Final = "emias match"
+
+
+class LostRecord(NamedTuple):
+    """A pair whose clinic record is lost.
+
+    Attributes:
+        version: The stored version, by which a change since the read is detected.
+        replacement: The new record that has its ID.
+        original: The visit that it had replaced in a move.
+    """
+
+    pair: int
+    version: int
+    key_index: bytes | None
+    finding: AuditFinding
+    replacement: MappedObservation | None
+    original: MappedObservation | None
+
+
+class _Candidate(NamedTuple):
+    pair: int
+    ref: str
+    previous_refs: list[str]
+
+
+def parse_restore_time(text: str, now: float) -> int:
+    """Return an ISO 8601 time in milliseconds. Without an offset, it is Moscow time.
+
+    Raises:
+        Fatal: MM-AUDIT-TIME if it is invalid or in the future.
+    """
+    try:
+        moment = datetime.fromisoformat(text.strip())
+        at = (moment if moment.tzinfo else moment.replace(tzinfo=MOSCOW)).timestamp()
+    except (ValueError, OverflowError):
+        message = _("specify the time of the backup in the form 2027-03-15T02:00")
+        raise Fatal("MM-AUDIT-TIME", message) from None
+    if at > now:
+        message = _("the time of the backup is in the future. A time without an offset is Moscow time")
+        raise Fatal("MM-AUDIT-TIME", message)
+    return int(at * 1000)
+
+
+async def find_lost(app: App, kinds: Iterable[str], since_ms: int) -> list[LostRecord]:
+    """Return the lost personal records with their planned repairs. Nothing is changed."""
+    lost = []
+    for kind in map(app.context.kind, kinds):
+        if kind.personal and kind.source is not Side.GOSUSLUGI:
+            lost += await _find_in_kind(app, kind.name, since_ms)
+    entered_again = {
+        (item.finding.kind, item.replacement.key_index) for item in lost if item.replacement is not None
+    }
+    for item in lost:
+        if item.original is None and (item.finding.kind, item.key_index) in entered_again:
+            item.finding.plan = MATCH
+    return lost
+
+
+async def _find_in_kind(app: App, kind: str, since_ms: int) -> list[LostRecord]:
+    context = app.context
+    database = app.database
+    system = app.systems[Side.EMIAS]
+    semaphore = asyncio.Semaphore(MAX_CONCURRENT_READS)
+
+    async def read(ref: str) -> MappedObservation | None:
+        async with semaphore:
+            return await read_current(context, database, system, kind, ref)
+
+    lost = []
+    after = 0
+    list_ids = partial(pair_queries.ids_changed_since, kind=kind, since_ms=since_ms, limit=PAGE)
+    while ids := await database.read(partial(list_ids, after=after)):
+        after = ids[-1]
+        candidates = await database.read(partial(_candidates, context=context, ids=ids, since_ms=since_ms))
+        page_refs = [ref for item in candidates for ref in (item.ref, *item.previous_refs)]
+        records = dict(zip(page_refs, await asyncio.gather(*map(read, page_refs)), strict=True))
+        missing = {ref for ref, record in records.items() if lost_records.is_missing(record)}
+        if missing:  # a lost permission must not look like a lost record
+            await require_witness(context, database, system, kind, missing)
+        lost += await database.read(
+            partial(_select, context=context, candidates=candidates, records=records, since_ms=since_ms)
+        )
+    return lost
+
+
+def _candidates(tx: Transaction, context: Context, ids: Sequence[int], since_ms: int) -> list[_Candidate]:
+    work = WorkingSet(tx, context)
+    candidates = []
+    for row in work.open_pairs(ids):
+        ref = row.pair.emias.ref
+        if ref is None or not lost_records.may_be_lost(work, row, since_ms):
+            continue
+        bound = refs.of_pair(tx, row.pair.id, Side.EMIAS.value)
+        if ref in bound:
+            previous = [other for other in bound if other != ref]
+            is_appointment = context.kind(row.pair.kind).is_appointment
+            candidates.append(_Candidate(row.pair.id, ref, previous if is_appointment else []))
+    return candidates
+
+
+def _select(
+    tx: Transaction,
+    context: Context,
+    candidates: Sequence[_Candidate],
+    records: dict[str, MappedObservation | None],
+    since_ms: int,
+) -> list[LostRecord]:
+    work = WorkingSet(tx, context)
+    rows = {row.pair.id: row for row in work.open_pairs([item.pair for item in candidates])}
+    lost = []
+    for item in candidates:
+        row = rows.get(item.pair)
+        if row is None or row.pair.emias.ref != item.ref:
+            continue
+        record = records[item.ref]
+        if (evidence := lost_records.find_evidence(work, row, record, since_ms)) is None:
+            continue
+        previous = filter(None, (records[ref] for ref in item.previous_refs))
+        original = lost_records.find_original(work, row, previous)
+        replacement = record if evidence is Evidence.REUSED else None
+        finding = _finding(work, row, has_original=original is not None)
+        lost.append(
+            LostRecord(item.pair, row.pair.emias.version, row.key_index, finding, replacement, original)
+        )
+    return lost
+
+
+def _finding(work: WorkingSet, row: PairRow, *, has_original: bool) -> AuditFinding:
+    pair = row.pair
+    kind = work.context.declared_kind(pair.kind)
+    fields = pair.gosuslugi.current or pair.emias.current
+    is_entered_again = any(
+        other is not row and other.pair.emias.presence == Presence.HERE and other.pair.gosuslugi.ref is None
+        for other in work.with_key(pair.kind, row.key_index)
+    )
+    if has_original:
+        plan = "emias move"
+    elif is_entered_again:
+        plan = MATCH
+    elif pair.gosuslugi.presence != Presence.HERE or kind.key_released(fields):
+        plan = "emias forget"
+    else:
+        plan = "emias create" if kind.is_appointment else "person enter_emias"
+    return AuditFinding(
+        kind=pair.kind,
+        what="lost_at_restore",
+        refs={side.value: pair.side(side).ref for side in BOTH},
+        key=kind.masked_patient(fields) if fields else "",
+        plan=plan,
+    )
+
+
+async def recover(app: App, lost: Sequence[LostRecord]) -> None:
+    """Detach the lost records, and ingest the new ones that have their IDs. The engine sends the writes."""
+    context = app.context
+    correlation = context.new_correlation_id()
+    for start in range(0, len(lost), PAGE):
+        page = lost[start : start + PAGE]
+        await app.database.write(partial(_detach, context=context, lost=page, correlation=correlation))
+    replacements = [item.replacement for item in lost if item.replacement is not None]
+    ingest = partial(ingest_mapped, context=context, purpose=REPAIR, correlation=correlation)
+    for start in range(0, len(replacements), PAGE):
+        await app.database.write(partial(ingest, records=replacements[start : start + PAGE]))
+
+
+def _detach(tx: Transaction, context: Context, lost: Sequence[LostRecord], correlation: str) -> None:
+    work = UnitOfWork(tx, context, REPAIR.action, correlation, purpose=REPAIR)
+    work.load(item.pair for item in lost)
+    for item in lost:
+        row = work.rows.get(item.pair)
+        if row is None or row.pair.closed:
+            continue
+        state = row.pair.emias
+        if (state.ref, state.version) != (item.finding.refs[Side.EMIAS.value], item.version):
+            continue
+        if item.original is None:
+            lost_records.detach(work, row)
+        else:
+            lost_records.return_to_original(work, row, item.original)
+            ingest_record(work, item.original)
+    finish(work)
+
+
+def add_to_report(report: AuditReport, lost: Iterable[LostRecord], *, is_recovered: bool) -> None:
+    """List the lost records. Until they are recovered, their plans replace those of the findings."""
+    findings = {
+        (finding.kind, side, ref): finding
+        for finding in report.findings
+        for side, ref in finding.refs.items()
+        if ref is not None
+    }
+    for item in lost:
+        kind = item.finding.kind
+        if kind not in report.kinds:
+            continue
+        report.kinds[kind].increment(item.finding.what)
+        copy_ref = item.finding.refs[Side.GOSUSLUGI.value] or ""
+        own = findings.get((kind, Side.GOSUSLUGI.value, copy_ref))
+        if own is None and len(report.foreign) < MAX_LISTED:
+            report.foreign.append(item.finding)
+        if is_recovered:
+            continue
+        for record, plan in ((item.replacement, "gosuslugi create"), (item.original, item.finding.plan)):
+            if record and (finding := findings.get((kind, Side.EMIAS.value, record.observation.ref))):
+                finding.plan = plan
+        if own is not None:
+            own.plan = item.finding.plan

@@ -1,0 +1,85 @@
+"""Detect the return of a version that the clinic had replaced (rule: replaced-stays-replaced)."""
+
+from __future__ import annotations
+
+from medmost.domain import rereads
+from medmost.domain.record import Side
+from medmost.domain.rereads import Verdict
+from medmost.domain.restores import compare_times, has_gone_back
+from medmost.domain.states import Loss
+from medmost.store import settings
+from medmost.store.controls import safety_stops
+from medmost.store.records import pairs, suspicions
+from medmost.store.records.pairs import PairRow
+from medmost.sync.inbound.revisions import Assessment, assess
+from medmost.sync.matching.find_pair import is_for_other_patient
+from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.stops.safety_stops import VERSIONS
+
+
+def find_loss(
+    work: WorkingSet, row: PairRow, record: MappedObservation, assessment: Assessment
+) -> Loss | None:
+    """Return the most serious change that a read lacks, or None if the read may be applied as usual."""
+    state = row.pair.emias
+    read = assessment.read
+    if record.reading is None or not read.requested_at or not has_gone_back(state, record.observation):
+        return None
+    suspicion = row.pair.suspicion
+    is_accepted = suspicion is not None and suspicion.is_accepted and rereads.repeats(read, suspicion)
+    adds_restriction = record.reading.restricted and not state.restricted
+    is_linked = work.linked(row.patient_index) or work.linked(record.patient_index)
+    if is_accepted or adds_restriction or not is_linked:
+        return None
+    if state.was_deleted:
+        return Loss.DELETION
+    if assessment.verdict not in (Verdict.SUSPECTED, Verdict.CONFIRMED):
+        return None
+    if state.restricted and not record.reading.restricted:
+        return Loss.RESTRICTION
+    if is_for_other_patient(work, row, record):
+        return Loss.PATIENT
+    return Loss.CORRECTION if work.context.declared_kind(row.pair.kind).source else Loss.CHANGE
+
+
+def has_lost_deletion(work: UnitOfWork, record: MappedObservation) -> bool:
+    """Return whether a withdrawn record is back unchanged because the clinic was probably restored.
+
+    A system that announces every change gives an undeleted record a new version. In any other, a permission
+    that has returned looks the same, so the restore needs other evidence.
+    """
+    observation = record.observation
+    kind = work.context.declared_kind(observation.kind)
+    if not (work.purpose.may_rewind and kind.personal and observation.side is kind.source is Side.EMIAS):
+        return False
+    assessment = assess(work, record)
+    row = assessment.row
+    if row is None or not (assessment.precedes_deletion and row.pair.closed):
+        return False
+    is_later = compare_times(row.pair.emias.modified_ms, observation.modified_ms) > 0
+    if is_later or record.key_index != row.key_index:
+        return False  # a new record has received the ID
+    if record.reading is None or record.reading.restricted or not work.linked(record.patient_index):
+        return False
+    is_proof = kind.name not in work.context.stated_times.kinds
+    return is_proof or may_be_restoring(work, kind.name) or _has_open_hold(work)
+
+
+def may_be_restoring(work: WorkingSet, kind: str) -> bool:
+    """Return whether older versions must wait for `audit --repair`, which sends the lost updates again.
+
+    No copy can be corrected during a pause or this stop, so the wait hides nothing.
+    """
+    is_stopped = any((stop.code, stop.kind) == (VERSIONS, kind) for stop in safety_stops.active(work.tx))
+    return is_stopped or Side.GOSUSLUGI.value in settings.paused_systems(work.tx)
+
+
+def _has_open_hold(work: WorkingSet) -> bool:
+    ids = [entry.pair for entries in suspicions.due(work.tx, now=None).values() for entry in entries]
+    for start in range(0, len(ids), pairs.READ_BATCH_SIZE):
+        rows = work.context.load_pairs(work.tx, ids[start : start + pairs.READ_BATCH_SIZE])
+        if any(row.pair.suspicion and row.pair.suspicion.lost for row in rows.values()):
+            return True
+    return False

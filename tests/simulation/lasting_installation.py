@@ -154,6 +154,7 @@ CLINICS = {"emias": EmiasClinic, "file": FileClinic, "fhir": FhirClinic}
 class Installation:
     """medmost between a portal and a clinic, each behind a gateway. The systems send no webhooks."""
 
+    clinics = CLINICS
     jobs = JOBS
     max_seconds = 6 * 3600
 
@@ -166,7 +167,7 @@ class Installation:
         self.portal = system_apis.Gosuslugi(
             loop.time, Rules(unique=False, max_page_size=50), documents.natural_key
         )
-        self.clinic = CLINICS[clinic](loop, directory)
+        self.clinic = self.clinics[clinic](loop, directory)
         self.gateways = {
             "gosuslugi": Gateway(_transport(self.portal)),
             "emias": Gateway(self.clinic.transport),

@@ -24,6 +24,7 @@ from simulation.system_model import EPOCH
 
 pytestmark = pytest.mark.slow
 MIDNIGHT = EPOCH - (EPOCH + 3 * HOUR) % DAY + DAY
+IDLE_SECONDS = 30.0
 SYSTEMS = ("gosuslugi", "emias")
 AFTER_THE_LATER_PATIENT = AFTER_THE_DAY | {
     "displaced": ["visit 19 rejected"],
@@ -49,6 +50,17 @@ class RestoreSite(Site):
         self.citizens = day.Citizens(self.portal)
         self.published = set()
         self.portal.on_effect = self._record_publication
+
+    def connect(self, patch):
+        """Let the loops that only look for work run less often, because they dominate the run time."""
+        super().connect(patch)
+        for name in (
+            "engine.engine.WATCH_SECONDS",
+            "engine.live_settings.RELOAD_SECONDS",
+            "engine.outages.PROBE_SECONDS",
+            "outbound.deliver.IDLE_SECONDS",
+        ):
+            patch.setattr(f"medmost.sync.{name}", IDLE_SECONDS)
 
     def _record_publication(self, _portal, effect, _stored):
         if effect.by == "medmost" and effect.after and effect.collection in ("results", "vaccinations"):

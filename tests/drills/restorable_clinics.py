@@ -7,10 +7,11 @@ and a visit by its patient and hour.
 from __future__ import annotations
 
 import copy
+import random
 import shutil
 import time
 from collections import Counter
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 
 from simulation import documents, system_apis
@@ -36,13 +37,11 @@ def _hour(start):
     return datetime.fromisoformat(start).astimezone(system_apis.MOSCOW).hour
 
 
-def _birth_date(patient):
-    serial = int(patient[-2:])
-    return f"{1940 + 2 * serial}-{1 + serial % 12:02d}-{1 + serial % 28:02d}"
-
-
-def _last_name(patient):
-    return documents.letters(31 * int(patient[-2:]))
+def _details(patient):
+    """Return a last name, a first name and a birth date that resemble those of no other patient."""
+    choices = random.Random(patient)
+    last_name, first_name = ("".join(choices.sample("абвгдеиклмнопрстуф", 7)).title() for _ in range(2))
+    return last_name, first_name, str(date(1940, 1, 1) + timedelta(days=choices.randrange(20_000)))
 
 
 def back_up(system, members=("records", "_order", "keys", "_ids")):
@@ -118,10 +117,11 @@ class EmiasClinic:
         self.system.user_update(collection, ref, self.system.doc(collection, ref) | members)
 
     def register(self, patient):
+        last_name, first_name, born = _details(patient)
         values = {"phone": "79100000000", "email": "a@example.ru", "insurer_name": "СМО"}
-        values |= {"clinic_oid": documents.CLINIC, "last_name": _last_name(patient)}
+        values |= {"clinic_oid": documents.CLINIC, "last_name": last_name}
         card = documents.new_document("emias", "policies", patient, None, values)
-        self.system.user_create("policies", card | {"birthDate": _birth_date(patient)})
+        self.system.user_create("policies", card | {"firstName": first_name, "birthDate": born})
 
     # ------------------------------------------------------------ results and vaccinations
     def add_result(self, patient, title, conclusion):
@@ -247,11 +247,10 @@ class FhirClinic:
         self.server.put(resource | {"id": None})
 
     def register(self, patient):
-        name = {"family": _last_name(patient), "given": ["Алёна"]}
+        last_name, first_name, born = _details(patient)
+        name = {"family": last_name, "given": [first_name]}
         identifier = fhir_clinic.policy(patient)
-        self._create(
-            fhir_clinic.patient(identifier=[identifier], name=[name], birthDate=_birth_date(patient))
-        )
+        self._create(fhir_clinic.patient(identifier=[identifier], name=[name], birthDate=born))
 
     # ------------------------------------------------------------ results and vaccinations
     def _result(self, title):

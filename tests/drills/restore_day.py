@@ -5,6 +5,7 @@ Every event has its own patient, so a difference in a citizen's view names the e
 
 from __future__ import annotations
 
+import random
 from collections import defaultdict
 
 from drills.restorable_clinics import slot
@@ -16,7 +17,7 @@ NAMES = (
     *("books", "moves", "cancels", "reentered", "displaced", "bystander"),
     *("new patient", "later patient"),
 )
-POLICY = {name: f"77564108341{number:05d}" for number, name in enumerate(NAMES)}
+POLICY = {name: f"77{random.Random(name).randrange(10**14):014d}" for name in NAMES}
 NAME = {number: name for name, number in POLICY.items()}
 KNOWN_PATIENTS = NAMES[:-2]
 """The patients whose cards and links are in every backup."""

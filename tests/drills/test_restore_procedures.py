@@ -176,21 +176,22 @@ class RestoreSite(Site):
         self.assert_published_only(expected)
         code, audit = await self.operate("audit")
         assert (code, audit["findings"], await self.tasks()) == (0, [], [])
-        corrected = {}
-        for name, lines in expected.items():
-            corrected[name] = [self._correct(line) for line in lines]
-        await self.expect(corrected, within=20 * MINUTE)
+        changed = {name: [self._change(name, line) for line in lines] for name, lines in expected.items()}
+        await self.expect(changed, within=20 * MINUTE)
         await asyncio.sleep(HOUR)
-        await self.expect(corrected, within=0)
+        await self.expect(changed, within=0)
         assert await self.tasks() == []
 
-    def _correct(self, line):
-        """Correct a result that is not annulled, and return the line that its patient must then see."""
-        subject, _, text = line.partition(": ")
-        if text in ("", "annulled"):
-            return line
-        self.clinic.correct(subject.removeprefix("result "), "next")
-        return f"{subject}: next"
+    def _change(self, name, line):
+        """Correct a result or cancel a visit, and return the line that its patient must then see."""
+        match line.replace(":", "").split():
+            case ["result", title, conclusion] if conclusion != "annulled":
+                self.clinic.correct(title, "next")
+                return f"result {title}: next"
+            case ["visit", hour, "booked"]:
+                self.clinic.cancel(POLICY[name], int(hour))
+                return f"visit {hour} cancelled"
+        return line
 
     # ------------------------------------------------------------ the staff after a restore
     async def reenter_lost_work(self):

@@ -16,6 +16,7 @@ from medmost.sync.engine import engine, outages
 from medmost.sync.outbound import deliver
 from medmost.sync.rereads.promises import stated_times
 from simulation.database import memory_directory
+from simulation.documents import STATUS
 from simulation.runner import silent_plan
 from simulation.silent_oracle import SilentLog, key_of
 from simulation.silent_runs import OLD_SECONDS, SYSTEM, SilentProcess, SilentSimulation
@@ -56,6 +57,7 @@ class LogWithOptionalFields(SilentLog):
 class OrdinaryMonth(SilentSimulation):
     process_class = DefaultProcess
     log_class = LogWithOptionalFields
+    lag_seconds = 0.0
 
     def __init__(self, directory, daily_bookings):
         super().__init__(replace(silent_plan(0), idle_seconds=0.0), directory)
@@ -167,15 +169,62 @@ class OrdinaryMonth(SilentSimulation):
         assert self.process.database.read_sync(lambda tx: tx.execute(TROUBLES).fetchall()) == []
         for key, text in self.log.differences().items():
             stated_seconds = DEFAULTS.verify_upcoming if key[0] == "visits" else DEFAULTS.verify_recent
-            assert self.loop.now - self.log.changed_at[key] < stated_seconds - 1, text
+            assert self.loop.now - self.log.changed_at[key] < stated_seconds + self.lag_seconds - 1, text
+
+
+class LaggingMonth(OrdinaryMonth):
+    """A month in which the clinic commits late, and serves reads from a replica that lags by five minutes.
+
+    Citizens also cancel visits, so the replica returns versions that medmost has replaced.
+    """
+
+    lag_seconds = STEP_SECONDS
+
+    def run_for(self, seconds):
+        super().run_for(seconds)
+        if self.lag_seconds:
+            self.clinic.freeze_replica()
+
+    def _work(self, step):
+        self.clinic.commit_lag = self.choices.choice((0.0, 30.0, 60.0))
+        super()._work(step)
+        if step % 12 == 5:
+            self._cancel_booking()
+
+    def _save(self, collection, ref, doc):
+        """Give every second edit an earlier timestamp than the version that it replaces."""
+        if self.choices.random() < 0.5:
+            self.clinic.update_silently(collection, ref, doc, seconds_earlier=self.choices.uniform(1, 600))
+        else:
+            super()._save(collection, ref, doc)
+
+    def _cancel_booking(self):
+        docs = {ref: self.portal.doc("visits", ref) for ref in self.portal.live_refs("visits")}
+        keys = {ref: key_of("gosuslugi", "visits", doc) for ref, doc in docs.items()}
+        differences = self.log.differences()
+        refs = [
+            ref
+            for ref, doc in docs.items()
+            if doc[STATUS["gosuslugi"]] == "Записан" and keys[ref] not in differences
+            if keys[ref][1].timestamp() > EPOCH + self.loop.now + DAY / 8
+        ]
+        ref = self.choices.choice(refs)
+        self._request(docs[ref], "cancel")
+        self.portal.user_update("visits", ref, docs[ref] | {STATUS["gosuslugi"]: "Отменена"})
+
+    def _stop_faults(self):
+        self.lag_seconds = 0.0
+        self.clinic.replica = None
+        super()._stop_faults()
 
 
 @pytest.mark.timeout(900 * DAYS)
+@pytest.mark.parametrize("month_class", [OrdinaryMonth, LaggingMonth], ids=["prompt", "lagging"])
 @pytest.mark.parametrize("daily_bookings", seeds([20, 240]), ids=["small clinic", "large clinic"])
-def test_ordinary_work_needs_no_operator(monkeypatch, daily_bookings):
+def test_ordinary_work_needs_no_operator(monkeypatch, daily_bookings, month_class):
     for module, name in ((engine, "WATCH_SECONDS"), (outages, "PROBE_SECONDS"), (deliver, "IDLE_SECONDS")):
         monkeypatch.setattr(module, name, 60.0)
     with memory_directory() as directory:
-        month = OrdinaryMonth(Path(directory), daily_bookings)
+        month = month_class(Path(directory), daily_bookings)
         assert not month.run().problems
     assert month.cleared_count > month.deleted_count == DAYS * daily_bookings // 10

@@ -175,7 +175,8 @@ class RestoreSite(Site):
         await self.expect(expected, within=20 * MINUTE)
         self.assert_published_only(expected)
         code, audit = await self.operate("audit")
-        assert (code, audit["findings"], await self.tasks()) == (0, [], [])
+        tasks = await self.tasks()
+        assert (code, audit["findings"], tasks) == (0, [], []), f"{audit['findings']} {tasks}"
         changed = {name: [self._change(name, line) for line in lines] for name, lines in expected.items()}
         await self.expect(changed, within=20 * MINUTE)
         await asyncio.sleep(HOUR)
@@ -229,7 +230,8 @@ def clinic_restored_unannounced(site):
         await asyncio.sleep(20 * MINUTE)
         newer = {("bystander", "result afterward: first"), ("bystander", "result untouched: second")}
         assert site.published == newer
-        assert "urgent" in [severity for severity, *_ in await site.tasks()]
+        tasks = await site.tasks()
+        assert any(severity == "critical" and "result" in kinds for severity, _, kinds, _ in tasks), tasks
 
     site.serve(scenario)
 

@@ -34,7 +34,7 @@ AFTER_THE_LATER_PATIENT = AFTER_THE_DAY | {
 
 def restored_to(at):
     """Return the arguments of `audit --emias-restored-to TIME`."""
-    return {"restored_to_ms": int(at * 1000)}
+    return {"emias_restored_to": datetime.fromtimestamp(at, UTC).isoformat()}
 
 
 class RestoreSite(Site):

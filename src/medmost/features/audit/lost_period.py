@@ -29,6 +29,7 @@ from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.single_record import ingest_record
 from medmost.sync.matching import lost_records
 from medmost.sync.matching.lost_records import Evidence
+from medmost.sync.matching.restored_records import entered_again, is_standing_original
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -58,7 +59,7 @@ class LostRecord(NamedTuple):
 
 class _Candidate(NamedTuple):
     pair: int
-    ref: str
+    ref: str | None  # None if polling has already found that the ID is reused
     previous_refs: list[str]
 
 
@@ -81,16 +82,16 @@ def parse_restore_time(text: str, now: float) -> int:
 
 
 async def find_lost(app: App, kinds: Iterable[str], since_ms: int) -> list[LostRecord]:
-    """Return the lost personal records with their planned repairs. Nothing is changed."""
+    """Return the lost cards and personal records with their planned repairs. Nothing is changed."""
     lost = []
     for kind in map(app.context.kind, kinds):
-        if kind.personal and kind.source is not Side.GOSUSLUGI:
+        if (kind.personal or kind.is_policy) and kind.source is not Side.GOSUSLUGI:
             lost += await _find_in_kind(app, kind.name, since_ms)
-    entered_again = {
+    new_keys = {
         (item.finding.kind, item.replacement.key_index) for item in lost if item.replacement is not None
     }
     for item in lost:
-        if item.original is None and (item.finding.kind, item.key_index) in entered_again:
+        if item.original is None and (item.finding.kind, item.key_index) in new_keys:
             item.finding.plan = MATCH
     return lost
 
@@ -111,7 +112,7 @@ async def _find_in_kind(app: App, kind: str, since_ms: int) -> list[LostRecord]:
     while ids := await database.read(partial(list_ids, after=after)):
         after = ids[-1]
         candidates = await database.read(partial(_candidates, context=context, ids=ids, since_ms=since_ms))
-        page_refs = [ref for item in candidates for ref in (item.ref, *item.previous_refs)]
+        page_refs = [ref for item in candidates for ref in (item.ref, *item.previous_refs) if ref]
         records = dict(zip(page_refs, await asyncio.gather(*map(read, page_refs)), strict=True))
         missing = {ref for ref, record in records.items() if lost_records.is_missing(record)}
         if missing:  # a lost permission must not look like a lost record
@@ -127,10 +128,10 @@ def _candidates(tx: Transaction, context: Context, ids: Sequence[int], since_ms:
     candidates = []
     for row in work.open_pairs(ids):
         ref = row.pair.emias.ref
-        if ref is None or not lost_records.may_be_lost(work, row, since_ms):
+        if not lost_records.may_be_lost(work, row, since_ms):
             continue
         bound = refs.of_pair(tx, row.pair.id, Side.EMIAS.value)
-        if ref in bound:
+        if ref is None or ref in bound:
             previous = [other for other in bound if other != ref]
             is_appointment = context.kind(row.pair.kind).is_appointment
             candidates.append(_Candidate(row.pair.id, ref, previous if is_appointment else []))
@@ -151,11 +152,12 @@ def _select(
         row = rows.get(item.pair)
         if row is None or row.pair.emias.ref != item.ref:
             continue
-        record = records[item.ref]
-        if (evidence := lost_records.find_evidence(work, row, record, since_ms)) is None:
-            continue
+        record = records.get(item.ref or "")
         previous = filter(None, (records[ref] for ref in item.previous_refs))
-        original = lost_records.find_original(work, row, previous)
+        original = next((other for other in previous if is_standing_original(work, row, other)), None)
+        evidence = lost_records.find_evidence(work, row, record, since_ms, has_original=original is not None)
+        if evidence is None:
+            continue
         replacement = record if evidence is Evidence.REUSED else None
         finding = _finding(work, row, has_original=original is not None)
         lost.append(
@@ -168,18 +170,14 @@ def _finding(work: WorkingSet, row: PairRow, *, has_original: bool) -> AuditFind
     pair = row.pair
     kind = work.context.declared_kind(pair.kind)
     fields = pair.gosuslugi.current or pair.emias.current
-    is_entered_again = any(
-        other is not row and other.pair.emias.presence == Presence.HERE and other.pair.gosuslugi.ref is None
-        for other in work.with_key(pair.kind, row.key_index)
-    )
     if has_original:
         plan = "emias move"
-    elif is_entered_again:
+    elif entered_again(work, row, Side.EMIAS) is not None:
         plan = MATCH
     elif pair.gosuslugi.presence != Presence.HERE or kind.key_released(fields):
         plan = "emias forget"
     else:
-        plan = "emias create" if kind.is_appointment else "person enter_emias"
+        plan = "person enter_emias" if kind.source else "emias create"
     return AuditFinding(
         kind=pair.kind,
         what="lost_at_restore",
@@ -212,10 +210,8 @@ def _detach(tx: Transaction, context: Context, lost: Sequence[LostRecord], corre
         state = row.pair.emias
         if (state.ref, state.version) != (item.finding.refs[Side.EMIAS.value], item.version):
             continue
-        if item.original is None:
-            lost_records.detach(work, row)
-        else:
-            lost_records.return_to_original(work, row, item.original)
+        lost_records.detach(work, row)
+        if item.original is not None:  # in the same transaction, or the visit could be created again
             ingest_record(work, item.original)
     finish(work)
 

@@ -21,6 +21,7 @@ from medmost.store.controls import stages
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
+from medmost.sync.matching.restored_records import detach, entered_again
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import replan
@@ -110,7 +111,9 @@ def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
     kind = work.context.kind(row.pair.kind)
     lost = [side for side in task.lost if _can_reset(pair.side(side), work.now)]
     for side in lost:
-        if side is Side.EMIAS and kind.is_appointment and _exists_under_other_id(work, row):
+        if side is Side.EMIAS and entered_again(work, row, side) is not None:
+            detach(work, row, side)
+        elif side is Side.EMIAS and kind.is_appointment and _exists_under_other_id(work, row):
             _mark_deleted(pair.emias)
         elif pair.side(side.other).presence == Presence.HERE:
             if (ref := pair.side(side).ref) is not None:  # a restored system can give this ID to a new record

@@ -43,6 +43,7 @@ _LABELS: Final[dict[str, Message]] = {
     "to_delete": _("delete"),
     "to_match": _("match with the record that was entered again"),
     "to_move": _("move the original visit again"),
+    "to_keep": _("keep the returned copy"),
     "to_forget": _("release the ID"),
     "by_field": _("By field"),
     "beside": _("Record counts"),

@@ -1,0 +1,235 @@
+"""The audit of a restored clinic: replaced versions, and the records of the lost period."""
+
+from datetime import UTC, datetime
+from types import SimpleNamespace
+
+import pytest
+
+from medmost.dispatch import operate
+from medmost.domain.errors import Fatal
+from medmost.domain.record import Side
+from medmost.features.audit import confirmation, lost_period
+from medmost.features.audit.lost_period import parse_restore_time
+from support.console.server import app_of
+from support.memory.app import memory_env
+from support.memory.patients import (
+    ANNA,
+    BORIS,
+    VERA,
+    document,
+    records,
+    register_patients,
+    result,
+    results,
+    visit,
+    visits,
+)
+from support.memory.systems import both_systems
+
+EMIAS = Side.EMIAS
+PORTAL = Side.GOSUSLUGI
+
+
+@pytest.fixture
+async def site(tmp_path, monkeypatch):
+    monkeypatch.setattr(confirmation, "RECENT_CHANGE_SECONDS", 0.0)
+    async with memory_env(tmp_path, systems=both_systems()) as env:
+        await register_patients(env)
+        app = app_of(env, tmp_path)
+
+        async def run(name, **arguments):
+            return await operate(app, name, arguments)
+
+        async def pause(paused):
+            for side in Side:
+                await run("pause", kind=side.value, paused=paused)
+            await env.synchronize()
+
+        yield SimpleNamespace(env=env, clinic=env.emias, portal=env.gosuslugi, run=run, pause=pause)
+
+
+def back_up(site):
+    """Return a function that restores the clinic, and the audit's argument for this backup."""
+    ref = site.clinic.put("organization", document("organization", EMIAS, parent_oid=None))
+    at = site.clinic.observation("organization", ref).stamp
+    return site.clinic.back_up(), {"emias_restored_to": at.isoformat()}
+
+
+def enter(site, kind, doc):
+    """Enter a record whose version exceeds that of the lost record with its ID, as a timestamp would."""
+    ref = site.clinic.put(kind, doc)
+    site.clinic.put(kind, doc, ref)
+    return ref
+
+
+def plans(report):
+    return sorted(item["plan"] for item in (*report["findings"], *report["foreign"]) if item["plan"])
+
+
+def assert_both_have(site, *expected):
+    assert visits(site.env, EMIAS) == visits(site.env, PORTAL) == list(expected)
+
+
+async def repair(site, **statement):
+    await site.run("audit", repair=True, **statement)
+    await site.pause(False)
+
+
+# ---------------------------------------------------------------- replaced versions
+CHANGES = {
+    "correction": lambda clinic, ref: clinic.put("result", result(ANNA, "one", conclusion="новое"), ref),
+    "restriction": lambda clinic, ref: clinic.edit("result", ref, confidentialityCode="R"),
+    "patient": lambda clinic, ref: clinic.put("result", result(BORIS, "one"), ref),
+    "deletion": lambda clinic, ref: clinic.remove("result", ref),
+}
+
+
+@pytest.mark.parametrize("loss", CHANGES)
+async def test_a_repair_lists_a_replaced_result_and_leaves_it_alone(site, loss):
+    ref = site.clinic.put("result", result(ANNA, "one"))
+    await site.env.synchronize()
+    restore = site.clinic.back_up()
+    CHANGES[loss](site.clinic, ref)
+    await site.env.synchronize()
+    shown = records(site.env, PORTAL, "result")
+    restore()
+    code, report = await site.run("audit", kind="result")
+    (finding,) = report["findings"]
+    assert (code, finding["plan"], finding["key"][-4:]) == (1, f"person lost_{loss}", ANNA[-4:])
+    assert (await site.run("tasks.list"))[1] == []
+    await repair(site, kind="result")
+    assert records(site.env, PORTAL, "result") == shown
+    (task,) = (await site.run("tasks.list"))[1]
+    assert (task["severity"], task["causes"], task["detail"]) == ("critical", ["went_back"], loss)
+
+    CHANGES[loss](site.clinic, ref)
+    await site.env.synchronize()
+    assert results(site.env, PORTAL) == [(fields["document_id"], fields["policy_number"]) for fields in shown]
+    assert (await site.run("tasks.list"))[1] == []
+
+
+async def test_a_restricted_result_that_is_restricted_in_the_backup_is_no_finding(site):
+    ref = site.clinic.put("result", result(ANNA, "one") | {"confidentialityCode": "R"})
+    await site.env.synchronize()
+    restore = site.clinic.back_up()
+    site.clinic.edit("result", ref, conclusion="новое")
+    await site.env.synchronize()
+    restore()
+    assert (await site.run("audit", kind="result"))[1]["findings"] == []
+
+
+# ---------------------------------------------------------------- the lost period
+async def test_exchanged_ids_are_listed_and_then_matched(site, monkeypatch):
+    monkeypatch.setattr(lost_period, "PAGE", 1)
+    restore, statement = back_up(site)
+    bookings = [(ANNA, 9, "booked"), (BORIS, 10, "booked"), (VERA, 11, "booked")]
+    for patient, hour, _ in bookings:
+        site.portal.put("visit", visit(PORTAL, patient, hour))
+        await site.env.synchronize()
+    copies = site.portal.refs("visit")
+    await site.pause(True)
+    restore()
+    enter(site, "visit", visit(EMIAS, BORIS, 10))
+    enter(site, "visit", visit(EMIAS, ANNA, 9))
+    await site.env.synchronize()
+    code, report = await site.run("audit", kind="visit", **statement)
+    assert (code, report["kinds"]["visit"]["lost_at_restore"]) == (1, 3)
+    assert plans(report) == ["emias create", "emias match", "emias match"]
+    assert (await site.env.states("visit"))["quarantined"] == 2
+    await repair(site, kind="visit", **statement)
+    assert_both_have(site, *bookings)
+    assert (site.portal.refs("visit"), (await site.run("tasks.list"))[1]) == (copies, [])
+
+
+async def test_a_visit_from_before_the_backup_is_not_lost(site):
+    ref = site.clinic.put("visit", visit(EMIAS, ANNA, 9))
+    await site.env.synchronize()
+    _, statement = back_up(site)
+    site.clinic.put("visit", visit(EMIAS, ANNA, 9, room="7"), ref)
+    await site.env.synchronize()
+    await site.pause(True)
+    site.clinic.put("visit", visit(EMIAS, BORIS, 10), ref)
+    assert (await site.run("audit", kind="visit", **statement))[1]["kinds"]["visit"]["lost_at_restore"] == 0
+
+
+async def test_a_visit_that_staff_only_reassigned_is_not_created_again(site):
+    _, statement = back_up(site)
+    ref = site.clinic.put("visit", visit(EMIAS, ANNA, 9))
+    await site.env.synchronize()
+    await site.pause(True)
+    site.clinic.put("visit", visit(EMIAS, BORIS, 9), ref)
+    await repair(site, kind="visit", **statement)
+    assert_both_have(site, (BORIS, 9, "booked"))
+
+
+async def test_a_visit_that_the_clinic_has_announced_as_deleted_is_not_created_again(site):
+    _, statement = back_up(site)
+    ref = site.clinic.put("visit", visit(EMIAS, ANNA, 9))
+    await site.env.synchronize()
+    site.clinic.remove("visit", ref)
+    await repair(site, kind="visit", **statement)
+    assert (visits(site.env, EMIAS), visits(site.env, PORTAL)) == ([], [(ANNA, 9, "cancelled")])
+
+
+async def test_a_lost_result_keeps_its_copy_when_another_patient_gets_its_id(site):
+    restore, statement = back_up(site)
+    site.clinic.put("result", result(ANNA, "lost"))
+    await site.env.synchronize()
+    await site.pause(True)
+    restore()
+    enter(site, "result", result(BORIS, "new", conclusion="другое"))
+    await site.env.synchronize()
+    await repair(site, kind="result", **statement)
+    assert results(site.env, PORTAL) == [("lost", ANNA), ("new", BORIS)]
+    assert [task["causes"] for task in (await site.run("tasks.list"))[1]] == [["orphaned"]]
+
+
+@pytest.mark.parametrize("has_older_result", [False, True])
+async def test_a_card_is_lost_only_if_it_has_no_record_from_before_the_backup(site, has_older_result):
+    if has_older_result:
+        site.clinic.put("result", result(ANNA, "old"))
+    _, statement = back_up(site)
+    card = site.clinic.refs("policy")[0]
+    site.clinic.edit("policy", card, email="anna@example.ru")
+    await site.env.synchronize()
+    stranger = {"last_name": "Чужая", "first_name": "Зоя", "snils": "11223344595", "birth_date": "1950-05-05"}
+    site.clinic.put("policy", document("policy", EMIAS, policy_number="5090499780000023", **stranger), card)
+    await site.env.synchronize()
+    assert (await site.env.states("policy"))["quarantined"] == 1
+    report = (await site.run("audit", kind="policy", **statement))[1]
+    assert report["kinds"]["policy"]["lost_at_restore"] == (not has_older_result)
+
+
+@pytest.mark.parametrize("way", ["repair", "statement", "reused"])
+async def test_a_lost_move_is_sent_again(site, way):
+    original = site.clinic.put("visit", visit(EMIAS, ANNA, 9))
+    await site.env.synchronize()
+    restore, statement = back_up(site)
+    successor = site.clinic.put("visit", visit(EMIAS, ANNA, 10) | {"movedFrom": original})
+    site.clinic.edit("visit", original, status="CANCELLED", movedTo=successor)
+    await site.env.synchronize()
+    await site.pause(True)
+    restore()
+    others = [(BORIS, 11, "booked")] if way == "reused" else []
+    for patient, hour, _ in others:
+        assert site.clinic.put("visit", visit(EMIAS, patient, hour)) == successor
+    await site.env.synchronize()
+    await repair(site, kind="visit", **(statement if way == "statement" else {}))
+    for side in Side:
+        assert [item for item in visits(site.env, side) if item[2] == "booked"] == [
+            (ANNA, 10, "booked"),
+            *others,
+        ]
+
+
+@pytest.mark.parametrize("text", ["2027-03-15T02:00", "2027-03-15 02:00:00", "2027-03-14T23:00Z"])
+def test_a_time_without_an_offset_is_moscow_time(text):
+    at = datetime(2027, 3, 14, 23, tzinfo=UTC).timestamp()
+    assert parse_restore_time(text, now=at) == at * 1000
+
+
+@pytest.mark.parametrize("text", ["", "yesterday", "15.03.2027", "2027-03-15T02:01"])
+def test_an_invalid_or_future_time_is_rejected(text):
+    with pytest.raises(Fatal) as error:
+        parse_restore_time(text, now=datetime(2027, 3, 14, 23, tzinfo=UTC).timestamp())
+    assert error.value.code == "MM-AUDIT-TIME"

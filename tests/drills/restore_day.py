@@ -133,7 +133,7 @@ def citizens_work(citizens):
 
 
 def admit_later_patient(clinic):
-    """Give the lost IDs of a card, a result and a visit, and the hour of a lost booking, to another patient."""
+    """Give another patient the lost IDs of a card, a result and a visit, and a lost booking's hour."""
     patient = POLICY["later patient"]
     clinic.register(patient)
     clinic.add_result(patient, "latecomer", "first")

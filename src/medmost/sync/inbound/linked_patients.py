@@ -62,6 +62,9 @@ class LinkedPatients:
         key, other_key = (mapping.kind.key_of(mapping.read(Side.EMIAS, each).fields) for each in (doc, other))
         return key is not None and key == other_key
 
+    def number_on(self, card: Doc) -> str | None:
+        return self._context.mappings["policy"].read(Side.EMIAS, card).fields.get("policy_number")
+
     def _cards(self, tx: Transaction, ids: list[int]) -> list[Patient]:
         """Return the clinic's records of these policy pairs."""
         states = (row.pair.emias for row in pairs.by_ids(tx, self._context.cipher, ids).values())

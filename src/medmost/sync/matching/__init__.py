@@ -11,6 +11,7 @@ side of a pair, the duplicate is held for manual review (rule: one-pair-per-reco
 - `link_checks`: review a link after a birthday, a reported death or an operator's confirmation.
 - `restored_records`, `lost_deletes`: records of a system, or deletions of medmost's own, that a restore from
   a backup has made uncertain.
+- `returned_copies`: withdrawn copies that exist again after a restore of Gosuslugi.
 - `previous_pairs`, `old_records`, `erased_patients`: records whose pair was pruned or erased, or that must
   not get one.
 """

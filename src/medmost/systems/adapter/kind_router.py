@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
@@ -72,8 +73,12 @@ class KindRouter(DeclarativeSystem):
             client = DeclarativeSystem(http, definition, settings, tokens, parent=self)
             self.clients[kind] = self._by_kind[kind] = self._peers[settings.collections[kind]] = client
             if definition.lists_per_patient:
+                has_cards = POLICY in definitions and kind != POLICY
                 self.clients[kind] = PerPatientClient(
-                    client, lambda: DIRECTORY.get() or self.patients, self._pacer
+                    client,
+                    lambda: DIRECTORY.get() or self.patients,
+                    self._pacer,
+                    partial(self.read, POLICY) if has_cards else None,
                 )
         self.embedding: dict[str, EmbeddedChanges] = {}
         for kind, definition in definitions.items():

@@ -39,6 +39,10 @@ class PatientDirectory(Protocol):
         """Return whether two documents have the same natural key."""
         ...
 
+    def number_on(self, card: Doc, /) -> str | None:
+        """Return the policy number on a patient's card, or None if it cannot be read."""
+        ...
+
 
 class FixedPatients:
     """A directory for reading the lists of a few patients without a state database."""
@@ -58,6 +62,9 @@ class FixedPatients:
 
     def same_key(self, _kind: str, _doc: Doc, _other: Doc) -> bool:
         return False
+
+    def number_on(self, _card: Doc) -> str | None:
+        return None
 
 
 PATIENT: ContextVar[Patient | None] = ContextVar("patient", default=None)

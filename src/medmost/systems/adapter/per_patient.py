@@ -22,6 +22,7 @@ from msgspec.structs import replace
 from medmost.domain.errors import MedmostError
 from medmost.domain.placeholders import unreadable_record
 from medmost.domain.record import Doc, Observation
+from medmost.systems.adapter.card_holders import CardHolders, ReadCard
 from medmost.systems.adapter.patients import PATIENT, Patient, PatientBatch, PatientDirectory
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.adapter.system import DeclarativeSystem
@@ -69,14 +70,25 @@ class PerPatientClient:
     """A wrapper that supplies the patient to the requests of one kind's client."""
 
     def __init__(
-        self, client: DeclarativeSystem, directory: Callable[[], PatientDirectory], pacer: Pacer
+        self,
+        client: DeclarativeSystem,
+        directory: Callable[[], PatientDirectory],
+        pacer: Pacer,
+        read_card: ReadCard | None = None,
     ) -> None:
+        """Initialize the wrapper. `read_card` returns a patient's card by its ID."""
         self._client = client
         self._directory = directory
         self._pacer = pacer
         self._definition = client.definition
         self._nested = client.definition.nested_in_patient
         self._needs_id = self._nested or "patient_id" in client.definition.list_placeholders
+        is_listed_by_number = "policy_number" in client.definition.list_placeholders
+        has_stored_number = (
+            self._nested and "patient" not in client.definition.ids and not is_listed_by_number
+        )
+        clock = client.remote_clock.clock
+        self._holders = CardHolders(read_card, directory, clock) if read_card and has_stored_number else None
 
     # Lists
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
@@ -141,7 +153,9 @@ class PerPatientClient:
     async def _list(self, kind: str, patient: Patient) -> Page:
         with _for(patient), reading(known=None, resume_at=None):
             pages = [page async for page in self._client.everything(kind)]
-        records = (replace(record, may_be_revised=True) for page in pages for record in page.observations)
+        records = [replace(record, may_be_revised=True) for page in pages for record in page.observations]
+        if self._holders is not None:
+            records = await self._holders.own_records(patient, records)
         filed = tuple(self._filed(record, patient) for record in records)
         return Page(filed, {}, skipped=sum(page.skipped for page in pages))
 
@@ -152,7 +166,11 @@ class PerPatientClient:
             return None
         with _for(patient):
             record = await self._client.read(kind, record_id, until)
-        return None if record is None else self._filed(record, patient)
+        if record is None:
+            return None
+        if self._holders and patient and not await self._holders.is_own_record(patient, record):
+            return unreadable_record(self._client.side, kind, ref)
+        return self._filed(record, patient)
 
     async def signed_file(self, kind: str, ref: str) -> SignedFile | None:
         patient, record_id = await self._split(ref)

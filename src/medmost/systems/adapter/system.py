@@ -199,6 +199,10 @@ class DeclarativeSystem:
         """List the changes to a collection without resolving its references."""
         return self._raw_pages.pages(collection, cursor, until_end=cursor is None)
 
+    def raw_updates(self, collection: str, cursor: Cursor) -> AsyncIterator[Page]:
+        """List the changes like `raw_changes`, but do not request a separate list of deletions."""
+        return self._raw_pages.pages(collection, cursor, until_end=True)
+
     def ref_of(self, doc: Doc) -> str | None:
         return self._form.ref_of(doc)
 

@@ -89,6 +89,58 @@ def test_draft_of_every_kind_is_valid_even_if_few_fields_match(tmp_path: Path) -
     }
 
 
+def json_api_list(name: str, /, *references: str, **attributes: str) -> dict[str, Any]:
+    record = {
+        "type": name,
+        "id": "1",
+        "attributes": {"updated_at": "2026-01-02T10:00:00Z", **attributes},
+        "relationships": {other: {"data": {"type": f"{other}s", "id": "7"}} for other in references},
+    }
+    return {"data": [record]}
+
+
+@pytest.mark.parametrize("attributes", [{}, {"type": "Поликлиника"}])
+def test_json_api_resource_type_is_not_the_type_of_an_organization(
+    tmp_path: Path, attributes: dict[str, str]
+) -> None:
+    clinics = json_api_list("clinics", "parent", name="ГП № 2", **attributes)
+    overlay = draft(tmp_path, "clinics.json", clinics).files[1].read_text()
+    reading = validated(tmp_path)["organization"].read(Side.EMIAS, clinics["data"][0])
+    assert reading.fields.get("type") == attributes.get("type")
+    assert "# GUESS:" in next(line for line in overlay.splitlines() if "{name: type," in line)
+
+
+def test_json_api_relationships_become_references(tmp_path: Path) -> None:
+    lists = {
+        "clinics": json_api_list("clinics", oid="1.2.643.5.1.13.13.12.2.77.10425"),
+        "patients": json_api_list("patients", "clinic", enp="7756410834123459"),
+        "doctors": json_api_list("doctors", "clinic", snils="11223344595"),
+        "slots": json_api_list("slots", "doctor", starts_at="2026-01-02T10:00:00Z"),
+        "visits": json_api_list("visits", "patient", "slot"),
+    }
+    for name, content in lists.items():
+        (tmp_path / f"{name}.json").write_text(json.dumps(content))
+    write_draft([tmp_path], tmp_path, "emias", "en")
+    validated(tmp_path)
+    ids = systems_in(tmp_path)[Side.EMIAS].for_kind("visit").ids
+    assert {name: (reference.id, reference.of) for name, reference in ids.items()} == {
+        name: (f"relationships.{name}.data.id", f"{name}s")
+        for name in ("patient", "slot", "doctor", "clinic")
+    }
+
+
+def test_draft_names_only_the_members_that_really_hold_a_result(tmp_path: Path) -> None:
+    results = json_api_list("results", "patient", "panel", title="Калий", remark="гемолиз")
+    results["data"][0]["warning"] = "повторить"
+    overlay = draft(tmp_path, "results.json", results).files[1].read_text()
+    problems = validated(tmp_path)["result"].read(Side.EMIAS, results["data"][0]).problems
+    assert [problem.field for problem in problems if problem.reason == "unmapped"] == ["warning"]
+    assert (
+        "mapped or ignored: warning; these members are not transferred: "
+        "attributes.remark, relationships.panel.data.id\n"
+    ) in overlay
+
+
 def test_external_and_recursive_references_are_not_followed(tmp_path: Path) -> None:
     (tmp_path / "other.json").write_text(json.dumps({"properties": {"surname": {}}}))
     references = {"a": "other.json", "b": (tmp_path / "other.json").as_uri(), "c": "#/definitions/Row"}

@@ -14,6 +14,7 @@ from medmost.features.mappings.propose_overlay import location_patch
 from medmost.mapping.compiler import lens_of
 from medmost.mapping.drift.classify import SchemaChange, formats_for, reads
 from medmost.mapping.language import FieldRule, KindRule, RowField
+from medmost.translation import Message, join, verbatim
 from medmost.translation import gettext as _
 
 SIDE = Side.EMIAS
@@ -54,16 +55,12 @@ def draft_overlay(
                 own = dict.fromkeys(name.partition(".")[0] for name in (*keys, *bookkeeping(inner)))
                 parts[path] = {"ignore": [*own]} if own else {}
     if "." in declared:
-        parts["."] = {"ignore": [path.partition(".")[0] for path in ignored]}
-    unmapped = [path for path in members if path not in (*matches.values(), *ignored)]
-    note = (
-        _("these members hold a record until they are mapped or ignored: {names}")
-        if "." in declared
-        else _("these members are not transferred: {names}")
-    )
+        parts["."] = {"ignore": [*dict.fromkeys(path.partition(".")[0] for path in ignored)]}
+    known = [*matches.values(), *ignored]
+    unmapped = [path for path in members if path not in known]
     clinical_parts = {SIDE.value: parts}
     overlay["clinical_parts"] = (
-        Guess(clinical_parts, note.format(names=", ".join(unmapped[:MAX_LISTED_MEMBERS])))
+        Guess(clinical_parts, _unmapped_note(unmapped, known, is_checked="." in declared))
         if unmapped
         else clinical_parts
     )
@@ -71,6 +68,19 @@ def draft_overlay(
     needed += [field.name for field in rule.fields if field.required_unless]
     overlay["fields"] = list(_fields(rule.fields, members, matches, needed, is_complete=is_complete))
     return overlay
+
+
+def _unmapped_note(unmapped: Sequence[str], known: Sequence[str], *, is_checked: bool) -> Message:
+    """Describe the effect of unmapped members. The check covers only the top level of a record."""
+    sections = {path.partition(".")[0] for path in known}
+    holding = [path for path in unmapped if is_checked and path.partition(".")[0] not in sections]
+    skipped = [path for path in unmapped if path not in holding]
+    groups = (
+        (_("these members hold a record until they are mapped or ignored: {names}"), holding),
+        (_("these members are not transferred: {names}"), skipped),
+    )
+    notes = [note.format(names=", ".join(paths[:MAX_LISTED_MEMBERS])) for note, paths in groups if paths]
+    return join(verbatim("; "), notes)
 
 
 def _fields(

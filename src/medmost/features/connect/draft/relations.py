@@ -42,8 +42,9 @@ class Drafted(NamedTuple):
 
 def reference_in(resource: Resource, name: str) -> str | None:
     """Return the member with the ID of a slot, a doctor or a clinic."""
-    patterns = " ".join(f"{word}(id|uu?id|guid)?" for word in _REFERENCES[name][1].split())
-    return named(patterns, resource.members)
+    words = _REFERENCES[name][1].split()
+    patterns = [*(f"{word}(id|uu?id|guid)?" for word in words), *map(names.RELATIONSHIP.format, words)]
+    return named(" ".join(patterns), resource.members)
 
 
 def doctor_matches(resource: Resource) -> dict[str, str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from medmost.features.mappings.members import ANY_KEY, plain_name
@@ -25,7 +25,12 @@ SAVED_LISTS: Final = {kind: f"{'patient' if kind == 'policy' else kind}s.json" f
 _KEY: Final = re.compile(r"\([^/]*\)")
 """An ID that follows the name of its collection, as in `Patients({ID})`."""
 LIST_VERBS: Final = "changes changed list search query find"
-PATIENT_ID: Final = "(patient|person|client|customer|card)(id|uid|uuid|guid|ref|no|code|linksself)? pid"
+RELATIONSHIP: Final = "relationships({})dataid"
+"""The ID of a referenced record in JSON:API, given the pattern of the reference's name."""
+_PATIENT: Final = "patient|person|client|customer|card"
+PATIENT_ID: Final = (
+    f"({_PATIENT})(id|uid|uuid|guid|ref|no|code|linksself)? pid {RELATIONSHIP.format(_PATIENT)}"
+)
 POLICY_NUMBER: Final = "policy(number|no)? enp oms(number)?"
 VERSION: Final = "(row|record|lock)?version(id|no|number)? rev(ision)?(no)? ver lock"
 CHANGED: Final = (
@@ -81,6 +86,13 @@ def collection_of(path: str) -> str | None:
         if name and "{" not in name and not named(LIST_VERBS, [name])
     ]
     return names[-1] if names and kind_named(names[-1]) else None
+
+
+def resource_types(paths: Collection[str]) -> list[str]:
+    """Return the members in which JSON:API names the collection of a record or of a referenced record."""
+    if not ("type" in paths and any(path.startswith("attributes.") for path in paths)):
+        return []
+    return [path for path in paths if re.fullmatch(r"(relationships\.[^.]+\.data\.)?type", path)]
 
 
 def bookkeeping(paths: Iterable[str]) -> list[str]:

@@ -16,6 +16,7 @@ from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
 from medmost.features.connect import cli as system_cli
 from medmost.features.connect.system_probe import SystemProbe
+from medmost.features.connect.trace import Tracer
 from medmost.mapping.load import KindFolders, load_mappings
 from medmost.sync.stops.environment import verify_rules
 from medmost.systems.adapter.definition.load import load_system
@@ -157,6 +158,30 @@ async def test_trial_detects_a_second_page_that_is_wrongly_empty(
     assert ["{since}" in step.why for step in trial.steps if step.broken] == (
         [] if supports_since else [True]
     )
+
+
+class LimitsPageSize(RestServer):
+    async def __call__(self, request: HttpRequest) -> HttpResponse:
+        if int(dict(parse_qsl(urlsplit(request.url).query)).get("size", 0)) > 100:
+            return self._respond(400, {"size": ["Page size must not exceed 100."]})
+        return await super().__call__(request)
+
+
+@pytest.mark.parametrize("values", [False, True])
+@pytest.mark.parametrize("size", ["{size}", "500"])
+async def test_trial_names_the_remedy_for_a_rejected_list(tmp_path: Path, size: str, values: bool) -> None:
+    text = FILE.replace('page: "{page}"', f'page: "{{page}}", size: "{size}"')
+    text = text.replace(", size: 10}", "}") if size == "{size}" else text
+    system = connect(tmp_path, LimitsPageSize(5), text)
+    file = load_system(tmp_path / "clinic.yaml")
+    tracer = Tracer(file, system._settings, values=values)
+    trial = SystemProbe(system, load_mappings()["policy"], file=file, now=NOW, tracer=tracer)
+    await trial.check_lists()
+    step = trial.steps[0]
+    assert step.broken
+    for reason in (step.why, step.why_ru):
+        assert ("must not exceed" in reason, "--values" in reason) == (values, not values)
+        assert ("systems.emias.page_size" in reason) == (size == "{size}")
 
 
 @pytest.mark.parametrize(

@@ -24,8 +24,9 @@ from medmost.mapping.compiler import KindMapping
 from medmost.systems.adapter.definition.capabilities import repeats_creates_safely, reports_deletes
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.kind_router import KindRouter
+from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.contract import Cursor, System, Write, complete_record, no_records, reading
-from medmost.systems.error_mapping import GatewayError
+from medmost.systems.error_mapping import GatewayError, is_rejection
 from medmost.systems.fhir.system import FhirSystem
 from medmost.translation import EMPTY, Message, verbatim
 from medmost.translation import gettext as _
@@ -172,9 +173,24 @@ class SystemProbe:
         """Describe an error. The system's own message is omitted if it may name a real patient."""
         if error is None or self._tracer is None or self._tracer.values:
             return _why(error)
+        reason = Message(error.text("ru"), error.text("en"))
         if error.code == "MM-SYS-DENIED":
-            return verbatim("{code}: {reason}").format(code=error.code, reason=_("access is denied"))
-        return Message(error.text("ru"), error.text("en"))
+            reason = verbatim("{code}: {reason}").format(code=error.code, reason=_("access is denied"))
+        if is_rejection(error) or error.explanation:
+            return _("{reason}; add --values to see the system's message").format(reason=reason)
+        return reason
+
+    def _why_list_failed(self, error: MedmostError) -> Message:
+        """Describe an error of a list, and name `page_size` if the rejected request contained that size."""
+        reason = self._why_read_failed(error)
+        if not isinstance(error, Refused) or self._file is None:
+            return reason
+        listing = self._file.list
+        if "size" not in names_in_body(listing.ask) or isinstance(listing.pages.size, int):
+            return reason
+        return _("{reason}; if the system limits the page size, lower the setting {setting}").format(
+            reason=reason, setting=f"systems.{self._system.side.value}.page_size"
+        )
 
     async def check_writes(self) -> None:
         """Create, update and delete a test record, unless an earlier step failed."""
@@ -382,7 +398,7 @@ class SystemProbe:
                 if listed or ref is None or pages == MAX_PAGES:
                     break
         except MedmostError as error:
-            self._note(message, False, self._why_read_failed(error))
+            self._note(message, False, self._why_list_failed(error))
             return
         self._note(message, listed or ref is None, _("{pages} pages").format(pages=pages), promised=promised)
 

@@ -113,6 +113,12 @@ def record_label(person: str, about: list[str], lang: Lang) -> str:
     return " · ".join(filter(None, (person, ", ".join(format_value(text, {}, lang) for text in about))))
 
 
+def format_key(key: str | None, lang: Lang) -> str:
+    """Format a record's masked key for display. A time in it, such as a slot's start, is localized."""
+    parts = (key or "").split(" ")
+    return " ".join(format_value(part, {}, lang) if "T" in part else part for part in parts)
+
+
 def format_value(value: Any, codes: Mapping[str, str], lang: Lang) -> str:
     """Format a canonical value for display. Codes become labels, and dates are localized.
 

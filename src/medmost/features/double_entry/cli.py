@@ -23,6 +23,7 @@ from medmost.features.double_entry.schemas import (
     ShowNeeded,
 )
 from medmost.i18n.choices import VERDICT_LABELS
+from medmost.i18n.formatting import format_key
 from medmost.i18n.labels import Choices, Label
 from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
@@ -150,7 +151,7 @@ def _field_titles(row: EntryLine) -> str:
 
 def _print_summary(row: EntryLine) -> None:
     route = f"{display_name(row.entered_first)} → {display_name(row.compared_at)}"
-    name = f"{display_name(row.kind)} {row.key}"
+    name = f"{display_name(row.kind)} {format_key(row.key, lang())}"
     line = f"{row.id}  {at(row.since)}  {name}  {route}  {_verdict_label(row.verdict)}"
     out.print(f"{line}  {_field_titles(row)}")
 
@@ -192,7 +193,7 @@ def _print_corrections(corrections: Corrections) -> None:
     for row in corrections.rows:
         out.print(
             f"{row.id}  {display_name(row.correct_at)}  "
-            f"{display_name(row.kind)} {row.key}  {_field_titles(row)}"
+            f"{display_name(row.kind)} {format_key(row.key, lang())}  {_field_titles(row)}"
         )
     print_localized(_("To correct: {count}").format(count=len(corrections.rows)))
 

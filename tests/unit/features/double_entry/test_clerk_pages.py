@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 import zipfile
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -212,6 +213,29 @@ async def test_shadow_sample_has_values_but_no_name(
     assert "Калий" in capsys.readouterr().out
     await desk.record_verdict(sample, "emias")
     assert await desk.server.operate("entries.name", pairs=[sample.pair]) == (0, [])
+
+
+async def test_slot_sample_is_titled_with_a_readable_time(
+    desk: FrontDesk, capsys: pytest.CaptureFixture[str]
+) -> None:
+    desk.enter(EMIAS, "schedule", schedule_id="1400007", organization_oid=CLINIC)
+    await desk.env.synchronize()
+    await desk.stage("slot", "shadow")
+    await desk.limit("clerk", "")
+    desk.enter(EMIAS, "slot", schedule_id="1400007", **slot(10))
+    await desk.read()
+    desk.skip(86400)
+    await desk.trials.check()
+    (sample,) = await desk.comparisons()
+    for role in ("clerk", "operator"):
+        for path in ("/entries", f"/pairs/{sample.pair}"):
+            text = await page(desk, role, f"{path}?lang=ru")
+            assert f"1400007 {DAY:%d.%m.%Y} 10:00" in text
+            assert f"1400007 {DAY}T" not in text
+    _, entry = await desk.server.operate("entries.show", id=sample.id)
+    assert entry["key"] == f"1400007 {DAY}T10:00:00+03:00"
+    _print_entry(msgspec.convert(entry, Entry))
+    assert re.search(r"1400007\s[\d.-]{10}\s10:00\s", capsys.readouterr().out)
 
 
 async def test_move_between_clinics_hides_the_other_clinics_doctor(desk: FrontDesk) -> None:

@@ -1,10 +1,10 @@
-"""Handle a withdrawn copy that exists again because Gosuslugi was restored (rule: restored-system).
+"""Handle a withdrawn copy that a restore of Gosuslugi has brought back (rule: withdrawn-stays-withdrawn).
 
 The stored pairs prove that the copy was deleted, so no statement by an operator is needed. The audit reports
 the copy, and a repair does one of three things:
 
 - If the reason for the withdrawal has ended, the copy replaces its successor, which the restore has lost.
-- Otherwise, a copy that medmost created is deleted again.
+- Otherwise, a copy that medmost created is deleted again, and so is a restricted or re-filed booking.
 - Any other record is held as an orphan, so a booking is rejected and nothing is sent to the clinic.
 """
 
@@ -181,7 +181,8 @@ def repair_returned_copy(work: UnitOfWork, returned: ReturnedCopy) -> None:
     heir = returned.heir
     if heir is None:
         _end_surplus(work, returned.previous)
-        if returned.is_own:
+        is_booking = work.context.kind(returned.previous.pair.kind).is_appointment
+        if returned.is_own or (is_booking and returned.is_misplaced):
             _withdraw(work, returned)
         else:
             _hold_as_orphan(work, returned)

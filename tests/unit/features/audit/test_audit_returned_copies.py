@@ -338,15 +338,22 @@ async def test_a_booking_that_reuses_the_id_is_sent_to_the_clinic(
     assert len(env.emias.written("visit")) == 1
 
 
-@pytest.mark.parametrize(
-    ("kind", "event"), [("request", "deleted"), ("visit", "deleted"), ("visit", "restricted")]
-)
-async def test_a_citizens_returned_record_is_held_and_not_deleted(
-    env: MemoryEnv, kind: str, event: str
-) -> None:
+async def test_a_citizens_restricted_booking_is_withdrawn_again(env: MemoryEnv) -> None:
+    scenario = await Scenario.start(env, "visit", visit(Side.GOSUSLUGI, ANNA, 9), Side.GOSUSLUGI)
+    await scenario.change("restricted")
+    assert scenario.shown() == []
+    clinic_writes = env.emias.written("visit")
+    await scenario.restore()
+    await scenario.repair(await scenario.findings())
+    assert (scenario.shown(), env.emias.written("visit")) == ([], clinic_writes)
+    assert await scenario.findings() == []
+
+
+@pytest.mark.parametrize("kind", ["request", "visit"])
+async def test_a_citizens_returned_record_is_held_and_not_deleted(env: MemoryEnv, kind: str) -> None:
     doc = request() if kind == "request" else visit(Side.GOSUSLUGI, ANNA, 9)
     scenario = await Scenario.start(env, kind, doc, Side.GOSUSLUGI)
-    await scenario.change(event)
+    await scenario.change("deleted")
     if scenario.shown():
         env.gosuslugi.remove(kind, scenario.copy)
         await env.synchronize()
@@ -358,7 +365,7 @@ async def test_a_citizens_returned_record_is_held_and_not_deleted(
     (shown,) = scenario.shown()
     assert (await env.states(kind))["ambiguous"] == 1
     assert env.emias.written(kind) == clinic_writes
-    if (kind, event) == ("visit", "deleted"):
+    if kind == "visit":
         assert shown["status"] == "rejected"
 
 

@@ -8,9 +8,7 @@ import pytest
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.features.audit import lost_period
-from medmost.features.audit.compare import Classifier
-from medmost.features.audit.confirmation import Confirmer
+from medmost.features.audit import compare, lost_period
 from medmost.features.audit.lost_period import parse_restore_time
 from support.console.server import app_of
 from support.memory.app import memory_env
@@ -34,8 +32,7 @@ PORTAL = Side.GOSUSLUGI
 
 @pytest.fixture
 async def site(tmp_path, monkeypatch):
-    monkeypatch.setattr(Classifier.confirm_copies, "__defaults__", ((0.0,),))
-    monkeypatch.setattr(Confirmer.__init__, "__defaults__", ((0.0, 0.0),))
+    monkeypatch.setitem(compare.audit.__kwdefaults__, "pauses", (0.0, 0.0))
     async with memory_env(tmp_path, systems=both_systems()) as env:
         await register_patients(env)
         app = app_of(env, tmp_path)

@@ -235,10 +235,10 @@ class View(FastStrEnum):
 
 
 class Loss(FastStrEnum):
-    """The change that a record lacks after it has returned to a replaced version. The values are stored."""
+    """The change that a replaced version lacks, the most serious first. The values are stored."""
 
-    DELETION = "deletion"
     RESTRICTION = "restriction"
     PATIENT = "patient"  # the move to another patient
+    DELETION = "deletion"
     CORRECTION = "correction"
     CHANGE = "change"  # of a record that both systems edit, so a repair can send it again

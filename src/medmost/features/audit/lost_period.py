@@ -15,13 +15,14 @@ from typing import Final, NamedTuple
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.read_purposes import REPAIR
+from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Side
-from medmost.domain.states import Presence
+from medmost.domain.states import Loss, Presence
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.audit.confirmation import MAX_CONCURRENT_READS
 from medmost.features.audit.reads import read_current
 from medmost.features.audit.schemas import MAX_LISTED, AuditFinding, AuditReport
-from medmost.store.records import pair_queries, refs
+from medmost.store.records import causes, pair_queries, refs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
@@ -214,6 +215,25 @@ def _detach(tx: Transaction, context: Context, lost: Sequence[LostRecord], corre
         if item.original is not None:  # in the same transaction, or the visit could be created again
             ingest_record(work, item.original)
     finish(work)
+
+
+def find_held(tx: Transaction, context: Context, kinds: Iterable[str]) -> list[AuditFinding]:
+    """Return the records whose tasks await a change by the clinic. The audit counts them as known."""
+    findings = []
+    for kind in map(context.declared_kind, kinds):
+        held = causes.with_cause(tx, kind.name, Reason.WENT_BACK, MAX_LISTED)
+        ids = [id_ for id_, detail in held.items() if detail != Loss.CHANGE]
+        for id_, row in context.load_pairs(tx, ids).items():
+            fields = row.pair.emias.current
+            finding = AuditFinding(
+                kind=kind.name,
+                what="lost_at_restore",
+                refs={side.value: row.pair.side(side).ref for side in BOTH},
+                key=kind.masked_patient(fields) if fields else "",
+                plan=f"person lost_{held[id_]}",
+            )
+            findings.append(finding)
+    return findings
 
 
 def add_to_report(report: AuditReport, lost: Iterable[LostRecord], *, is_recovered: bool) -> None:

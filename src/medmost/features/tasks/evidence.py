@@ -13,7 +13,7 @@ from medmost.features.conflicts.schemas import ListConflictPage, ListDisputedFie
 from medmost.features.conflicts.views import conflict_context
 from medmost.features.failed_deliveries.schemas import CountFailedDeliveries, ListFailedDeliveries
 from medmost.features.pairs.schemas import ListCauses, ListPairs, UnreadCause
-from medmost.features.tasks.causes import CAUSE_LABELS, Party
+from medmost.features.tasks.causes import CAUSE_LABELS, LOSS_LABELS, Party
 from medmost.features.tasks.letters import REPORT_CAUSES
 from medmost.features.tasks.schemas import ListAccepted, TaskDetails
 from medmost.i18n.labels import Choices, Label
@@ -101,6 +101,7 @@ EMPTY: Final[Context] = {
     "next_cursor": None,
     "max_reply_length": MAX_TEXT_LENGTH,
     "cause_labels": CAUSE_LABELS,
+    "loss_labels": LOSS_LABELS,
     **REPORT_LABELS,
 }
 """The variables of `evidence.html`."""

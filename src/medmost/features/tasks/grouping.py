@@ -14,6 +14,7 @@ from medmost.auth.roles import Role
 from medmost.domain.consent import Suspension
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.record import POLICY, Side
+from medmost.domain.states import Loss
 from medmost.features.tasks import store
 from medmost.features.tasks.causes import (
     CAUSES,
@@ -145,10 +146,16 @@ def find(tasks: Collection[TaskGroups], id_: str) -> TaskGroups | None:
     return None
 
 
+def _urgency(problem: Problem) -> tuple[int, int]:
+    """Return the position of a problem's cause. Among lost changes, a restriction comes first."""
+    loss = list(Loss).index(Loss(problem.detail)) if problem.cause == "went_back" else 0
+    return _ORDER[problem.cause], loss
+
+
 def current(tx: Transaction, kinds: Collection[str] | None, now: float) -> list[TaskGroups]:
     """Return all open and waiting tasks. The number of statements is constant."""
     groups = [group for group in store.groups(tx, now) if kinds is None or group.problem.kind in ("", *kinds)]
-    groups.sort(key=lambda group: (not group.exposed, _ORDER[group.problem.cause], -group.size, group[:2]))
+    groups.sort(key=lambda group: (not group.exposed, _urgency(group.problem), -group.size, group[:2]))
     clinic_counts = Counter(group.problem for group in groups)
     changed_fields = {(change.kind, f"{change.system} {change.field}") for change in drift.active(tx)}
     tasks: dict[Problem, dict[Group, Party]] = {}

@@ -96,6 +96,7 @@ class TaskItem(Struct):
     pair: int
     cause: str
     waiting_until: float | None
+    lost: str = ""  # the change that the clinic has lost, if the cause is `went_back`
 
 
 class SuspendedLink(Struct, kw_only=True):

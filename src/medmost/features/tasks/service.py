@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 import orjson
@@ -101,7 +101,7 @@ async def show_task(app: App, request: ShowTask) -> TaskDetails:
             positions[page[-1]] if page and len(positions) > len(page) else None,
             [_note(*note) for note in task_notes.by_ids(tx, cipher, note_ids)],
             sorted({group.clinic for group in whole.groups} - {""}),
-            [TaskItem(item.pair, item.cause, item.waiting_until) for item in listed],
+            _task_items(tx, listed),
             _suspended_links(tx, app, [item.pair for item in listed if item.cause == "link"]),
             recipients,
             [stop.id for stop in _safety_stops(tx, task)],
@@ -375,3 +375,13 @@ def _count_held_changes(tx: Transaction, app: App, task: Task, stops: Iterable[S
     task.count = sum(sum(held_changes.count(tx, selection).values()) for selection in selections)
     task.exposed = sum(outdated_copies.count_held(tx, selection) for selection in selections)
     task.waiting = task.count if task.waiting_until else 0
+
+
+def _task_items(tx: Transaction, items: Sequence[store.Item]) -> list[TaskItem]:
+    held = causes.of_pairs(tx, [item.pair for item in items if item.cause == "went_back"])
+    return [
+        TaskItem(
+            item.pair, item.cause, item.waiting_until, held[item.pair].detail if item.pair in held else ""
+        )
+        for item in items
+    ]

@@ -89,6 +89,12 @@ def invalid_with_detail(tx: Transaction, kind: str, detail: str, *, after: int, 
     return [row[0] for row in tx.execute(query, (kind, detail, after, limit))]
 
 
+def with_cause(tx: Transaction, kind: str, cause: str, limit: int) -> dict[int, str]:
+    """Return the details of the first pairs with one cause, by pair ID."""
+    query = "SELECT pair, detail FROM pair_cause WHERE cause = ? AND kind = ? ORDER BY pair LIMIT ?"
+    return dict(tx.execute(query, (str(cause), kind, limit)).fetchall())
+
+
 def unclassified(tx: Transaction, kind: str, limit: int) -> list[int]:
     query = "SELECT pair FROM pair_cause WHERE variant = ? AND kind = ? LIMIT ?"
     return [row[0] for row in tx.execute(query, (UNCLASSIFIED, kind, limit))]

@@ -88,7 +88,7 @@ CHANGES = {
 async def test_a_repair_lists_a_replaced_result_and_leaves_it_alone(site, loss):
     ref = site.clinic.put("result", result(ANNA, "one"))
     await site.env.synchronize()
-    restore = site.clinic.back_up()
+    restore, statement = back_up(site)
     CHANGES[loss](site.clinic, ref)
     await site.env.synchronize()
     shown = records(site.env, PORTAL, "result")
@@ -101,11 +101,28 @@ async def test_a_repair_lists_a_replaced_result_and_leaves_it_alone(site, loss):
     assert records(site.env, PORTAL, "result") == shown
     (task,) = (await site.run("tasks.list"))[1]
     assert (task["severity"], task["causes"], task["detail"]) == ("critical", ["went_back"], loss)
+    assert [item["lost"] for item in (await site.run("tasks.show", task=task["id"]))[1]["items"]] == [loss]
+    code, report = await site.run("audit", kind="result", **statement)
+    assert (code, plans(report)) == (1, [f"person lost_{loss}"])
 
     CHANGES[loss](site.clinic, ref)
     await site.env.synchronize()
     assert results(site.env, PORTAL) == [(fields["document_id"], fields["policy_number"]) for fields in shown]
     assert (await site.run("tasks.list"))[1] == []
+
+
+async def test_a_tasks_title_names_the_lost_restriction_first(site):
+    refs = [site.clinic.put("result", result(ANNA, number)) for number in ("one", "two", "three")]
+    await site.env.synchronize()
+    restore = site.clinic.back_up()
+    for ref in refs[:2]:
+        site.clinic.edit("result", ref, conclusion="новое")
+    CHANGES["restriction"](site.clinic, refs[2])
+    await site.env.synchronize()
+    restore()
+    await repair(site, kind="result")
+    (task,) = (await site.run("tasks.list"))[1]
+    assert "lost a restriction and 1 more" in task["title"]["en"]
 
 
 async def test_a_restricted_result_that_is_restricted_in_the_backup_is_no_finding(site):

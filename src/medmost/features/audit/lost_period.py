@@ -13,6 +13,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from medmost.app import App
+from medmost.domain.appointments.values import shows_reason
 from medmost.domain.errors import Fatal
 from medmost.domain.read_purposes import REPAIR
 from medmost.domain.reasons import Reason
@@ -171,7 +172,7 @@ def _finding(work: WorkingSet, row: PairRow, *, has_original: bool) -> AuditFind
     pair = row.pair
     kind = work.context.declared_kind(pair.kind)
     fields = pair.gosuslugi.current or pair.emias.current
-    if has_original:
+    if has_original and not shows_reason(kind, pair.gosuslugi):
         plan = "emias move"
     elif entered_again(work, row, Side.EMIAS) is not None:
         plan = MATCH

@@ -236,7 +236,9 @@ def describe_repair(plan: str, kind: Kind, lang: Lang) -> str:
     parts = []
     for part in filter(None, plan.split("; ")):
         target, __, action = part.partition(" ")
-        if target == "person":
+        if action.startswith("lost_"):  # the clinic must act
+            parts.append(label(action, lang))
+        elif target == "person":
             parts.append(label("by_person", lang) + (f": {label(action, lang)}" if action else ""))
         else:
             operation, __, names = action.partition(" ")

@@ -56,8 +56,10 @@ def has_lost_deletion(work: UnitOfWork, record: MappedObservation) -> bool:
         return False
     assessment = assess(work, record)
     row = assessment.row
-    if row is None or not (assessment.precedes_deletion and row.pair.closed):
+    if row is None or not assessment.precedes_deletion:
         return False
+    if not (row.pair.closed or row.pair.retraction):
+        return False  # its withdrawal has not been sent, so the citizen sees no change
     is_later = compare_times(row.pair.emias.modified_ms, observation.modified_ms) > 0
     if is_later or record.key_index != row.key_index:
         return False  # a new record has received the ID

@@ -12,6 +12,7 @@ from medmost.features.audit import compare, lost_period
 from medmost.features.audit.lost_period import parse_restore_time
 from support.console.server import app_of
 from support.memory.app import memory_env
+from support.memory.faults import rejection
 from support.memory.patients import (
     ANNA,
     BORIS,
@@ -109,6 +110,30 @@ async def test_a_repair_lists_a_replaced_result_and_leaves_it_alone(site, loss):
     await site.env.synchronize()
     assert results(site.env, PORTAL) == [(fields["document_id"], fields["policy_number"]) for fields in shown]
     assert (await site.run("tasks.list"))[1] == []
+
+
+@pytest.mark.parametrize("loss", ["restriction", "deletion"])
+async def test_a_loss_is_listed_although_its_copy_could_not_be_withdrawn(site, loss):
+    def reject():
+        site.portal.before_call("delete", reject)
+        raise rejection("forbidden", "Удаление запрещено")
+
+    async def causes():
+        return [task["causes"] for task in (await site.run("tasks.list"))[1]]
+
+    ref = site.clinic.put("result", result(ANNA, "one"))
+    await site.env.synchronize()
+    restore = site.clinic.back_up()
+    site.portal.before_call("delete", reject)
+    CHANGES[loss](site.clinic, ref)
+    await site.env.synchronize()
+    assert await causes() == [["not_withdrawn"]]
+    restore()
+    await repair(site, kind="result")
+    assert await causes() == [["went_back"]]
+    CHANGES[loss](site.clinic, ref)
+    await site.env.synchronize()
+    assert await causes() == [["not_withdrawn"]]
 
 
 async def test_a_tasks_title_names_the_lost_restriction_first(site):
@@ -237,6 +262,56 @@ async def test_a_lost_move_is_sent_again(site, way):
             (ANNA, 10, "booked"),
             *others,
         ]
+
+
+@pytest.mark.parametrize("is_repeated", [False, True])
+async def test_a_lost_move_whose_copy_was_rejected_before_the_pause_leaves_no_finding(site, is_repeated):
+    def move():
+        successor = site.clinic.put("visit", visit(EMIAS, ANNA, 10) | {"movedFrom": original})
+        site.clinic.edit("visit", original, status="CANCELLED", movedTo=successor)
+        return successor
+
+    original = site.clinic.put("visit", visit(EMIAS, ANNA, 9))
+    await site.env.synchronize()
+    restore, statement = back_up(site)
+    other = site.clinic.put("result", result(VERA, "lost"))
+    successor = move()
+    await site.env.synchronize()
+    restore()
+    assert site.clinic.put("result", result(BORIS, "new")) == other  # this reveals the restore
+    for _ in range(2):
+        await site.env.synchronize()
+    assert site.clinic.put("visit", visit(EMIAS, BORIS, 13)) == successor
+    await site.env.synchronize()
+    assert (ANNA, 10, "rejected") in visits(site.env, PORTAL)
+    await site.pause(True)
+    if is_repeated:
+        move()
+    await site.env.synchronize()
+    await repair(site, kind="visit", **statement)
+    for side in Side:
+        booked = [
+            hour for patient, hour, status in visits(site.env, side) if (patient, status) == (ANNA, "booked")
+        ]
+        assert booked == [10 if is_repeated else 9]
+    assert (await site.run("audit", kind="visit"))[1]["findings"] == []
+
+
+async def test_a_deleted_bookings_id_is_free_for_another_patient_during_a_pause(site):
+    restore = site.clinic.back_up()
+    site.portal.put("visit", visit(PORTAL, ANNA, 9))
+    await site.env.synchronize()
+    (ref,) = site.clinic.refs("visit")
+    site.clinic.remove("visit", ref)
+    await site.env.synchronize()
+    await site.pause(True)
+    restore()
+    assert enter(site, "visit", visit(EMIAS, BORIS, 10)) == ref
+    site.clinic.edit("visit", ref, roomNumber="7")
+    await site.env.synchronize()
+    await site.pause(False)
+    assert visits(site.env, PORTAL) == [(ANNA, 9, "cancelled"), (BORIS, 10, "booked")]
+    assert (await site.run("tasks.list"))[1] == []
 
 
 @pytest.mark.parametrize("text", ["2027-03-15T02:00", "2027-03-15 02:00:00", "2027-03-14T23:00Z"])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from medmost.domain import rereads
-from medmost.domain.record import Side
+from medmost.domain.record import Pair, Side
 from medmost.domain.rereads import Verdict
 from medmost.domain.restores import compare_times, has_gone_back
 from medmost.domain.states import Loss
@@ -34,7 +34,7 @@ def find_loss(
     if is_accepted or adds_restriction or not is_linked:
         return None
     if state.was_deleted:
-        return Loss.DELETION
+        return None if _has_lost_its_basis(work, row, assessment) else Loss.DELETION
     if assessment.verdict not in (Verdict.SUSPECTED, Verdict.CONFIRMED):
         return None
     if state.restricted and not record.reading.restricted:
@@ -65,8 +65,22 @@ def has_lost_deletion(work: UnitOfWork, record: MappedObservation) -> bool:
         return False  # a new record has received the ID
     if record.reading is None or record.reading.restricted or not work.linked(record.patient_index):
         return False
-    is_proof = kind.name not in work.context.stated_times.kinds
-    return is_proof or may_be_restoring(work, kind.name) or _has_open_hold(work)
+    return is_restore_evident(work, kind.name) or _has_open_hold(work, opened_by=work.now)
+
+
+def is_restore_evident(work: WorkingSet, kind: str) -> bool:
+    """Return whether a deleted record that returns is held, whatever other records show."""
+    return kind not in work.context.stated_times.kinds or may_be_restoring(work, kind)
+
+
+def _has_lost_its_basis(work: WorkingSet, row: PairRow, assessment: Assessment) -> bool:
+    """Return whether the holds that suggested a restore have ended early, as after the lag of a replica."""
+    suspicion = row.pair.suspicion
+    if suspicion is None or not suspicion.is_provisional or suspicion.is_listed:
+        return False
+    if assessment.verdict is not Verdict.CONFIRMED or is_restore_evident(work, row.pair.kind):
+        return False
+    return not _has_open_hold(work, opened_by=suspicion.opened_at)
 
 
 def may_be_restoring(work: WorkingSet, kind: str) -> bool:
@@ -78,10 +92,19 @@ def may_be_restoring(work: WorkingSet, kind: str) -> bool:
     return is_stopped or Side.GOSUSLUGI.value in settings.paused_systems(work.tx)
 
 
-def _has_open_hold(work: WorkingSet) -> bool:
-    ids = [entry.pair for entries in suspicions.due(work.tx, now=None).values() for entry in entries]
+def _has_open_hold(work: WorkingSet, *, opened_by: float) -> bool:
+    entries = (entry for of_kind in suspicions.due(work.tx, now=None).values() for entry in of_kind)
+    ids = [entry.pair for entry in entries if entry.opened_at <= opened_by]
     for start in range(0, len(ids), pairs.READ_BATCH_SIZE):
         rows = work.context.load_pairs(work.tx, ids[start : start + pairs.READ_BATCH_SIZE])
-        if any(row.pair.suspicion and row.pair.suspicion.lost for row in rows.values()):
+        if any(_suggests_restore(row.pair) for row in rows.values()):
             return True
     return False
+
+
+def _suggests_restore(pair: Pair) -> bool:
+    """Return whether a pair has gone back. A write that no read has shown yet suggests only a replica."""
+    suspicion = pair.suspicion
+    if suspicion is None or suspicion.lost is None or pair.written_at:
+        return False
+    return suspicion.is_listed or not suspicion.is_provisional

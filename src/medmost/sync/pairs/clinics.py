@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from medmost.domain.record import BOTH
+from medmost.domain.record import BOTH, Pair
 from medmost.domain.rollout.double_entry import organization
 from medmost.domain.states import PairState
 from medmost.store import settings
@@ -48,6 +48,12 @@ def clinic_of(row: PairRow) -> str:
     """Return the OID of the record's clinic, or an empty string if neither side specifies it."""
     side_fields = (row.pair.side(side).current or row.pair.side(side).baseline for side in reversed(BOTH))
     return next((clinic for fields in side_fields if (clinic := organization(fields))), "")
+
+
+def owning_clinic(pair: Pair) -> str:
+    """Return the clinic that keeps a record, or "". A policy has none, because any clinic can edit it."""
+    fields = pair.emias.current or pair.emias.baseline or pair.gosuslugi.current or {}
+    return str(fields.get("organization_oid") or "")
 
 
 def index_listed(tx: Transaction, context: Context, rows: Iterable[PairRow]) -> None:

@@ -32,7 +32,8 @@ class CommandLine:
 
     @property
     def shows_help(self) -> bool:
-        return self.has_help_option or hasattr(self.command, "commands")
+        is_group = hasattr(self.command, "commands") and not self.command.invoke_without_command
+        return self.has_help_option or is_group
 
 
 def scan(root: Any, args: Sequence[str]) -> CommandLine:

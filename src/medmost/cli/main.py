@@ -22,7 +22,7 @@ from medmost.cli.usage import COMPLETE_VARIABLE, Commands, run_commands
 from medmost.domain.errors import MedmostError
 from medmost.features.acceptance.cli import accept
 from medmost.features.checks.cli import check
-from medmost.features.clinics.cli import clinics
+from medmost.features.clinics.cli import clinics_app
 from medmost.features.conflicts.cli import conflicts_app
 from medmost.features.database.cli import back_up_state, print_restored, restore_summary
 from medmost.features.erasure.cli import erase
@@ -64,6 +64,7 @@ config_app = typer.Typer(no_args_is_help=True, help="Inspect the settings")
 
 GROUPS: Final[dict[str, typer.Typer]] = {
     "records": pairs_app,
+    "clinics": clinics_app,
     "conflicts": conflicts_app,
     "patient": LazyGroup("medmost.features.patients.cli", help="Explain which records a citizen sees"),
     "link": LazyGroup("medmost.features.links.cli", help="Manage links between accounts and policies"),
@@ -277,7 +278,6 @@ def shift(
 
 
 app.command("tasks")(tasks)
-app.command("clinics")(clinics)
 
 
 app.command("migrate")(migrate)

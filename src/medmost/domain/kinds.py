@@ -173,6 +173,12 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         return self.name == POLICY
 
     @property
+    def belongs_to_clinic(self) -> bool:
+        """Whether a record is copied to Gosuslugi only if its clinic is connected."""
+        is_created = Side.GOSUSLUGI in self.creates and Side.GOSUSLUGI not in self.on_demand_sides
+        return self.personal and is_created
+
+    @property
     def is_appointment(self) -> bool:
         """Whether a record occupies a time slot until it releases its key."""
         return bool(self.releases_key and self.start_field)

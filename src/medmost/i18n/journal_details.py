@@ -26,7 +26,7 @@ _COUNTED_KEYS: Final = frozenset({"links", "refused"})
 _VERBATIM_KEYS: Final = frozenset(
     "reason user contact organization code consent count number objects level findings repaired read "
     "new passed failed "
-    "run conflict bulk comparison revoked tag cli_uid incident".split()
+    "run conflict bulk comparison revoked tag cli_uid incident clinics".split()
 )
 
 

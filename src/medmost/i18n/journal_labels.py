@@ -29,6 +29,9 @@ ACTION_LABELS: Final = Choices(
         "channel": Label("Channel of a data type changed"),
         "channel_forget": Label("Gosuslugi side reset"),
         "claim": Label("Being sent"),
+        "clinics_connect": Label("Clinics connected"),
+        "clinics_disconnect": Label("Clinics disconnected"),
+        "clinics_proposed": Label("Connection of clinics proposed"),
         "clock_back": Label("medmost's clock was set back"),
         "conflict_resolve": Label("Conflict resolved"),
         "conflict_restore": Label("Previous value restored"),
@@ -162,6 +165,7 @@ DETAIL_LABELS: Final = Choices(
     {
         "bulk": Label("bulk action no."),
         "cli_uid": Label("command line, UID"),
+        "clinics": Label("clinics", context="journal detail"),
         "code": Label("code"),
         "incident": Label("code"),
         "comparison": Label("comparison no."),

@@ -1,6 +1,6 @@
-"""The activity and the problems of each clinic. It is read-only and contains no personal data.
+"""The activity, the problems and the connection of each clinic. It contains no personal data.
 
-- Command: `medmost clinics`.
+- Commands: `medmost clinics`, `medmost clinics connect` and `medmost clinics disconnect`.
 - Page: `/clinics`.
 - Table: `clinic_activity`, through `medmost.store.history.clinic_activity`.
 """

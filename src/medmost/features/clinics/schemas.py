@@ -1,4 +1,4 @@
-"""The request and the response of the Clinics page."""
+"""The requests and responses for the activity and the connections of clinics."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from medmost.operations.base import Request, operation
+from medmost.operations.base import LocalizedText, Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 ActivityState = Literal["sending", "quiet", "inactive"]
@@ -17,6 +17,8 @@ class ClinicActivity(Struct, kw_only=True):
 
     `state` is `quiet` after 3 days without a change, and `inactive` after 30 days or if none was counted.
     Times are Unix timestamps. `safety_stops` lists the IDs of the active stops that apply to the clinic.
+    `disconnected_kinds` lists the data types for which it is not connected, and `proposed_kinds` those for
+    which its connection awaits a second user.
     """
 
     oid: str
@@ -28,6 +30,8 @@ class ClinicActivity(Struct, kw_only=True):
     last_result_at: float | None
     records_in_tasks: int
     safety_stops: list[int]
+    disconnected_kinds: list[str] = []
+    proposed_kinds: list[str] = []
 
 
 @operation("clinics.activity", Right.STATE)
@@ -38,3 +42,58 @@ class ListClinicActivity(Request[list[ClinicActivity]]):
     """
 
     search: str | None = None
+
+
+class KindConnection(Struct, kw_only=True):
+    """The connection of a clinic for one data type, and the proposal to connect it, if there is one."""
+
+    connected: bool
+    proposed_by: str | None = None
+    proposed_at: float | None = None
+
+
+class ClinicConnection(Struct, kw_only=True):
+    """The connections of a clinic by data type.
+
+    The OID `others` stands for the clinics without an entry of their own, and for records without a clinic.
+    """
+
+    oid: str
+    name: str
+    kinds: dict[str, KindConnection]
+
+
+class ConnectionChange(Struct, kw_only=True):
+    """The clinics of a request after the change, followed by their departments that have their own entry."""
+
+    clinics: list[ClinicConnection]
+    warnings: list[LocalizedText] = []
+
+
+@operation("clinics.connections", Right.STATE)
+class ListClinicConnections(Request[list[ClinicConnection]]):
+    """List the connections of `others` and of each clinic with its own entry or a proposal"""
+
+
+@operation("clinics.connect", Right.SETTINGS)
+class ConnectClinics(WriteOperation[ConnectionChange]):
+    """Propose to connect clinics, or approve another user's proposal
+
+    `clinics` contains OIDs or `others`. Without `kind`, the request applies to all data types. Once a second
+    user has repeated it, the records that were not copied are delivered.
+    """
+
+    clinics: list[str]
+    kind: str | None = None
+
+
+@operation("clinics.disconnect", Right.SETTINGS)
+class DisconnectClinics(WriteOperation[ConnectionChange]):
+    """Disconnect clinics immediately, so that their records get no first copy at Gosuslugi
+
+    `clinics` contains OIDs or `others`. Without `kind`, the request applies to all data types. Existing
+    copies stay current, and citizens' bookings are delivered.
+    """
+
+    clinics: list[str]
+    kind: str | None = None

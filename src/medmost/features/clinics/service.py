@@ -7,10 +7,11 @@ from collections import Counter
 from typing import Final
 
 from medmost.app import App
+from medmost.features.clinics.connection_service import clinic_kinds
 from medmost.features.clinics.schemas import ActivityState, ClinicActivity, ListClinicActivity
 from medmost.features.pairs.clinics_service import MAX_CLINICS, clinic_names
 from medmost.features.tasks import snapshot
-from medmost.store.controls import safety_stops
+from medmost.store.controls import clinic_connections, safety_stops
 from medmost.store.history import clinic_activity
 from medmost.store.records import clinics
 from medmost.store.transaction import Transaction
@@ -36,7 +37,11 @@ def _read(tx: Transaction, app: App) -> list[ClinicActivity]:
         for group in task.groups:
             in_tasks[group.clinic] += group.size
     stops = {stop.id: set(stop.held_clinics) for stop in safety_stops.active(tx)}
-    oids = {*activity, *in_tasks, *clinics.organizations(tx, MAX_CLINICS)}.union(*stops.values()) - {""}
+    connections = clinic_connections.load(tx)
+    tables = {kind: connections[kind] for kind in clinic_kinds(app)}
+    oids = {*activity, *in_tasks, *clinics.organizations(tx, MAX_CLINICS)}.union(*stops.values())
+    oids |= {oid for table in tables.values() for oid in (*table.entries, *table.proposals)}
+    oids -= {"", clinic_connections.OTHERS}
     names = clinic_names(tx, app, oids)
 
     def describe(oid: str) -> ClinicActivity:
@@ -51,6 +56,8 @@ def _read(tx: Transaction, app: App) -> list[ClinicActivity]:
             last_result_at=totals.last_result_at,
             records_in_tasks=in_tasks[oid],
             safety_stops=[id_ for id_, held in stops.items() if not held or oid in held],
+            disconnected_kinds=[kind for kind, table in tables.items() if not table.is_connected(oid)],
+            proposed_kinds=[kind for kind, table in tables.items() if oid in table.proposals],
         )
 
     return [describe(oid) for oid in oids]

@@ -38,6 +38,8 @@ SUGGESTED_ACTIONS: Final = (
     "stage.set",
     "pause",
     "resume",
+    "clinics.connect",
+    "clinics.disconnect",
     "brake",
     "brakes.release",
     "brakes.let",

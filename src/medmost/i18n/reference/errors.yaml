@@ -320,6 +320,13 @@ commands:
       ru:
         - Для проверки меток времени нужен `openssl`, но он не установлен.
         - Установите его или уберите `--authority`.
+    MM-CLI-CLINIC:
+      en:
+        - medmost has not read this OID in the directory of organizations or in a record.
+        - Check the OID in `medmost clinics`. Before the first poll, only `others` is accepted.
+      ru:
+        - medmost не встречал этот OID ни в справочнике организаций, ни в записях.
+        - Проверьте OID в `medmost clinics`. До первого опроса принимается только `others`.
     MM-CLI-KIND:
       en:
         - Unknown data type.

@@ -1,0 +1,208 @@
+"""Connect and disconnect clinics (rule: connected-clinics-only)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from medmost.app import App
+from medmost.domain.errors import Fatal
+from medmost.domain.record import Side
+from medmost.domain.states import PairState
+from medmost.features.clinics.schemas import (
+    ClinicConnection,
+    ConnectClinics,
+    ConnectionChange,
+    DisconnectClinics,
+    KindConnection,
+    ListClinicConnections,
+)
+from medmost.features.common.service import append_journal_entry, resolve_kinds
+from medmost.features.pairs.clinics_service import MAX_CLINICS, clinic_names
+from medmost.store.controls import clinic_connections
+from medmost.store.controls.clinic_connections import LATER_KINDS, OTHERS, Connections, Proposal
+from medmost.store.history import clinic_activity
+from medmost.store.records import clinics
+from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.sync.pairs.clinics import REVIEW_STATES
+from medmost.translation import Message
+from medmost.translation import gettext as _
+
+DEPARTMENT_SEPARATOR: Final = ".0."
+"""In the federal register, this separates the OID of an organization from the number of its department."""
+_UNCOPIED_STATES: Final = (PairState.BEHIND, *(s for s in REVIEW_STATES if s != PairState.WITHHELD))
+_NO_CLINIC_FIELD: Final = _(
+    "The mapping of {kind} does not read the clinic (organization_oid), so all of its records follow "
+    "the entry for others"
+)
+
+
+async def list_connections(app: App, _request: ListClinicConnections) -> list[ClinicConnection]:
+    """Return `others`, followed by each clinic that has an entry or a proposal."""
+
+    def read(tx: Transaction) -> list[ClinicConnection]:
+        connections = clinic_connections.load(tx)
+        return _describe(tx, app, connections, [OTHERS, *sorted(_listed(app, connections))])
+
+    return await app.database.read(read)
+
+
+async def connect_clinics(app: App, request: ConnectClinics) -> ConnectionChange:
+    """Propose to connect clinics, or connect them if another user has proposed it.
+
+    As for a stage, one user is enough if the `gate.people` setting is 1.
+
+    Raises:
+        Fatal: MM-CLI-CLINIC if a clinic is unknown, or MM-CLI-KIND if the kind has no clinics.
+    """
+    kinds = _selected_kinds(app, request.kind)
+    own_proposal = Proposal(request.actor, app.context.clock.now())
+
+    def write(tx: Transaction) -> ConnectionChange:
+        connections, oids = _load_for_change(tx, app, request.clinics)
+        for kind in kinds:
+            table = connections[kind]
+            proposed = []
+            connected = []
+            for oid in (oid for oid in oids if not table.entries.get(oid, oid == OTHERS)):
+                proposal = table.proposals.setdefault(oid, own_proposal)
+                if proposal.by != request.actor or app.config.gate.people == 1:
+                    table.entries[oid] = True
+                    del table.proposals[oid]
+                    connected.append(oid)
+                elif proposal is own_proposal:
+                    proposed.append(oid)
+            clinic_connections.recheck_withheld(tx, kind, connected)
+            _record(tx, app, "clinics.proposed", proposed, actor=request.actor, kind=kind)
+            _record(tx, app, "clinics.connect", connected, actor=request.actor, kind=kind)
+        return _save(tx, app, connections, oids, request.kind)
+
+    return _start_rechecks(app, await app.database.write(write))
+
+
+async def disconnect_clinics(app: App, request: DisconnectClinics) -> ConnectionChange:
+    """Disconnect clinics immediately, and withdraw the proposals to connect them.
+
+    Raises:
+        Fatal: MM-CLI-CLINIC if a clinic is unknown, or MM-CLI-KIND if the kind has no clinics.
+    """
+    kinds = _selected_kinds(app, request.kind)
+
+    def write(tx: Transaction) -> ConnectionChange:
+        connections, oids = _load_for_change(tx, app, request.clinics)
+        for kind in kinds:
+            table = connections[kind]
+            if any(map(table.is_connected, oids)):
+                clinic_connections.recheck_uncopied(tx, kind, _UNCOPIED_STATES)
+            changed = [oid for oid in oids if table.entries.get(oid, True) or oid in table.proposals]
+            for oid in changed:
+                table.entries[oid] = False
+                table.proposals.pop(oid, None)
+            _record(tx, app, "clinics.disconnect", changed, actor=request.actor, kind=kind)
+        return _save(tx, app, connections, oids, request.kind)
+
+    return _start_rechecks(app, await app.database.write(write))
+
+
+def clinic_kinds(app: App) -> list[str]:
+    """Return the kinds that can be connected and disconnected."""
+    return [name for name in app.context.mappings if app.context.declared_kind(name).belongs_to_clinic]
+
+
+def _selected_kinds(app: App, kind: str | None) -> list[str]:
+    allowed = clinic_kinds(app)
+    if kind is None:
+        return [*allowed, LATER_KINDS]  # last, because a kind without entries starts from these
+    (name,) = resolve_kinds(app, kind)
+    if name not in allowed:
+        message = _("{kind} does not depend on the connection of a clinic; expected one of {allowed}")
+        raise Fatal("MM-CLI-KIND", message.format(kind=name, allowed=", ".join(allowed)))
+    return [name]
+
+
+def _load_for_change(tx: Transaction, app: App, requested: Sequence[str]) -> tuple[Connections, list[str]]:
+    """Return the connections and the validated OIDs.
+
+    The lock makes other writers finish first, so the rechecks cover every pair that they have planned.
+    """
+    lock_exclusive(tx)
+    connections = clinic_connections.load(tx)
+    oids = list(dict.fromkeys(oid.strip() for oid in requested))
+    if not oids:
+        raise Fatal("MM-CLI-CLINIC", _("specify the OID of a clinic, or others"))
+    if unknown := _unknown(tx, app, set(oids) - {OTHERS} - _listed(app, connections)):
+        message = _(
+            "no such clinic: {oids}; use an OID from the directory of organizations or from a record that "
+            "medmost has read, or others"
+        )
+        raise Fatal("MM-CLI-CLINIC", message.format(oids=", ".join(sorted(unknown))))
+    return connections, oids
+
+
+def _unknown(tx: Transaction, app: App, oids: set[str]) -> set[str]:
+    """Return the OIDs that neither the directory nor a record names. Both are read in every stage."""
+    missing = oids - clinic_names(tx, app, oids).keys()
+    if not missing:
+        return missing
+    seen = {*clinic_activity.totals(tx, app.context.clock.now()), *clinics.organizations(tx, MAX_CLINICS)}
+    return missing - {name for oid in seen if oid for name in (oid, oid.partition(DEPARTMENT_SEPARATOR)[0])}
+
+
+def _listed(app: App, connections: Connections) -> set[str]:
+    tables = [connections[kind] for kind in clinic_kinds(app)]
+    return {oid for table in tables for oid in (*table.entries, *table.proposals)} - {OTHERS}
+
+
+def _record(tx: Transaction, app: App, action: str, oids: list[str], *, actor: str, kind: str) -> None:
+    if oids and kind != LATER_KINDS:
+        append_journal_entry(tx, app, {"act": action, "actor": actor, "kind": kind, "clinics": oids})
+
+
+def _save(
+    tx: Transaction, app: App, connections: Connections, oids: list[str], kind: str | None
+) -> ConnectionChange:
+    clinic_connections.save(tx, connections)
+    prefixes = tuple(f"{oid}." for oid in oids)
+    departments = sorted(oid for oid in _listed(app, connections) - set(oids) if oid.startswith(prefixes))
+    return ConnectionChange(
+        clinics=_describe(tx, app, connections, [*oids, *departments]),
+        warnings=[warning.as_dict() for warning in _warnings(app, kind)],
+    )
+
+
+def _start_rechecks(app: App, change: ConnectionChange) -> ConnectionChange:
+    """Let this process start the rechecks. Otherwise, the housekeeping of any process finds them."""
+    app.context.schema_watch.to_read.add(Side.EMIAS)
+    return change
+
+
+def _warnings(app: App, selected_kind: str | None) -> Iterable[Message]:
+    """Yield a warning for each kind of patients' records whose mapping does not give their clinic."""
+    for name in resolve_kinds(app, selected_kind):
+        kind = app.context.declared_kind(name)
+        fields = (field.name for field in kind.fields if field.only is not Side.GOSUSLUGI)
+        if kind.belongs_to_clinic and "organization_oid" not in fields:
+            yield _NO_CLINIC_FIELD.format(kind=name)
+
+
+def _describe(
+    tx: Transaction, app: App, connections: Connections, oids: Sequence[str]
+) -> list[ClinicConnection]:
+    names = clinic_names(tx, app, set(oids) - {OTHERS})
+    kinds = clinic_kinds(app)
+
+    def describe(oid: str, kind: str) -> KindConnection:
+        table = connections[kind]
+        proposal = table.proposals.get(oid)
+        return KindConnection(
+            connected=table.is_connected(oid),
+            proposed_by=proposal.by if proposal else None,
+            proposed_at=proposal.at if proposal else None,
+        )
+
+    return [
+        ClinicConnection(
+            oid=oid, name=names.get(oid, oid), kinds={kind: describe(oid, kind) for kind in kinds}
+        )
+        for oid in oids
+    ]

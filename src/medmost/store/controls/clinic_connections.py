@@ -1,0 +1,91 @@
+"""The clinics whose records get first copies at Gosuslugi (rule: connected-clinics-only).
+
+All connections are stored in one setting, which does not exist until an operator changes one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+
+from medmost.domain.states import PairState
+from medmost.store import settings
+from medmost.store.transaction import Transaction
+
+SETTING: Final = "clinics.connections"
+OTHERS: Final = "others"
+"""The entry for the clinics that have none of their own, and for records without a clinic."""
+LATER_KINDS: Final = "*"
+"""The kind whose entries apply to every kind that has none, such as one that is added during a pilot."""
+
+
+class Proposal(msgspec.Struct, frozen=True):
+    """A connection that awaits approval by a second user."""
+
+    by: str
+    at: float
+
+
+class KindConnections(msgspec.Struct, omit_defaults=True):
+    """The entries and the proposals of one kind, by OID or `OTHERS`."""
+
+    entries: dict[str, bool] = {}
+    proposals: dict[str, Proposal] = {}
+
+    @property
+    def has_disconnected(self) -> bool:
+        return not all(self.entries.values())
+
+    def is_connected(self, oid: str) -> bool:
+        """Return the most specific entry. The OID of a department extends that of its clinic."""
+        while oid and oid not in self.entries:
+            oid = oid.rpartition(".")[0]
+        return self.entries.get(oid or OTHERS, True)
+
+
+class Connections(dict[str, KindConnections]):
+    """The connections of each kind. Looking up a kind adds a copy of `LATER_KINDS` for it."""
+
+    def __missing__(self, kind: str) -> KindConnections:
+        default = self.get(LATER_KINDS, KindConnections())
+        self[kind] = KindConnections(dict(default.entries))
+        return self[kind]
+
+
+def load(tx: Transaction) -> Connections:
+    stored = settings.setting(tx, SETTING) or "{}"
+    return Connections(msgspec.json.decode(stored, type=dict[str, KindConnections]))
+
+
+def save(tx: Transaction, connections: Connections) -> None:
+    settings.set_setting(tx, SETTING, msgspec.json.encode(dict(connections)).decode())
+
+
+def recheck_withheld(tx: Transaction, kind: str, clinics: Iterable[str]) -> None:
+    """Schedule a new plan for the withheld pairs of these clinics and their departments."""
+    query = (
+        "INSERT INTO pair_recheck (pair, side, due_at) SELECT id, '', 0 FROM pair "
+        "LEFT JOIN record_clinic ON record_clinic.pair = pair.id WHERE kind = ? AND state = ? {} "
+        "ON CONFLICT (pair, side) DO UPDATE SET due_at = 0"
+    )
+    oids = list(clinics)
+    if OTHERS in oids:
+        tx.execute(query.format(""), (kind, PairState.WITHHELD.value))
+        return
+    rows = [(kind, PairState.WITHHELD.value, oid, f"{oid}.%") for oid in oids]
+    tx.executemany(query.format("AND (organization = ? OR organization LIKE ?)"), rows)
+
+
+def recheck_uncopied(tx: Transaction, kind: str, states: Iterable[PairState]) -> None:
+    """Schedule a new plan for the pairs in these states that have no copy.
+
+    The clinic of a queued record is not indexed, so this covers all clinics.
+    """
+    query = (
+        "INSERT INTO pair_recheck (pair, side, due_at) SELECT id, '', 0 FROM pair "
+        "WHERE kind = ? AND state = ? AND g_presence = 'never' "
+        "ON CONFLICT (pair, side) DO UPDATE SET due_at = 0"
+    )
+    tx.executemany(query, [(kind, state.value) for state in states])

@@ -80,7 +80,10 @@ class Metrics:
         )
         self._deliveries = self._gauge("deliveries", "Deliveries by state", ["state"])
         self._oldest_due = self._gauge(
-            "oldest_due_delivery_seconds", "Age of the oldest delivery that is ready to be sent", system
+            "oldest_due_delivery_seconds",
+            "Age of the oldest delivery that is ready to be sent; for history, at most the time since the "
+            "last write",
+            system,
         )
         self._unverified = self._gauge(
             "unverified_seconds", "Age of the oldest record that has not been read again", ["kind", "group"]

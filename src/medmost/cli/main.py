@@ -39,9 +39,9 @@ from medmost.features.status.cli import (
 from medmost.features.status.schemas import ShowShift, ShowStatus, SyncNow
 from medmost.features.tasks.cli import tasks
 from medmost.terminal.config import config_folder, load_command_config, print_restart_warning
-from medmost.terminal.execute import finish, run_and_confirm, run_and_print
+from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.options import AlwaysJson, Config, Json, Kind
-from medmost.terminal.output import as_json, out, print_error, print_localized
+from medmost.terminal.output import as_json, err, localized, out, print_error, print_localized
 from medmost.terminal.progress import show_progress
 from medmost.translation import gettext as _
 
@@ -305,8 +305,20 @@ def pause(
     ] = None,
     json: Json = False,
 ) -> None:
-    """Pause writes; polling continues."""
-    run_and_confirm(config, SetPause(kind=what, paused=True, reason=reason, minutes=minutes), json)
+    """Pause writes; polling continues.
+
+    Retractions wait too, so a canceled, restricted or deleted record stays on display until you resume. To
+    stop only the new records of a clinic, use medmost clinics disconnect.
+    """
+    from medmost.terminal.results import print_confirmation
+
+    outcome = perform(config, SetPause(kind=what, paused=True, reason=reason, minutes=minutes))
+    if not json and what != "emias":  # retractions are written to Gosuslugi
+        message = _(
+            "Retractions wait too: canceled, restricted and deleted records stay on display until you resume."
+        )
+        err.print(localized(message))  # a pipe receives JSON
+    finish(outcome, json, at_terminal=print_confirmation)
 
 
 @app.command()

@@ -79,7 +79,10 @@ class PairState(DescribedEnum):
     )
     WITHHELD = (
         "withheld",
-        _("the record must not be shown to the patient, until its restriction is removed"),
+        _(
+            "the record must not be shown to the patient, until its restriction is removed or its clinic is "
+            "connected"
+        ),
     )
     CLOSED = (
         "closed",

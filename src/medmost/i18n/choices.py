@@ -183,7 +183,10 @@ ADVICE_LABELS: Final = Choices(
         "gap": Label(
             "These records are sent without a missing or unusable value. The clinic can correct it."
         ),
-        "withheld": Label("These records are restricted, or a doctor must communicate them in person."),
+        "withheld": Label(
+            "These records are restricted, a doctor must communicate them in person, or their clinic is "
+            "not connected."
+        ),
         "denied": Label("Waiting does not help. Check the key, secret and certificate with medmost check."),
         "outage": Label("Changes are queued and will be sent when the system responds."),
         "paused": Label("An operator paused sending. Changes are queued."),

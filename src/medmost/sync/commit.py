@@ -86,7 +86,7 @@ def _save(work: UnitOfWork, **entry: object) -> None:
 def _loses_documents(work: UnitOfWork, row: PairRow) -> bool:
     if not work.context.declared_kind(row.pair.kind).sole_writer_sides:
         return False
-    if row.pair.emias.restricted or row.pair.closed:
+    if row.pair.emias.restricted or row.pair.awaits_clinic or row.pair.closed:
         return True
     return (
         row.state is PairState.NO_CONSENT

@@ -6,14 +6,13 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
-from medmost.config.settings import GateSettings
 from medmost.domain.record import BOTH, Side
 from medmost.features.clinics.connection_service import connect_clinics, disconnect_clinics
 from medmost.features.clinics.schemas import ConnectClinics, ConnectionChange, DisconnectClinics
-from support.memory.app import ManualClock, memory_env
+from support.console.server import app_of
+from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.clinic import ANNA, FIRST, Clinic
 from support.memory.patients import document, result, results
 from support.memory.systems import MemorySystem
@@ -25,6 +24,10 @@ LATER = "1.2.643.5.1.13.13.12.2.77.10"
 
 class City(Clinic):
     """Adds the actions of two operators."""
+
+    def __init__(self, env: MemoryEnv, clock: ManualClock, folder: Path) -> None:
+        super().__init__(env, clock)
+        self.app = app_of(env, folder)
 
     async def propose(self, *clinics: str, kind: str | None = None, actor: str = "olga") -> ConnectionChange:
         return await connect_clinics(self.app, ConnectClinics(list(clinics), kind, actor=actor))
@@ -51,8 +54,7 @@ async def open_city(folder: Path, **options: Any) -> AsyncIterator[City]:
     clock = ManualClock()
     systems = {side: MemorySystem(side, lambda: datetime.fromtimestamp(clock.at, UTC)) for side in BOTH}
     async with memory_env(folder, clock=clock, systems=systems, **options) as env:
-        city = City(env, clock)
-        city.app.config = SimpleNamespace(gate=GateSettings())
+        city = City(env, clock, folder)
         for oid in (PILOT, LATER):
             fields = {"oid": oid, "parent_oid": None, "short_name": f"ГП {oid.rpartition('.')[2]}"}
             env.emias.put("organization", document("organization", Side.EMIAS, **fields))

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from medmost.domain.states import DeliveryState
+from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK
 from medmost.store import settings
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import stages
+from medmost.store.history import throughput
 from medmost.store.records import deliveries, overdue
 from medmost.store.transaction import Transaction
 from support.memory.app import memory_env
@@ -18,10 +21,12 @@ NOW = 10_000.0
 KINDS = ("visit", "result")
 
 
-def add(tx: Transaction, pair: int, kind: str, state: str, age: float, expires_in: float = 0) -> None:
+def add(
+    tx: Transaction, pair: int, kind: str, state: str, age: float, expires_in: float = 0, *, rank: int = 0
+) -> None:
     until = NOW + expires_in
     row = deliveries.Delivery(
-        pair, "emias", kind, 0, DeliveryState(state), 0, 0, NOW - age, until, until, "", ""
+        pair, "emias", kind, rank, DeliveryState(state), 0, 0, NOW - age, until, until, "", ""
     )
     deliveries.save(tx, [row])
 
@@ -52,12 +57,27 @@ def scenario(tx: Transaction) -> None:
     assert age() == 0
 
 
+def history_scenario(tx: Transaction) -> None:
+    def age() -> float:
+        return overdue.oldest_due_seconds(tx, KINDS, NOW)["emias"]
+
+    for pair in range(overdue.SHORT_QUEUE + 1):
+        add(tx, pair, "visit", "due", 9000, rank=FIRST_HISTORY_RANK)
+    throughput.add(tx, {(int(NOW), "gosuslugi", 1.0): 1})
+    assert age() == 9000
+    throughput.add(tx, {(int(NOW) - 20, "emias", 1.0): 1})
+    assert age() == 20  # history that is being sent is not overdue
+    add(tx, 5000, "result", "due", 30)
+    assert age() == 30
+
+
+@pytest.mark.parametrize("steps", [scenario, history_scenario])
 @pytest.mark.parametrize("backend", ["sqlite", "postgresql"])
 async def test_only_sendable_deliveries_count(
-    tmp_path: Path, backend: str, request: pytest.FixtureRequest
+    tmp_path: Path, steps: Callable[[Transaction], None], backend: str, request: pytest.FixtureRequest
 ) -> None:
     database = None
     if backend == "postgresql":
         database = await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open()
     async with memory_env(tmp_path, database=database) as here:
-        await here.database.write(scenario)
+        await here.database.write(steps)

@@ -21,6 +21,7 @@ from medmost.features.audit.known_state import (
     KnownPair,
     RecordLocation,
     cannot_be_created,
+    duplicate_owner,
     explain_difference,
     find_known_pairs,
     is_previous_id,
@@ -260,9 +261,7 @@ class Confirmer:
         owners = [known.get(location) for location in locations]
         key = kind.masked_key(_fields(records[0])) if records else ""
         if len({kind.key_of(_fields(record)) for record in key_holders}) < len(key_holders):
-            known_pair = next(
-                (owner for owner in owners if owner is not None and owner.state == PairState.AMBIGUOUS), None
-            )
+            known_pair = duplicate_owner([owner for owner in owners if owner is not None])
             recent = any(self._is_recent(record.observation) for record in key_holders)
             return _CheckResult(
                 what="duplicate",

@@ -121,7 +121,7 @@ _LABELS: Final[dict[str, Message]] = {
     "document": _("document is awaiting a signature or REMD"),
     "second_entry": _("the slot stays free until staff enter its visit in Gosuslugi"),
     "gap": _("a value is omitted"),
-    "withheld": _("withheld from the patient"),
+    "withheld": _("restricted, or the clinic is not connected"),
     "ambiguous": _("possible duplicate"),
     "behind": _("awaiting transfer"),
     "closed": _("closed"),

@@ -116,6 +116,7 @@ RECORD_STATE_LABELS: Final = Choices(
         "hidden": CitizenLabel("Registered, but Gosuslugi does not show this type of document"),
         "not_booked": CitizenLabel("At the clinic only: not booked through Gosuslugi"),
         "invalid": CitizenLabel("Invalid data, needs correction"),
+        "not_connected": CitizenLabel("Not sent: this clinic is not connected"),
         "not_final": CitizenLabel("Not sent: the result is not final"),
         "paused": CitizenLabel("Sending is paused"),
         "portal_only": CitizenLabel("On Gosuslugi only"),
@@ -168,6 +169,9 @@ STATUS_LABELS: Final = Choices(
             "Documents of a type that Gosuslugi does not show: {detail}. Ask the clinic for a copy."
         ),
         "held": CitizenLabel("Sending is paused. The records will be sent when it resumes."),
+        "not_connected": CitizenLabel(
+            "Records from clinics that are not connected: {detail}. Ask the clinic for a copy."
+        ),
         "not_final": CitizenLabel(
             "Records without a final result: {detail}. Only final results are sent to REMD."
         ),

@@ -25,6 +25,7 @@ from medmost.store.history import clinic_activity
 from medmost.store.records import clinics
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.pairs.clinics import REVIEW_STATES
+from medmost.sync.rereads.due_pairs import recheck_next_batch
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -77,7 +78,9 @@ async def connect_clinics(app: App, request: ConnectClinics) -> ConnectionChange
             _record(tx, app, "clinics.connect", connected, actor=request.actor, kind=kind)
         return _save(tx, app, connections, oids, request.kind)
 
-    return _start_rechecks(app, await app.database.write(write))
+    change = await app.database.write(write)
+    await _start_rechecks(app)
+    return change
 
 
 async def disconnect_clinics(app: App, request: DisconnectClinics) -> ConnectionChange:
@@ -101,7 +104,9 @@ async def disconnect_clinics(app: App, request: DisconnectClinics) -> Connection
             _record(tx, app, "clinics.disconnect", changed, actor=request.actor, kind=kind)
         return _save(tx, app, connections, oids, request.kind)
 
-    return _start_rechecks(app, await app.database.write(write))
+    change = await app.database.write(write)
+    await _start_rechecks(app)
+    return change
 
 
 def clinic_kinds(app: App) -> list[str]:
@@ -170,10 +175,15 @@ def _save(
     )
 
 
-def _start_rechecks(app: App, change: ConnectionChange) -> ConnectionChange:
-    """Let this process start the rechecks. Otherwise, the housekeeping of any process finds them."""
+async def _start_rechecks(app: App) -> None:
+    """Plan the first batch of pairs again, or all of them if no service will.
+
+    The engine of this process continues with the others, and so does the housekeeping of any process.
+    """
+    while await app.database.write(lambda tx: recheck_next_batch(tx, app.context)) and not app.engine.running:
+        continue
     app.context.schema_watch.to_read.add(Side.EMIAS)
-    return change
+    app.wakeup.notify("deliver.gosuslugi")
 
 
 def _warnings(app: App, selected_kind: str | None) -> Iterable[Message]:

@@ -54,6 +54,7 @@ _EXPLANATIONS: Final = {
     "hidden": (Label("registered in REMD, but Gosuslugi hides this edition"), _COPY),
     "not_booked": (Label("the visit was not booked through Gosuslugi"), _COPY),
     "clinic_only": (Label("the channel does not send this record"), _COPY),
+    "not_connected": (Label("the clinic is not connected"), _COPY),
     "horizon": (Label("older than the history horizon"), _COPY),
     "restricted": (
         Label("restricted by the clinic, or to be communicated in person"),

@@ -37,7 +37,8 @@ class Sample(NamedTuple):
 def sample(tx: Transaction, kinds: Collection[str], is_shown: Callable[[str], bool | None]) -> Sample:
     """Count the EMIAS records of linked citizens, and those of them that Gosuslugi displays.
 
-    Records that the clinic has restricted are not counted. A copy that awaits an update is not visible.
+    Restricted records and those of a clinic that is not connected are not counted. A copy that awaits an
+    update is not visible.
     """
     query = (
         "SELECT policy_index, policy_pair FROM link WHERE state = 'active' AND policy_index > ? "

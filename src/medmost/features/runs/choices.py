@@ -57,7 +57,7 @@ PLAN_LABELS: Final = Choices(
         "level": Label("already paired and in sync"),
         "link": Label("pair: they agree"),
         "no_consent": Label("no consent"),
-        "withheld": Label("withheld from the patient"),
+        "withheld": Label("restricted, or the clinic is not connected"),
         "refuse": Label("not paired: a possible duplicate or a rejection"),
         "unread": Label("not read yet"),
         "update": Label("update"),

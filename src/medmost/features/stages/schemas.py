@@ -166,7 +166,7 @@ class SetPause(WriteOperation[dict[str, list[str]]]):
     """Pause or resume deliveries
 
     `kind` is a data type or a system. If it is omitted, the request applies to everything. If `minutes` is
-    set, the pause ends automatically after that time.
+    set, the pause ends automatically after that time. Retractions wait too.
     """
 
     paused: bool

@@ -63,9 +63,7 @@ def print_status(result: Status) -> None:
             format_counts({name: getattr(counts, name) for name in REVIEW_STATES}, PROBLEM_LABELS),
         )
     out.print(rows)
-    for state, note in EXCLUDED_STATES.items():
-        if count := sum(getattr(counts, state) for counts in result.kinds.values()):
-            print_localized(note.format(count=count))
+    _print_excluded(result)
     waiting = format_counts(
         {name: getattr(result.deliveries, name) for name in DELIVERIES}, DELIVERY_COUNT_LABELS
     )
@@ -82,6 +80,17 @@ def print_status(result: Status) -> None:
     _print_stalled_routes(result)
     _print_tasks(result.tasks)
     _print_blockers(result)
+
+
+def _print_excluded(result: Status) -> None:
+    notes = EXCLUDED_STATES | {
+        "not_connected": _("Records not counted because their clinic is not connected: {count}")
+    }
+    totals = {name: sum(getattr(counts, name) for counts in result.kinds.values()) for name in notes}
+    totals["withheld"] -= totals["not_connected"]
+    for name, note in notes.items():
+        if totals[name]:
+            print_localized(note.format(count=totals[name]))
 
 
 def _print_connection(connection: Connection, code: str | None = None) -> None:

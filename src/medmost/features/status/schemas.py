@@ -45,7 +45,8 @@ class KindStatus(Struct, kw_only=True):
 
     `named` contains the references of the records that need an operator, by state. `stale` lists the systems
     whose last successful poll is too old. `unreadable_keys` contains the first references of the records
-    that make every create in their system search for a duplicate first.
+    that make every create in their system search for a duplicate first. `not_connected` is the part of
+    `withheld` whose clinic is not connected.
     """
 
     stage: str
@@ -68,6 +69,7 @@ class KindStatus(Struct, kw_only=True):
     named: dict[str, list[dict[str, str | None]]]
     stale: list[str]
     unreadable_keys: dict[str, list[str]] = {}
+    not_connected: int = 0
 
 
 class Deliveries(Struct, kw_only=True):

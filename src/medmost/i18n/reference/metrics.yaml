@@ -12,7 +12,7 @@ medmost_deliveries: Доставки по состояниям
 medmost_delivery_seconds: Время от обнаружения изменения до подтверждения записи
 medmost_freshness_seconds: Число секунд с последнего чтения обеих систем
 medmost_observations_total: Полученные записи по результатам обработки
-medmost_oldest_due_delivery_seconds: Возраст самой старой доставки, готовой к отправке
+medmost_oldest_due_delivery_seconds: Возраст самой старой доставки, готовой к отправке; для истории — не больше времени с последней записи
 medmost_pairs: Пары по состояниям
 medmost_poll_seconds: Длительность опроса одного типа данных
 medmost_role: 1 для каждой роли этого процесса

@@ -63,6 +63,18 @@ def save(tx: Transaction, connections: Connections) -> None:
     settings.set_setting(tx, SETTING, msgspec.json.encode(dict(connections)).decode())
 
 
+def count_withheld(tx: Transaction, kind: str, connections: KindConnections) -> int:
+    """Count the withheld pairs of the clinics that are not connected. This reads an index entry for each."""
+    if not connections.has_disconnected:
+        return 0
+    query = (
+        "SELECT organization, COUNT(*) FROM pair LEFT JOIN record_clinic ON record_clinic.pair = pair.id "
+        "WHERE kind = ? AND state = ? GROUP BY organization"
+    )
+    rows = tx.execute(query, (kind, PairState.WITHHELD.value))
+    return sum(int(count) for oid, count in rows if not connections.is_connected(oid or ""))
+
+
 def recheck_withheld(tx: Transaction, kind: str, clinics: Iterable[str]) -> None:
     """Schedule a new plan for the withheld pairs of these clinics and their departments."""
     query = (

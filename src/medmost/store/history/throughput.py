@@ -90,6 +90,12 @@ def since(tx: Transaction, start: float, step: int) -> list[tuple[int, str, floa
     return [(int(at), str(system), float(within), int(count)) for at, system, within, count in rows]
 
 
+def last_write_at(tx: Transaction, system: str) -> float:
+    """Return the start of the last bucket with a confirmed write to a system, or 0."""
+    row = tx.execute("SELECT at FROM pulse WHERE system = ? ORDER BY at DESC LIMIT 1", (system,)).fetchone()
+    return float(row[0]) if row else 0.0
+
+
 def downsample(tx: Transaction, now: float) -> None:
     """Merge the buckets older than a day into coarse buckets, and delete those older than a month."""
     lock_exclusive(tx)  # concurrent runs would count the same buckets twice

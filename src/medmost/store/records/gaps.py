@@ -11,7 +11,8 @@ from medmost.store.transaction import Transaction, query_in
 
 def entries_of(pair: Pair) -> tuple[tuple[str, str], ...]:
     """Return each field with a gap, and the key of the unknown parent or "" for any other gap."""
-    if not (pair.gosuslugi.gaps or pair.emias.gaps) or pair.closed or pair.emias.restricted:
+    is_unsent = pair.closed or pair.emias.restricted or pair.awaits_clinic
+    if not (pair.gosuslugi.gaps or pair.emias.gaps) or is_unsent:
         return ()
     parents = {
         gap.field: str(state.current.get(gap.field)) if gap.reason == UNKNOWN_PARENT else ""

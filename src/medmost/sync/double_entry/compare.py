@@ -17,6 +17,7 @@ from medmost.store.controls.trials import Trial
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry.expected_write import close, compare_entry, invalid_field_names
 from medmost.sync.double_entry.false_matches import undo_false_match
+from medmost.sync.pairs.first_copies import is_disconnected
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -129,6 +130,8 @@ def _open_comparison(
     link = work.link(row.patient_index) if work.context.kind(observation.kind).personal else None
     if link is not None and _predates(observation, link.created_at):
         return  # staff enter twice only after the consent
+    if is_disconnected(work, row):
+        return  # its staff do not take part in the trial
     current = row.pair.side(observation.side).current
     other_side = row.pair.side(observation.side.other)
     source = observation.side

@@ -10,7 +10,6 @@ from medmost.domain.record import Side
 from medmost.domain.rollout import double_entry
 from medmost.domain.rollout.double_entry import MIN_SIMILARITY, RECORD
 from medmost.store.controls import comparisons
-from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.comparisons import VOID, EntryComparison
 from medmost.store.history import journal
 from medmost.store.records import cursors
@@ -18,6 +17,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.expected_write import ComparedEntry, close, compare_entry, compare_values
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.first_copies import is_disconnected
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -28,15 +28,13 @@ def close_due(tx: Transaction, context: Context) -> set[tuple[Side, str]]:
     An entry is not reported as missing until its side has been polled after the deadline.
     """
     overdue = comparisons.due(tx, context.clock.now())
-    stages = kind_stages.stages(tx)
+    work = WorkingSet(tx, context)
     rows = context.load_pairs(tx, [comparison.pair for comparison in overdue])
     to_poll: set[tuple[Side, str]] = set()
     verdicts: dict[int, str] = {}
     for comparison in overdue:
         row = rows.get(comparison.pair)
-        # The rollout may have reached this pair since the comparison was opened.
-        written_by_medmost = row is not None and stages[comparison.kind].stage.writes(row.bucket)
-        result = None if row is None or written_by_medmost else compare_entry(context, row, comparison)
+        result = compare_entry(context, row, comparison) if row and _is_in_trial(work, row) else None
         if result is not None and result.differing and not _polled_since_deadline(tx, comparison):
             to_poll.add((comparison.target, comparison.kind))
             continue
@@ -51,6 +49,11 @@ def close_due(tx: Transaction, context: Context) -> set[tuple[Side, str]]:
         }
         journal.append(tx, context.writer, context.clock.now(), entry, sorted(verdicts))
     return to_poll
+
+
+def _is_in_trial(work: WorkingSet, row: PairRow) -> bool:
+    """Return whether staff still enter a record twice. The rollout may have changed since the first entry."""
+    return not (work.stages[row.pair.kind].stage.writes(row.bucket) or is_disconnected(work, row))
 
 
 def _close_overdue(

@@ -37,6 +37,7 @@ from medmost.sync.outbound.create_search import CreateSearch
 from medmost.sync.outbound.first_polls import FirstPolls
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.first_copies import awaits_clinic
 from medmost.sync.pairs.owners import blocking_policy, current_number_field
 from medmost.sync.pairs.planning import Plan, plan_pair
 from medmost.sync.pairs.portal_bookings import may_forward
@@ -289,6 +290,7 @@ def _prepare_read_back(claim: Claim, plan: Plan) -> OutboundRequest:
     read_only = held or deleted or finalized or sent.op != "create" or other.presence != Presence.HERE
     expired = work.now >= sent.until
     read_only = read_only or sent.doc is None or (plan.visibility is not None and plan.visibility.is_withheld)
+    read_only = read_only or (side is Side.GOSUSLUGI and awaits_clinic(work, row))
     sent.for_retraction = sent.for_retraction or plan.retracts
     if not read_only:
         sent.until = work.now + work.context.lease

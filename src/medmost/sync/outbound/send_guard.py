@@ -29,6 +29,7 @@ from medmost.sync.drift.held_fields import must_wait
 from medmost.sync.outbound.requests import wait_for_policy
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.first_copies import awaits_clinic
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -176,6 +177,8 @@ def _record_allows(work: WorkingSet, row: PairRow, request: OutboundRequest) -> 
         return True
     is_withheld = Hold.QUARANTINED in pair.holds if plan.visibility is None else plan.visibility.is_withheld
     if is_withheld or wait_for_policy(work, row, request.side, plan) is not None:
+        return False
+    if request.side is Side.GOSUSLUGI and awaits_clinic(work, row):
         return False
     if request.unconfirmed:  # a create is resent unchanged
         return True

@@ -2,19 +2,49 @@
 
 from __future__ import annotations
 
+from medmost.domain.record import Pair
 from medmost.domain.states import Presence
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.clinics import owning_clinic
+from medmost.sync.pairs.clinics import clinic_of_listed, owning_clinic
 from medmost.sync.pairs.working_set import WorkingSet
 
 
-def awaits_clinic(work: WorkingSet, row: PairRow) -> bool:
-    """Return whether a record would get its first copy, but its clinic is not connected."""
+def is_disconnected(work: WorkingSet, row: PairRow) -> bool:
+    """Return whether a record belongs to a clinic that is not connected for its kind."""
     pair = row.pair
-    copy = pair.gosuslugi
-    is_first = copy.presence == Presence.NEVER and not (copy.incarnation or copy.sent or pair.emias.origin)
-    return (
-        is_first
-        and work.context.declared_kind(pair.kind).belongs_to_clinic
-        and not work.connections[pair.kind].is_connected(owning_clinic(pair))
+    if not work.context.declared_kind(pair.kind).belongs_to_clinic:
+        return False
+    connections = work.connections[pair.kind]
+    return connections.has_disconnected and not connections.is_connected(
+        owning_clinic(pair) or clinic_of_listed(work.context, row)
+    )
+
+
+def awaits_clinic(work: WorkingSet, row: PairRow) -> bool:
+    """Return whether a record's copy would be the first one, and its clinic is not connected."""
+    pair = row.pair
+    if pair.emias.presence != Presence.HERE or has_had_copy(pair):
+        return False
+    is_citizens_booking = work.context.cipher.parse_origin_id(pair.emias.origin) is not None
+    return not is_citizens_booking and is_disconnected(work, row) and not _replaces_copied_record(work, row)
+
+
+def note_connection(work: WorkingSet, row: PairRow) -> None:
+    """Update `Reason.NOT_CONNECTED`. The clinic of a record is unknown until its body is read."""
+    source = row.pair.emias
+    is_read = source.current is not None or bool(source.problems)
+    row.pair.awaits_clinic = is_read and awaits_clinic(work, row)
+
+
+def has_had_copy(pair: Pair) -> bool:
+    return pair.gosuslugi.presence != Presence.NEVER or pair.had_copy
+
+
+def _replaces_copied_record(work: WorkingSet, row: PairRow) -> bool:
+    """Return whether the clinic has entered a record again whose copy the same patient had."""
+    kind = row.pair.kind
+    deleted = work.closed_with_key(kind, row.key_index)
+    return any(
+        has_had_copy(other.pair) and work.same_patient(other.patient_index, row.patient_index)
+        for other in (*work.with_key(kind, row.key_index), *filter(None, [deleted]))
     )

@@ -1,7 +1,8 @@
 """Plan or read the pairs whose time has come (`store.records.rechecks`).
 
-These are retained slots that have passed, records that wait for a policy, closed pairs with an open task, and
-the appointments that an earlier release left for an operator.
+These are retained slots that have passed, records that wait for a policy, closed pairs with an open task, the
+records of a clinic that was connected or disconnected, and the appointments that an earlier release left for
+an operator.
 """
 
 from __future__ import annotations

@@ -13,6 +13,7 @@ from medmost.domain.reassignment import detach_record
 from medmost.domain.record import BOTH, Sent, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.first_copies import has_had_copy
 from medmost.sync.pairs.replan import release_key_duplicates, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.waits import slot_waits
@@ -123,4 +124,5 @@ def _release_successor(work: UnitOfWork, row: PairRow, side: Side) -> None:
     all_held = all(Hold.DUPLICATE in other.pair.holds for other in remaining)
     if remaining and all_held and (same_patient or len(remaining) == 1):
         remaining[0].pair.holds.discard(Hold.DUPLICATE)
+        remaining[0].pair.had_copy |= same_patient and has_had_copy(row.pair)
         replan(work, remaining[0])

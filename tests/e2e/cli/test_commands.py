@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import pytest
 import pytest_asyncio
@@ -258,7 +259,9 @@ async def test_observe_stage_plans_writes_without_sending(work: Workspace) -> No
 
 async def test_pause_affects_one_kind_until_resumed(work: Workspace) -> None:
     number, gosuslugi_ref, _ = work.policy()
-    await ok(work.systems, "pause", "policy")
+    paused = await command(work.systems, "pause", "policy", MEDMOST_LANG="en")
+    assert (paused.code, paused.json()) == (0, {"paused": ["policy"]})
+    assert "Retractions wait too" in paused.err
     email = f"{uuid.uuid4().hex[:10]}@post.example"
     last_effect = await work.systems.last_effect("emias")
     await work.systems.change("gosuslugi", "policies", gosuslugi_ref, **{"Электронная почта": email})
@@ -279,6 +282,22 @@ async def test_pause_affects_one_kind_until_resumed(work: Workspace) -> None:
     await until(
         lambda: find_record(work.systems, "emias", "policies", policyNumber=number, email=email), "the change"
     )
+
+
+async def test_clinics_are_disconnected_by_one_user_and_connected_by_two(work: Workspace) -> None:
+    async def clinics(*arguments: str, user: str = "olga", code: int = 0) -> Any:
+        return await ok(work.systems, "clinics", *arguments, code=code, SUDO_USER=user, MEDMOST_LANG="en")
+
+    assert "Other clinics (others): connected" in await clinics()
+    await clinics("disconnect", "1.2.3", code=2)
+    await clinics("disconnect", "others", "--kind", "result")
+    listed = await clinics("--json")
+    assert {tuple(clinic["disconnected_kinds"]) for clinic in listed} == {("result",)}
+    assert await clinics("--search", listed[0]["oid"], "--json") == listed[:1]
+    assert "Proposed by olga" in await clinics("connect", "others")
+    assert "Other clinics (others): not connected" in await clinics()
+    await clinics("connect", "others", user="petr")
+    assert "Other clinics (others): connected" in await clinics()
 
 
 # ---------------------------------------------------------------- backup and journal

@@ -18,6 +18,7 @@ from medmost.features.audit.verify_range import RangeVerifier
 from medmost.features.clinics.cli import print_change, print_clinics
 from medmost.features.clinics.schemas import ListClinicActivity, ListClinicConnections
 from medmost.features.journal.schemas import ListJournal
+from medmost.features.pairs.schemas import ListPairs
 from medmost.features.patients.schemas import ShowPatient
 from medmost.features.runs.slices.store import Slice
 from medmost.features.status.cli import print_status
@@ -214,6 +215,7 @@ async def test_records_are_no_faults_in_the_status_or_an_audit_until_the_connect
     await env.synchronize()
     status = await run(city.app, ShowStatus())
     assert (ShowStatus().exit_code(status), status.tasks.open, await findings()) == (0, 0, set())
+    assert await run(city.app, ListPairs(state_="gap")) == []
     print_status(status)
     output = capsys.readouterr().out
     assert "their clinic is not connected: 5" in output
@@ -221,7 +223,8 @@ async def test_records_are_no_faults_in_the_status_or_an_audit_until_the_connect
     await city.connect(LATER)
     assert await env.states("result") == {"level": 3, "invalid": 1, "ambiguous": 1, "withheld": 1}
     causes = (await run(city.app, ShowStatus())).tasks.causes
-    assert {row.cause for row in causes} == {"invalid", "duplicate", "gap"}
+    assert {row.cause for row in causes} == {"invalid", "duplicate"}
+    assert len(await run(city.app, ListPairs(state_="gap"))) == 1
 
 
 async def test_citizen_and_operator_see_the_true_reason(city: City) -> None:

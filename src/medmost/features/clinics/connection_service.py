@@ -38,7 +38,7 @@ _NO_CLINIC_FIELD: Final = _(
 )
 
 
-async def list_connections(app: App, _request: ListClinicConnections) -> list[ClinicConnection]:
+async def list_clinic_connections(app: App, _request: ListClinicConnections) -> list[ClinicConnection]:
     """Return `others`, followed by each clinic that has an entry or a proposal."""
 
     def read(tx: Transaction) -> list[ClinicConnection]:

@@ -215,7 +215,7 @@ async def test_records_are_no_faults_in_the_status_or_an_audit_until_the_connect
     await env.synchronize()
     status = await run(city.app, ShowStatus())
     assert (ShowStatus().exit_code(status), status.tasks.open, await findings()) == (0, 0, set())
-    assert await run(city.app, ListPairs(state_="gap")) == []
+    assert await run(city.app, ListPairs(state="gap")) == []
     print_status(status)
     output = capsys.readouterr().out
     assert "their clinic is not connected: 5" in output
@@ -224,7 +224,7 @@ async def test_records_are_no_faults_in_the_status_or_an_audit_until_the_connect
     assert await env.states("result") == {"level": 3, "invalid": 1, "ambiguous": 1, "withheld": 1}
     causes = (await run(city.app, ShowStatus())).tasks.causes
     assert {row.cause for row in causes} == {"invalid", "duplicate"}
-    assert len(await run(city.app, ListPairs(state_="gap"))) == 1
+    assert len(await run(city.app, ListPairs(state="gap"))) == 1
 
 
 async def test_citizen_and_operator_see_the_true_reason(city: City) -> None:

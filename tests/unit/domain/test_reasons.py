@@ -48,6 +48,9 @@ def pair(**flags):
         ({"holds": {Hold.REASSIGNED}}, None, "no_consent", "reassigned"),
         ({"superseded": True, "rejection": REJECTION}, "refused", "no_consent", "correction_held"),
         ({"emias": SideState(restricted=True)}, "withheld", "no_consent", None),
+        ({"awaits_clinic": True, "holds": {Hold.DUPLICATE}}, "withheld", "no_consent", None),
+        ({"awaits_clinic": True, "disputed": True}, "ambiguous", "no_consent", "disputed"),
+        ({"awaits_clinic": True, "gosuslugi": SideState(presence=Presence.HERE)}, None, "no_consent", None),
     ],
 )
 def test_flags_determine_the_state_and_the_reason_for_review(flags, state, without_consent, reason):

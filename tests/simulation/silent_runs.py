@@ -174,11 +174,14 @@ class SilentSimulation(Simulation):
         return self.count
 
     def _enter_result(self) -> str:
+        return self.clinic.user_create("results", self._new_result())
+
+    def _new_result(self) -> Doc:
         label = str(self._next())
         values = {"title": f"метка {label}", "conclusion": "1"}
         doc = new_document("emias", "results", self.choices.choice(self.patients), label, values)
         rows = [{"name": f"Показатель {n}", "value": self._next()} for n in range(self.choices.randint(1, 2))]
-        return self.clinic.user_create("results", doc | {"observations": rows})
+        return doc | {"observations": rows}
 
     def _new_slot(self, snils: str = DOCTORS[0]) -> tuple[int, int, int, str]:
         self.hours += 1

@@ -9,6 +9,7 @@ import orjson
 from msgspec.structs import replace
 
 from medmost.systems.http.transport import HttpResponse
+from simulation.documents import CLINIC
 from simulation.lasting_installation import installation
 
 
@@ -71,3 +72,27 @@ def test_stop_for_invisible_records_ends(tmp_path):
 def test_hold_ends_in_a_system_without_verification(tmp_path):
     with installation(tmp_path, "emias") as site:
         recover_from(site, lambda row: row.pop("conclusion"), "MM-NTF-DRIFT")
+
+
+def test_task_and_notification_name_the_clinic_of_a_hold(tmp_path):
+    with installation(tmp_path, "emias") as site:
+        clinic = site.clinic.system
+        site.add_result()
+        (ref,) = clinic.live_refs("results")
+        doc = clinic.doc("results", ref) | {"lpuOid": CLINIC}
+        clinic.user_update("results", ref, doc)
+        assert site.command("sync")[0] == 0
+        doc["summary"] = doc.pop("conclusion")
+        clinic.user_update("results", ref, doc)
+
+        async def scenario():
+            await until_notified(site, "MM-NTF-DRIFT")
+            return (await site.operate("tasks.list"))[1], (await site.operate("mapping.drift"))[1]
+
+        tasks, report = site.run(scenario, as_service=True)
+        (names,) = [item["clinics"] for item in report["findings"] if item["risk"] == "breaking"]
+        (title,) = [task["title"]["ru"] for task in tasks if task["cause"] == "drift"]
+        (body,) = [note.body for note in site.notifications if note.code == "MM-NTF-DRIFT"]
+        assert list(names) == [CLINIC] != list(names.values())
+        assert names[CLINIC] in title
+        assert names[CLINIC] in body

@@ -16,7 +16,7 @@ from medmost.sync.engine import engine, outages
 from medmost.sync.outbound import deliver
 from medmost.sync.rereads.promises import stated_times
 from simulation.database import memory_directory
-from simulation.documents import STATUS
+from simulation.documents import CLINIC, STATUS
 from simulation.runner import silent_plan
 from simulation.silent_oracle import SilentLog, key_of
 from simulation.silent_runs import OLD_SECONDS, SYSTEM, SilentProcess, SilentSimulation
@@ -218,8 +218,27 @@ class LaggingMonth(OrdinaryMonth):
         super()._stop_faults()
 
 
+class MonthOfTwentyClinics(OrdinaryMonth):
+    """A month in which the largest clinic has 28% of the records, and the smallest a twentieth of that."""
+
+    def _clinic(self):
+        (number,) = self.choices.choices(range(1, 21), [1 / rank for rank in range(1, 21)])
+        return f"{CLINIC}{number}"
+
+    def _new_result(self):
+        return super()._new_result() | {"lpuOid": self._clinic()}
+
+    def _new_visit(self, side, doctor):
+        member = "OID организации" if side == "gosuslugi" else "lpuOid"
+        return super()._new_visit(side, doctor) | {member: self._clinic()}
+
+
 @pytest.mark.timeout(900 * DAYS)
-@pytest.mark.parametrize("month_class", [OrdinaryMonth, LaggingMonth], ids=["prompt", "lagging"])
+@pytest.mark.parametrize(
+    "month_class",
+    seeds([OrdinaryMonth, LaggingMonth, MonthOfTwentyClinics], quick=2),
+    ids=["prompt", "lagging", "twenty"],
+)
 @pytest.mark.parametrize("daily_bookings", seeds([20, 240]), ids=["small clinic", "large clinic"])
 def test_ordinary_work_needs_no_operator(monkeypatch, daily_bookings, month_class):
     for module, name in ((engine, "WATCH_SECONDS"), (outages, "PROBE_SECONDS"), (deliver, "IDLE_SECONDS")):

@@ -73,6 +73,10 @@ def show_drift(response: DriftReport, written: Sequence[str] = ()) -> None:
         location = _format_location(item, f"{item.at}{to}")
         risk = (RISK_LABELS[lang()][item.risk], RISK_COLORS[item.risk])
         out.print(Text.assemble(f"{item.id}  ", risk, f"  {DRIFT_LABELS[lang()][item.what]}: {location}"))
+        if item.clinics:
+            print_localized(
+                _("Held only in these clinics: {clinics}").format(clinics="; ".join(item.clinics.values()))
+            )
     _print_unknown_codes(response.codes)
     for kind, text in response.patches.items():
         print_localized(_("Proposed for {display_name}:").format(display_name=display_name(kind)))

@@ -19,9 +19,10 @@ from medmost.features.mappings.schemas import (
     ShowCrosswalk,
     ShowDrift,
 )
+from medmost.features.pairs.clinics_service import clinic_names
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.mapping.language import KindRule, RowField
-from medmost.store.controls import drift
+from medmost.store.controls import drift, hold_scopes
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.drift.held_fields import release_fields
@@ -32,6 +33,7 @@ from medmost.translation import gettext as _
 async def show_drift(app: App, _: ShowDrift) -> DriftReport:
     """Return the open findings, the proposed overlay for each kind and the unknown codes."""
     found = await app.database.read(drift.active)
+    clinics = await app.database.read(lambda tx: {row.id: _held_clinics(tx, app, row) for row in found})
     findings = [
         DriftFinding(
             id=finding.id,
@@ -45,10 +47,17 @@ async def show_drift(app: App, _: ShowDrift) -> DriftReport:
             formats=finding.formats,
             since=finding.found_at,
             title=field_title(app, finding.kind, finding.field) if finding.field else None,
+            clinics=clinics[finding.id],
         )
         for finding in found
     ]
     return DriftReport(findings, _patches(app, found), await app.database.read(drift.unknown_codes))
+
+
+def _held_clinics(tx: Transaction, app: App, finding: drift.DriftRow) -> dict[str, str]:
+    oids = hold_scopes.held_clinics(tx, [finding]) if finding.risk == "breaking" else []
+    names = clinic_names(tx, app, oids) if oids else {}
+    return {oid: names.get(oid, oid) for oid in oids}
 
 
 async def show_crosswalk(app: App, request: ShowCrosswalk) -> Crosswalk:

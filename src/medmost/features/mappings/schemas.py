@@ -178,7 +178,10 @@ class ListCrosswalks(Request[list[CodeTable]]):
 
 
 class DriftFinding(Struct, kw_only=True):
-    """A change in a system's record format, at the path `at`. `title` names the mapped field, if any."""
+    """A change in a system's record format, at the path `at`. `title` names the mapped field, if any.
+
+    `clinics` contains the names, by OID, of the clinics that a hold covers. It is empty if that covers all.
+    """
 
     id: int
     system: str
@@ -191,6 +194,7 @@ class DriftFinding(Struct, kw_only=True):
     formats: str
     since: float
     title: LocalizedText | None
+    clinics: dict[str, str] = {}
 
 
 @schema_name("Drifted")

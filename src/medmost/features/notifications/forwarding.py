@@ -7,6 +7,7 @@ from functools import partial
 
 import msgspec
 
+from medmost.app import App
 from medmost.config import Config
 from medmost.domain.routes import Route, RouteName
 from medmost.features.notifications import silences
@@ -14,10 +15,13 @@ from medmost.features.notifications.contact_urls import sample_urls
 from medmost.features.notifications.destinations import Destinations
 from medmost.features.notifications.notifier import Notifier
 from medmost.features.notifications.state import Event, NotifierState, decode, encode
+from medmost.features.pairs.clinics_service import clinic_names
 from medmost.store import settings
+from medmost.store.controls import drift, hold_scopes
 from medmost.store.database import Database
 from medmost.store.history import events as event_log
 from medmost.store.history import stale_lists, streaks
+from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
 EVENT_ALIASES = {"dead": "refused", "ambiguous": "refused"}
@@ -58,8 +62,10 @@ def create_notifier(config: Config, database: Database, context: Context) -> Not
     )
 
 
-async def forward_events(notifier: Notifier, database: Database) -> None:
+async def forward_events(app: App) -> None:
     """Pass stored events to the notifier and send due notifications."""
+    notifier = app.notifier
+    database = app.database
     events = await database.read(lambda tx: event_log.events_after(tx, 0))
     for _, at, event, system, kind, code in events:
         fields = {
@@ -71,6 +77,8 @@ async def forward_events(notifier: Notifier, database: Database) -> None:
         for entry in await database.read(stale_lists.load) if event == "stale" else ():
             if (entry.system, entry.kind, entry.code) == (system, kind, code):
                 fields |= {"age_seconds": at - entry.read_at, "last_error": entry.last_error}
+        if event == "drift":
+            fields["clinics"] = await database.read(partial(_held_clinics, app=app, system=system, kind=kind))
         await notifier.event(msgspec.convert(fields, Event))
     if events:
         await database.write(partial(event_log.delete_events, ids=[event[0] for event in events]))
@@ -78,3 +86,11 @@ async def forward_events(notifier: Notifier, database: Database) -> None:
     for address, works in notifier.take_results().items():
         route = Route(RouteName.NOTIFICATIONS, address=address)
         await streaks.report(database, route, notifier.now(), None if works else "MM-NTF-UNDELIVERED")
+
+
+def _held_clinics(tx: Transaction, app: App, system: str, kind: str) -> list[str]:
+    """Return the names of the clinics to which the field holds of a data type are limited."""
+    holds = (row for row in drift.active(tx) if (row.system, row.kind) == (system, kind))
+    oids = hold_scopes.held_clinics(tx, holds)
+    names = clinic_names(tx, app, oids)
+    return [names.get(oid, oid) for oid in oids]

@@ -90,7 +90,7 @@ EventKind = Literal[
 class Event(msgspec.Struct, frozen=True, kw_only=True):
     """An event that may produce a notification.
 
-    It contains only codes and names from fixed lists, never personal data.
+    It contains only codes, names from fixed lists and the names of clinics, never personal data.
     """
 
     kind: EventKind
@@ -100,6 +100,7 @@ class Event(msgspec.Struct, frozen=True, kw_only=True):
     code: str | None = None  # an MM-… code or the remote system's error code
     age_seconds: float | None = None  # of a stale list
     last_error: str = ""  # the code of that list's last error
+    clinics: tuple[str, ...] = ()  # the names of those to which a field hold is limited
 
 
 class Notification(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,6 +1,6 @@
 """Rendering of notifications.
 
-Notifications contain only systems, kinds, codes, counts and times. They never contain personal data.
+Notifications contain only systems, kinds, clinics, codes, counts and times. They never contain personal data.
 """
 
 from __future__ import annotations
@@ -28,6 +28,9 @@ _LINK_CAUSES: Final = {
     "MM-LINK-AGE": NotificationText("The patients' age requires the consent of another person"),
     "": NotificationText("A policy describes another person or was deleted, or a death was reported"),
 }
+_HELD_CLINICS: Final = NotificationText(
+    "The hold covers only these clinics: {clinics}. Others join it if their records show the same change."
+)
 
 
 def render_test_notification(at: datetime, lang: Lang) -> Notification:
@@ -75,6 +78,9 @@ def render_notification(
     if text == "stale" and event.age_seconds is not None:
         summary, _, advice = body.partition("\n")
         body = f"{summary} {describe_delay(event.age_seconds, mask(event.last_error), lang)}\n{advice}"
+    if text == "drift" and event.clinics:
+        summary, _, advice = body.partition("\n")
+        body = f"{summary}\n{_HELD_CLINICS.text(lang).format(clinics='; '.join(event.clinics))}\n{advice}"
     return Notification(
         code=f"MM-NTF-{text.upper()}", group=group, title=f"medmost: {title}", body=body, at=at
     )

@@ -183,7 +183,7 @@ async def send_notifications(app: App) -> AsyncIterator[None]:
 
     async def notify() -> None:
         while not stop.is_set():
-            await forward_events(app.notifier, app.database)
+            await forward_events(app)
             await app.wakeup.wait("notify", 1.0)
 
     tasks = [asyncio.create_task(watch()), asyncio.create_task(notify())]

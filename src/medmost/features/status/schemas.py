@@ -83,7 +83,10 @@ class Deliveries(Struct, kw_only=True):
 
 
 class Drift(Struct, kw_only=True):
-    """A field that is no longer synchronized because the system's format for it differs from the mapping."""
+    """A field that is no longer synchronized because the system's format for it differs from the mapping.
+
+    `clinics` contains the OIDs of the clinics that the hold covers. An empty list means all clinics.
+    """
 
     id: int
     code: str
@@ -93,6 +96,7 @@ class Drift(Struct, kw_only=True):
     at: str
     moved_to: str
     since: str
+    clinics: list[str] = []
 
 
 class StaleListStatus(Struct, kw_only=True):

@@ -43,7 +43,7 @@ from medmost.i18n.formatting import at
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
 from medmost.logging import mask
-from medmost.store.controls import held_changes, safety_stops, task_notes
+from medmost.store.controls import drift, held_changes, hold_scopes, safety_stops, task_notes
 from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.controls.task_items import ACCEPTED
 from medmost.store.history import journal
@@ -344,16 +344,17 @@ def _describe(
     """Add the citizens and the titles, at one statement for each task. `current` contains all tasks."""
     stops = [(task, _safety_stops(tx, task)) for task in tasks]
     clinics = {task.clinic for task, __ in stops if task.clinic}
-    clinics |= {oid for __, held in stops for stop in held for oid in stop.held_clinics}
+    scopes = [_held_clinics(tx, task, held) for task, held in stops]
+    clinics.update(*scopes)
     names = clinic_names(tx, app, clinics)
     personal = personal_kinds(app.context)
     keys = [task.key for task in current]
     described = []
-    for task, held in stops:
+    for (task, held), scope in zip(stops, scopes, strict=True):
         summary = grouping.with_citizens(tx, task, personal)
         if held:
             _count_held_changes(tx, app, summary, held)
-        held_clinics = [names.get(oid, oid) for stop in held for oid in stop.held_clinics]
+        held_clinics = [names.get(oid, oid) for oid in scope]
         summary.title = {
             lang: titles.title(app, task, names, lang, others=keys, held_clinics=held_clinics)
             for lang in _LANGUAGES
@@ -361,6 +362,14 @@ def _describe(
         summary.description = {lang: titles.description(app, task, lang) for lang in _LANGUAGES}
         described.append(summary)
     return described
+
+
+def _held_clinics(tx: Transaction, task: TaskGroups, stops: Iterable[SafetyStopRow]) -> list[str]:
+    """Return the clinics to which a task's safety stops or field holds are limited."""
+    if task.key.cause in ("drift", "labels"):
+        holds = (row for row in drift.active(tx) if (row.kind, row.field) == task.key[1:])
+        return hold_scopes.held_clinics(tx, holds)
+    return [oid for stop in stops for oid in stop.held_clinics]
 
 
 def _safety_stops(tx: Transaction, task: TaskGroups) -> list[SafetyStopRow]:

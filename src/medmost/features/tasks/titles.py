@@ -41,7 +41,7 @@ def title(
 ) -> str:
     """Return a title that differs from those of the tasks with the keys `others`.
 
-    `held_clinics` contains the names of the clinics that the task's safety stop holds.
+    `held_clinics` contains the names of the clinics that the task's safety stop or field hold covers.
     """
     if task.key == IDENTITY_REVIEW:
         return Label("A patient's details have changed: confirm that it is the same person").text(lang)

@@ -72,6 +72,12 @@ def find(tx: Transaction, finding: DriftRow) -> bool:
     return inserted.rowcount == 1
 
 
+def hold_of(tx: Transaction, key: FieldKey) -> DriftRow | None:
+    """Return the active finding that holds a field."""
+    holds = (row for row in active(tx) if row.risk == "breaking")
+    return next((row for row in holds if (row.system, row.kind, row.field) == key), None)
+
+
 def is_field_held(tx: Transaction, system: str, kind: str, field: str) -> bool:
     """Return whether an active finding has put this field on hold."""
     query = (

@@ -1,4 +1,4 @@
-"""The clinic of each record that appears in a list (see `sync.pairs.clinics`).
+"""The clinic of each record that has stored values or appears in a list (see `sync.pairs.clinics`).
 
 An OID is not personal data, so it is stored unencrypted.
 """
@@ -6,10 +6,14 @@ An OID is not personal data, so it is stored unencrypted.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
 
 from medmost.store.controls.task_items import end_waits
 from medmost.store.rows import insert_statement
 from medmost.store.transaction import Transaction, query_in
+
+CLINIC_FIELD: Final = "organization_oid"
+"""The field that names the clinic that keeps a record."""
 
 
 def save(tx: Transaction, clinics: Iterable[tuple[int, str]]) -> None:
@@ -22,6 +26,15 @@ def update(tx: Transaction, clinics: Mapping[int, str]) -> None:
     """Replace the organization of the pairs that are in the index, and ignore the others."""
     previous = of_pairs(tx, list(clinics))
     _replace(tx, previous, {pair: clinics[pair] for pair in previous})
+
+
+def delete_unlisted(tx: Transaction, pairs: Sequence[int]) -> None:
+    """Forget the clinics of pairs whose values were erased, unless a list can still show them."""
+    unlisted = (
+        f"NOT EXISTS (SELECT 1 FROM {table} WHERE {table}.pair = record_clinic.pair)"
+        for table in ("pair_cause", "document", "citizen_report")
+    )
+    query_in(tx, f"DELETE FROM record_clinic WHERE {' AND '.join(unlisted)} AND pair IN (?…)", (), pairs)
 
 
 def _replace(tx: Transaction, previous: Mapping[int, str], current: Mapping[int, str]) -> None:
@@ -37,8 +50,20 @@ def of_pairs(tx: Transaction, pairs: Sequence[int]) -> dict[int, str]:
     return dict(query_in(tx, "SELECT pair, organization FROM record_clinic WHERE pair IN (?…)", (), pairs))
 
 
+def pair_ids(
+    tx: Transaction, organization: str, kind: str, states: Sequence[str], *, after: int, limit: int
+) -> list[int]:
+    """Return the IDs above `after` of a clinic's pairs, oldest first. No other clinic's row is read."""
+    query = (
+        "SELECT id FROM record_clinic CROSS JOIN pair WHERE organization = ? AND record_clinic.pair > ? "
+        f"AND pair.id = record_clinic.pair AND kind = ? AND state IN ({','.join('?' * len(states))}) "
+        "ORDER BY record_clinic.pair LIMIT ?"
+    )
+    return [id_ for (id_,) in tx.execute(query, (organization, after, kind, *map(str, states), limit))]
+
+
 def organizations(tx: Transaction, limit: int) -> list[str]:
-    """Return the distinct OIDs of clinics that have listed records or double-entry comparisons.
+    """Return the distinct OIDs of clinics that have indexed records or double-entry comparisons.
 
     This is a loose index scan: it jumps from one clinic to the next, so its cost depends only on the number
     of clinics.

@@ -12,6 +12,7 @@ from medmost.store.transaction import Transaction, query_in
 
 BATCH_SIZE: Final = 500
 _OF_FIELD: Final = "side = ? AND kind = ? AND field = ? AND status IN (?…)"
+_OF_PAIRS: Final = f"side = ? AND field = ? AND status IN ({','.join('?' * len(ABSENT))}) AND pair IN (?…)"
 
 
 class MissingValue(NamedTuple):
@@ -68,16 +69,22 @@ def refs(tx: Transaction, key: FieldKey) -> list[str]:
     return [ref for (ref,) in tx.execute(query, _values(key))]
 
 
-def advance(tx: Transaction, key: FieldKey, old: Sequence[Missing], new: Missing, path: str = "") -> None:
-    """Change the status of a field's values. With `path`, change only the values that were there."""
-    query = f"UPDATE missing_value SET status = ? WHERE ? IN ('', path) AND {_OF_FIELD}"
-    query_in(tx, query, (str(new), path, *_values(key)), [*map(str, old)])
+def advance(tx: Transaction, key: FieldKey, old: Sequence[Missing], new: Missing) -> None:
+    """Change the status of a field's values."""
+    query = f"UPDATE missing_value SET status = ? WHERE {_OF_FIELD}"
+    query_in(tx, query, (str(new), *_values(key)), [*map(str, old)])
 
 
-def clear_announced(tx: Transaction, key: FieldKey, path: str) -> None:
-    """Accept the suspected losses at a path that came with a new version."""
-    query = f"UPDATE missing_value SET status = ? WHERE edit = 0 AND path = ? AND {_OF_FIELD}"
-    query_in(tx, query, (str(Missing.CLEARED), path, *_values(key)), [*map(str, ABSENT)])
+def clear(tx: Transaction, key: FieldKey, pairs: Sequence[int]) -> None:
+    """Accept the suspected losses of these pairs."""
+    query = f"UPDATE missing_value SET status = ? WHERE {_OF_PAIRS}"
+    query_in(tx, query, (str(Missing.CLEARED), key.side.value, key.field, *map(str, ABSENT)), pairs)
+
+
+def postpone_pairs(tx: Transaction, key: FieldKey, pairs: Sequence[int], due_at: float) -> None:
+    """Delay the next probe for the suspected losses of these pairs."""
+    query = f"UPDATE missing_value SET due_at = ? WHERE {_OF_PAIRS}"
+    query_in(tx, query, (due_at, key.side.value, key.field, *map(str, ABSENT)), pairs)
 
 
 def postpone(tx: Transaction, key: FieldKey, statuses: Sequence[Missing], due_at: float) -> None:

@@ -28,7 +28,7 @@ record_gap = Table(
 )
 
 record_clinic = Table(
-    "record_clinic",  # the clinic of each record that appears in a worklist
+    "record_clinic",  # see `sync.pairs.clinics`
     metadata,
     Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("organization", String, nullable=False),  # OID

@@ -7,7 +7,7 @@ releases it.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 import msgspec
 
@@ -18,14 +18,17 @@ from medmost.domain.states import Missing, PairState
 from medmost.domain.summaries import can_mislead
 from medmost.mapping.drift.classify import SchemaChange, What
 from medmost.mapping.language import FieldRule, RowField
-from medmost.store.controls import drift
+from medmost.store.controls import drift, hold_scopes
 from medmost.store.controls.drift import DriftRow
+from medmost.store.controls.hold_scopes import EVERY_CLINIC, HoldScope
 from medmost.store.records import missing_values, pairs, rechecks
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.drift import held_releases, labels
+from medmost.sync.drift.hold_scopes import extend_scope, start_scope
 from medmost.sync.drift.learned_schemas import load_profile
+from medmost.sync.pairs.clinics import owning_clinic
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.schema_profiles import SideKind
@@ -33,14 +36,22 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 
 
-def record_finding(work: UnitOfWork, side_kind: SideKind, found: SchemaChange) -> None:
+def record_finding(
+    work: UnitOfWork, side_kind: SideKind, found: SchemaChange, clinics: Collection[str] = ()
+) -> None:
     """Store a drift finding unless it is already stored.
 
-    For a breaking finding, hold the field starting with the current page and notify operators.
+    For a breaking finding, hold the field starting with the current page and notify operators. The hold
+    covers the `clinics` that have shown the change, or all if none is named. A rename adds them to an
+    existing hold.
     """
     side, kind = side_kind
+    key = FieldKey(side, kind, found.field)
     breaking = found.risk == "breaking"
-    if breaking and is_held(work, FieldKey(side, kind, found.field)):
+    if breaking and is_held(work, key):
+        hold = drift.hold_of(work.tx, key)
+        is_same_page = hold is not None and hold.found_at == work.now
+        extend_scope(work, key, clinics if found.to or is_same_page else ())
         return
     drifted = DriftRow(
         id=0,
@@ -58,10 +69,12 @@ def record_finding(work: UnitOfWork, side_kind: SideKind, found: SchemaChange) -
     if not drift.find(work.tx, drifted):
         if breaking:  # another process stored the finding first
             work.context.schema_watch.hold(side_kind, found.field)
+            extend_scope(work, key, clinics)
         return
     work.add_journal_note("drift", f"{found.code} {side.value} {kind} {found.field or found.at}")
     if breaking:
         work.context.schema_watch.hold(side_kind, found.field)
+        start_scope(work, key, clinics)
         work.emit_event("drift", side.value, kind, found.code)
         _remap_invalid_records(work, side_kind)
 
@@ -71,13 +84,15 @@ def is_held(work: UnitOfWork, key: FieldKey) -> bool:
     return key.field in work.context.schema_watch.held.get(key[:2], ()) and drift.is_field_held(work.tx, *key)
 
 
-def hold_field(work: UnitOfWork, key: FieldKey, path: str, new_path: str = "") -> None:
-    """Hold a field that is lost or renamed, and end the milder findings about it."""
+def hold_field(
+    work: UnitOfWork, key: FieldKey, clinics: Collection[str], path: str, new_path: str = ""
+) -> None:
+    """Hold a field that is lost or renamed at some clinics, and end the milder findings about it."""
     what: What = "renamed" if new_path else "lost"
-    record_finding(
-        work, key[:2], SchemaChange(what=what, risk="breaking", field=key.field, at=path, to=new_path)
-    )
-    if new_path and labels.is_label(work.context, key):
+    found = SchemaChange(what=what, risk="breaking", field=key.field, at=path, to=new_path)
+    is_renamed_label = bool(new_path) and labels.is_label(work.context, key)
+    record_finding(work, key[:2], found, {*clinics, EVERY_CLINIC} if is_renamed_label else clinics)
+    if is_renamed_label:
         labels.set_unreadable(work, key, is_unreadable=True)
     if (rate := load_profile(work, key[:2]).schema.emptyings.get(key.field)) is not None:
         rate.forget_unannounced()
@@ -140,12 +155,14 @@ def apply_field_holds(context: Context, mapped: MappedObservation, row: PairRow)
         mapped.key_index = context.key_index(kind, adjusted.fields)
         mapped.patient_index = context.patient_index(kind, adjusted.fields) or row.patient_index
     held = context.schema_watch.held.get(side_kind, frozenset())
+    held_here = context.schema_watch.held_at(side_kind, owning_clinic(row.pair))
     stored = row.pair.side(observation.side).current or reading.fields
     unread = []
     for name in sorted(held):
         value = reading.fields.get(name)
         is_restored = adjusted.fields.get(name) != value
-        if is_restored or stored.get(name) != value or name in row.pair.unread_fields:
+        is_changed = stored.get(name) != value or name in row.pair.unread_fields
+        if is_restored or (is_changed and name in held_here):
             unread.append(name)
     return tuple(name for name in unread if kind.personal and can_mislead(kind, name))
 
@@ -181,9 +198,9 @@ def must_wait(work: WorkingSet, pair: Pair, side: Side, write: PlannedWrite | Se
         return True
     context = work.context
     kind = pair.kind
-    held = context.schema_watch.held.get((side, kind))
-    if held is None:
+    if (side, kind) not in context.schema_watch.held:
         return False
+    held = context.schema_watch.held_at((side, kind), owning_clinic(pair))
     rules = (rule for rule in context.mappings[kind].rule.fields if rule.name in held)
     is_incomplete = any(rule.required or write.fields.get(rule.name) not in (None, "", []) for rule in rules)
     return (write.op == "create" and is_incomplete) or context.declared_kind(kind).patient in held
@@ -213,6 +230,7 @@ def release_fields(work: UnitOfWork, findings: Sequence[DriftRow], by: str) -> N
 def _end_hold(work: UnitOfWork, finding: DriftRow, *, has_returned: bool = False) -> None:
     key = FieldKey(Side(finding.system), finding.kind, finding.field)
     work.context.schema_watch.release(key[:2], key.field)
+    hold_scopes.delete(work.tx, finding.id)
     if finding.hides_labels:
         labels.resume_deliveries(work)
     if has_returned:  # a record that still lacks the value is judged anew
@@ -229,11 +247,15 @@ def _replan_unread(work: UnitOfWork, findings: Sequence[DriftRow]) -> None:
 
 def reload_holds(tx: Transaction, context: Context) -> None:
     """Reload the held fields from the database to pick up changes made by other processes."""
+    holds = [row for row in drift.active(tx) if row.risk == "breaking" and row.kind in context.mappings]
+    scopes = hold_scopes.load(tx) if holds else dict[int, HoldScope]()
     held: dict[SideKind, frozenset[str]] = {}
-    for finding in drift.active(tx):
-        if finding.risk == "breaking" and finding.kind in context.mappings:
-            side_kind = Side(finding.system), finding.kind
-            held[side_kind] = held.get(side_kind, frozenset()) | {finding.field}
+    for finding in holds:
+        side_kind = Side(finding.system), finding.kind
+        held[side_kind] = held.get(side_kind, frozenset()) | {finding.field}
+    context.schema_watch.scopes = {
+        FieldKey(Side(finding.system), finding.kind, finding.field): scopes[finding.id] for finding in holds
+    }
     context.schema_watch.held = held
 
 

@@ -13,10 +13,12 @@ from medmost.mapping.drift.classify import (
     source_paths,
 )
 from medmost.mapping.drift.profile import LearnedSchema
-from medmost.mapping.language import FieldRule, KindRule
+from medmost.mapping.language import FieldRule
 from medmost.mapping.preview import wire_at
 from medmost.store.controls import drift
+from medmost.sync.drift.clinic_evidence import clinic_of_read
 from medmost.sync.drift.held_fields import hold_field, is_held, record_finding
+from medmost.sync.drift.hold_scopes import count_lacking
 from medmost.sync.drift.lost_values import field_rule, previous_state
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.schema_profiles import Evidence, SideKind
@@ -44,9 +46,7 @@ def invalid_values(work: UnitOfWork, mapped: MappedObservation) -> tuple[Problem
     )
 
 
-def count_invalid(
-    work: UnitOfWork, side_kind: SideKind, rule: KindRule, page: list[MappedObservation]
-) -> None:
+def count_invalid(work: UnitOfWork, side_kind: SideKind, page: list[MappedObservation]) -> None:
     watch = work.context.schema_watch
     tracking = any(key[:2] == side_kind and item.runs for key, item in watch.evidence.items())
     if not tracking and not any(invalid_values(work, mapped) for mapped in page):
@@ -65,13 +65,24 @@ def count_invalid(
             if problem.reason == "unknown_code":
                 _record_unknown_code(work, side_kind, mapped, field)
             streak = watch.evidence[FieldKey(*side_kind, field)].extend(
-                Evidence.INVALID, mapped.observation.ref
+                Evidence.INVALID, {mapped.observation.ref: clinic_of_read(mapped)}
             )
             tracking = True
             if len(streak) >= INVALID_STREAK_THRESHOLD and field not in watch.held.get(
                 side_kind, frozenset()
             ):
-                _report_invalid(work, side_kind, rule, mapped, problem)
+                _report_invalid(work, side_kind, mapped, problem, set(streak.values()))
+
+
+def count_for_hold(work: UnitOfWork, key: FieldKey, page: list[MappedObservation]) -> None:
+    """Count the new records and versions in which a held field is invalid, or is missing though required."""
+    invalid = [
+        (clinic_of_read(mapped), mapped.observation.ref)
+        for mapped in page
+        if any(problem.field.partition("[")[0] == key.field for problem in invalid_values(work, mapped))
+        if not _was_counted(work, mapped)
+    ]
+    count_lacking(work, key, invalid)
 
 
 def count_omitted(
@@ -91,9 +102,10 @@ def count_omitted(
         if paths[0] in present or share <= MIN_USUAL_SHARE or is_held(work, key):
             evidence.interrupt(Evidence.OMITTED)
             continue
-        run = len(evidence.extend(Evidence.OMITTED, *(mapped.observation.ref for mapped in page)))
-        if run >= MIN_RUN and (1 - share) ** run < OMISSION_SIGNIFICANCE:
-            hold_field(work, key, paths[0], next((path for path in paths if path in present), ""))
+        run = evidence.extend(Evidence.OMITTED, {item.observation.ref: clinic_of_read(item) for item in page})
+        if len(run) >= MIN_RUN and (1 - share) ** len(run) < OMISSION_SIGNIFICANCE:
+            new_path = next((path for path in paths if path in present), "")
+            hold_field(work, key, set(run.values()), paths[0], new_path)
 
 
 def _was_counted(work: UnitOfWork, mapped: MappedObservation) -> bool:
@@ -108,8 +120,9 @@ def _was_counted(work: UnitOfWork, mapped: MappedObservation) -> bool:
 
 
 def _report_invalid(
-    work: UnitOfWork, side_kind: SideKind, rule: KindRule, mapped: MappedObservation, problem: Problem
+    work: UnitOfWork, side_kind: SideKind, mapped: MappedObservation, problem: Problem, clinics: set[str]
 ) -> None:
+    rule = work.context.mappings[side_kind[1]].rule
     field = next((field for field in rule.fields if field.name == problem.field), None)
     if field is None or not source_paths(field, side_kind[0]):
         return
@@ -120,7 +133,7 @@ def _report_invalid(
         else ("format", _formats(field, side_kind, mapped, path))
     )
     finding = SchemaChange(what=drift_type, risk="breaking", field=field.name, at=path, formats=formats)  # type: ignore[arg-type]  # always "code" or "format"
-    record_finding(work, side_kind, finding)
+    record_finding(work, side_kind, finding, clinics)
 
 
 def _formats(field: FieldRule, side_kind: SideKind, mapped: MappedObservation, path: str) -> tuple[str, ...]:

@@ -15,6 +15,7 @@ from medmost.mapping.restrictions import label_fields, withholds
 from medmost.store.controls import drift
 from medmost.store.records import wakeups
 from medmost.sync.drift.lost_values import LostValue
+from medmost.sync.pairs.clinics import owning_clinic
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -62,7 +63,7 @@ def missing_labels(context: Context, pair: Pair) -> set[str]:
 
 def awaits_label(work: WorkingSet, pair: Pair) -> bool:
     """Return whether a new copy of a record must wait, because it may be restricted."""
-    held = work.context.schema_watch.held.get((Side.EMIAS, pair.kind))
+    held = work.context.schema_watch.held_at((Side.EMIAS, pair.kind), owning_clinic(pair))
     if not held or not (names := held & missing_labels(work.context, pair)):
         return False
     findings = (finding for finding in drift.active(work.tx) if finding.hides_labels)

@@ -1,11 +1,12 @@
 """Decide about the values that known records have lost (rule: missing-is-suspected).
 
-A record retains such a value until another record shows that the system still returns the field.
+A record retains such a value until another record of its clinic shows that the field still exists.
 `sync.rereads.field_probes` reads those records, and applies the decisions to the pairs.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from itertools import product
 from typing import Final
 
@@ -20,9 +21,11 @@ from medmost.store.records import missing_values
 from medmost.store.records.missing_values import MissingValue
 from medmost.store.records.pairs import PairRow
 from medmost.sync.drift import labels
+from medmost.sync.drift.clinic_evidence import clinic_of_pair, clinics_by_pair
 from medmost.sync.drift.held_fields import hold_field, is_held, warn_of_cleared_field
+from medmost.sync.drift.hold_scopes import count_lacking, extend_scope
 from medmost.sync.drift.learned_schemas import load_profile, take_legacy_suspects
-from medmost.sync.drift.lost_values import LostValue, any_has_value
+from medmost.sync.drift.lost_values import LostValue, clinics_with_value
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.retained_values import release, retain
@@ -47,22 +50,41 @@ def check_losses(
         by_path.setdefault((item.loss.field.name, item.loss.at), []).append(item)
     for (name, path), items in by_path.items():
         key = FieldKey(side, kind, name)
-        is_witnessed = any_has_value(work, page, key, path)
-        is_in_sample = any_has_value(work, sample, key, path)
-        _check_field(work, key, items, is_witnessed=is_witnessed, is_in_sample=is_in_sample)
+        in_page = clinics_with_value(work, page, key, path)
+        in_sample = clinics_with_value(work, sample, key, path)
+        _check_field(work, key, items, in_page=in_page, in_sample=in_sample)
     for key, path in missing_values.fields(work.tx, side, ABSENT).items():
-        if key.kind == kind and not is_held(work, key) and any_has_value(work, page, key, path):
-            if any_has_value(work, sample, key, path):
-                missing_values.advance(work.tx, key, ABSENT, Missing.CLEARED, path)
-            else:
-                missing_values.clear_announced(work.tx, key, path)
-            work.context.schema_watch.to_read.add(side)
+        if key.kind == kind and not is_held(work, key):
+            _clear_explained(work, key, path, page=page, sample=sample)
+
+
+def _clear_explained(
+    work: UnitOfWork,
+    key: FieldKey,
+    path: str,
+    *,
+    page: list[MappedObservation],
+    sample: list[MappedObservation],
+) -> None:
+    """Accept the earlier losses of the clinics whose records still have a value at a path."""
+    if not (in_page := clinics_with_value(work, page, key, path)):
+        return
+    in_sample = clinics_with_value(work, sample, key, path)
+    work.context.schema_watch.evidence[key].is_in_sample |= bool(in_sample)
+    values = [value for value in missing_values.of_field(work.tx, key, ABSENT) if value.path == path]
+    clinics = clinics_by_pair(work, key, (value.pair for value in values))
+    explained = [
+        value.pair for value in values if clinics[value.pair] in (in_sample if value.edit else in_page)
+    ]
+    if explained:
+        missing_values.clear(work.tx, key, explained)
+        work.context.schema_watch.to_read.add(key.side)
 
 
 def _check_field(
-    work: UnitOfWork, key: FieldKey, items: list[LostValue], *, is_witnessed: bool, is_in_sample: bool
+    work: UnitOfWork, key: FieldKey, items: list[LostValue], *, in_page: set[str], in_sample: set[str]
 ) -> None:
-    """Judge the losses at one path. `is_witnessed` means that the page still has a value there."""
+    """Judge the losses at one path. `in_page` and `in_sample` are the clinics that still have the field."""
     loss = items[0].loss
     is_strict = key.side is Side.GOSUSLUGI or _identifies_patient(work, key)
     is_protected = is_strict or _decides_withholding(key.side, loss)
@@ -74,29 +96,48 @@ def _check_field(
         rate.add_unannounced(edits, work.now)
     is_unusual = rate.by_system(with_unannounced=any(item.edit for item in items))
     for new_path in dict.fromkeys(item.loss.to for item in items if item.loss.to):
-        hold_field(work, key, loss.at, new_path)
+        renamed = [item for item in items if item.loss.to == new_path]
+        hold_field(work, key, _clinics_of(work, key, renamed), loss.at, new_path)
     if _is_dropped_by_portal(work, key, items) or (is_unusual and is_protected):
-        hold_field(work, key, loss.at)
+        hold_field(work, key, _clinics_of(work, key, items), loss.at)
     if is_held(work, key):
-        track_held(work, key, items)
-        if not is_witnessed and labels.show_total_loss(work.context, key, items):
-            labels.set_unreadable(work, key, is_unreadable=True)  # until a sample decides
+        _add_to_hold(work, key, items, in_page)
         return
     if is_unusual:
         warn_of_cleared_field(work, key, loss.at)
     for item in items:
         pair = item.row.pair
         notes = pair.retained
+        clinic = clinic_of_pair(work.context, key, pair)
         if item.edit:
-            is_explained = is_in_sample or (item.is_older and not is_unusual)
+            is_explained = clinic in in_sample or (item.is_older and not is_unusual)
         else:  # an edit that leaves an empty key is suspected only in unusual numbers
-            is_explained = is_witnessed or (item.loss.emptied and not is_unusual)
+            is_explained = clinic in in_page or (item.loss.emptied and not is_unusual)
         if item.loss.is_moved or not is_explained:
             suspect(work, key, item, is_strict=is_strict)
         elif key.field in pair.retained_fields(key.side):
             accept_loss(work, key, item.row, is_unedited=item.is_unedited)
         if pair.retained != notes:
             replan(work, item.row)
+
+
+def _clinics_of(work: UnitOfWork, key: FieldKey, items: list[LostValue]) -> set[str]:
+    return {clinic_of_pair(work.context, key, item.row.pair) for item in items}
+
+
+def _add_to_hold(work: UnitOfWork, key: FieldKey, items: list[LostValue], in_page: set[str]) -> None:
+    """Count the losses of a held field for their clinics, except the edits that the page explains."""
+    clinics = [clinic_of_pair(work.context, key, item.row.pair) for item in items]
+    by_clinic = list(zip(clinics, items, strict=True))
+    unexplained = [(clinic, item) for clinic, item in by_clinic if item.edit or clinic not in in_page]
+    count_lacking(
+        work, key, [(clinic, item.row.pair.side(key.side).ref or "") for clinic, item in unexplained]
+    )
+    unwitnessed = [item for clinic, item in by_clinic if item.edit and clinic not in in_page]
+    if labels.show_total_loss(work.context, key, unwitnessed):
+        extend_scope(work, key, _clinics_of(work, key, unwitnessed))
+        labels.set_unreadable(work, key, is_unreadable=True)  # until a sample decides
+    track_held(work, key, items)
 
 
 def _apply_accepted(work: UnitOfWork, key: FieldKey, items: list[LostValue]) -> list[LostValue]:
@@ -145,14 +186,20 @@ def _decides_withholding(side: Side, loss: Loss) -> bool:
 def track_held(work: UnitOfWork, key: FieldKey, items: list[LostValue]) -> None:
     """Store a few records that lack a held field, and all that staff would release by ending the hold.
 
-    One of them must have the field again before the hold ends by itself.
+    One of them must have the field again before the hold ends by itself, at each clinic that it names.
     """
+    scope = work.context.schema_watch.scope(key)
     tracked = {value.pair for value in missing_values.of_field(work.tx, key, [*Missing])}
+    counts = Counter(clinics_by_pair(work, key, tracked).values() if scope.held_clinics else ())
     for item in items:
-        is_needed = len(tracked) < MAX_TRACKED_RECORDS or (item.edit and _may_release(key, item))
+        clinic = clinic_of_pair(work.context, key, item.row.pair)
+        count = counts[clinic] if scope.held_clinics else len(tracked)
+        is_witness = scope.is_witness(clinic) and count < MAX_TRACKED_RECORDS
+        is_needed = is_witness or (item.edit and _may_release(key, item))
         is_retained = key.field in item.row.pair.retained_fields(key.side)
         if is_needed and not is_retained and item.row.pair.id not in tracked:
             tracked.add(item.row.pair.id)
+            counts[clinic] += 1
             missing_values.save(work.tx, key, item.as_missing(Missing.HELD))
 
 
@@ -183,7 +230,8 @@ def suspect(work: UnitOfWork, key: FieldKey, item: LostValue, *, is_strict: bool
     retain(work, pair, key, item.as_missing(status))
     work.context.schema_watch.to_read.add(key.side)
     if len(run) + 1 >= MIN_RUN:
-        hold_field(work, key, item.loss.at)
+        clinics = clinics_by_pair(work, key, [pair.id, *(value.pair for value in run)])
+        hold_field(work, key, set(clinics.values()), item.loss.at)
 
 
 def accept_loss(work: UnitOfWork, key: FieldKey, row: PairRow, *, is_unedited: bool) -> None:

@@ -19,7 +19,7 @@ from medmost.store.retention import DAY
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.pruning import prune_batch
 from medmost.sync.pairs.causes import classify_next_batch
-from medmost.sync.pairs.clinics import prepare_clinics
+from medmost.sync.pairs.clinics import index_next_batch, prepare_clinics
 from medmost.sync.pairs.context import Context
 
 MAX_PRUNE_BATCHES = 200
@@ -52,6 +52,7 @@ async def run_housekeeping(context: Context, database: Database, leadership: Lea
         )
 
     await in_batches(purge_old)
+    await in_batches(lambda tx: index_next_batch(tx, context))
 
 
 async def _prune(context: Context, database: Database, leadership: Leadership, kind: str) -> None:

@@ -279,7 +279,7 @@ def _prepare_read_back(claim: Claim, plan: Plan) -> OutboundRequest:
     sent.until = min(sent.until, work.now + work.context.lease)
     work.dirty.add(pair.id)
     held = pair.hold is not None or not is_for_this_patient(
-        work, row, work.context.kind(pair.kind), side, sent.doc
+        work, row, work.context.kind_for(pair), side, sent.doc
     )
     deleted = pair.side(side).presence == Presence.GONE
     finalized = other.current is not None and work.context.kind(pair.kind).is_rejected(other.current)

@@ -36,7 +36,7 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
             cause = review_reason(pair) or (state if state in causes.STATES else "withdrawing")
             detail = _detail(pair, cause)
             variant = _variant(context, pair) if state == PairState.INVALID else ""
-            kind = context.kind(pair.kind)
+            kind = context.kind_for(pair)
             outdated = kind.personal and shows_outdated_copy(pair, kind, row.state, row.behind)
             listed.append(
                 PairCause(pair.id, pair.kind, state, cause, detail, variant, int(exposed), now, int(outdated))

@@ -1,7 +1,7 @@
-"""Index of records by clinic, used to filter lists.
+"""Index of records by clinic, used to filter lists and to find a clinic's own evidence about a field.
 
-The index covers records that need manual review, records with a document to sign, and the policies of linked
-patients.
+The index covers records whose values are stored, records that need manual review, records with a document to
+sign, and the policies of linked patients.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Pair
 from medmost.domain.rollout.double_entry import organization
 from medmost.domain.states import PairState
@@ -17,6 +18,7 @@ from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.records import clinics as record_clinics
 from medmost.store.records import pairs
+from medmost.store.records.clinics import CLINIC_FIELD
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 
@@ -25,7 +27,12 @@ if TYPE_CHECKING:
 
 INDEXED_SETTING: Final = "lists.noted"
 """Name of the setting that marks the indexing of records from before an upgrade as complete."""
+POSITION_SETTING: Final = "clinics.indexed"
+"""Name of the setting with the last ID up to which the records from before an upgrade are indexed."""
+DONE: Final = "done"
 BATCH_SIZE: Final = 250
+STATES_WITH_VALUES: Final = (PairState.IN_SYNC, PairState.BEHIND, PairState.WITHHELD)
+"""A record is behind while it is suspected to be missing, for example after a loss of permissions."""
 REVIEW_STATES: Final = (
     PairState.AMBIGUOUS,
     PairState.QUARANTINED,
@@ -50,10 +57,14 @@ def clinic_of(row: PairRow) -> str:
     return next((clinic for fields in side_fields if (clinic := organization(fields))), "")
 
 
+def has_clinics(kind: Kind) -> bool:
+    return any(field.name == CLINIC_FIELD for field in kind.fields)
+
+
 def owning_clinic(pair: Pair) -> str:
     """Return the clinic that keeps a record, or "". A policy has none, because any clinic can edit it."""
     fields = pair.emias.current or pair.emias.baseline or pair.gosuslugi.current or {}
-    return str(fields.get("organization_oid") or "")
+    return str(fields.get(CLINIC_FIELD) or "")
 
 
 def index_listed(tx: Transaction, context: Context, rows: Iterable[PairRow]) -> None:
@@ -93,3 +104,20 @@ async def prepare_clinics(context: Context, database: Database) -> None:
     for start in range(0, len(ids), BATCH_SIZE):
         await database.write(partial(index_batch, batch=ids[start : start + BATCH_SIZE]))
     await database.write(lambda tx: settings.set_setting(tx, INDEXED_SETTING, "1"))
+
+
+def is_index_complete(tx: Transaction) -> bool:
+    return settings.setting(tx, POSITION_SETTING) == DONE
+
+
+def index_next_batch(tx: Transaction, context: Context) -> bool:
+    """Index the next records whose values an earlier release has stored. Return whether more may remain."""
+    position = settings.setting(tx, POSITION_SETTING)
+    if position == DONE:
+        return False
+    kinds = [name for name in context.mappings if has_clinics(context.declared_kind(name))]
+    ids = pairs.ids_in_states(tx, kinds, STATES_WITH_VALUES, BATCH_SIZE, after=int(position or 0))
+    index_clinics(tx, pairs.by_ids(tx, context.cipher, ids).values())
+    has_more = len(ids) == BATCH_SIZE
+    settings.set_setting(tx, POSITION_SETTING, str(ids[-1]) if has_more else DONE)
+    return has_more

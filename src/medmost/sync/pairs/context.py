@@ -35,6 +35,7 @@ from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs import remap
+from medmost.sync.pairs.clinics import owning_clinic
 from medmost.sync.pairs.result_marks import ResultMarks
 from medmost.sync.pairs.schema_profiles import SchemaWatch
 from medmost.systems.adapter.definition.load import shipped
@@ -239,9 +240,19 @@ class Context:
         kind = self.declared_kind(name)
         return self.schema_watch.without_held_fields(kind) if self.schema_watch.held else kind
 
-    def marks(self, kind: str, pair: Pair | None = None) -> ResultMarks:
-        """Return the marks of a kind. With `pair`, the fields that only its record retains count as held."""
-        held = self.schema_watch.held.get((Side.EMIAS, kind), frozenset())
+    def kind_for(self, pair: Pair) -> Kind:
+        """Return the effective kind of a pair, which the holds of other clinics do not affect."""
+        kind = self.declared_kind(pair.kind)
+        watch = self.schema_watch
+        return watch.without_held_fields(kind, owning_clinic(pair)) if watch.held else kind
+
+    def marks(self, kind: str, pair: Pair | None = None, *, is_complete: bool = False) -> ResultMarks:
+        """Return the marks of a kind. With `pair`, the fields that only its record retains count as held.
+
+        `is_complete` means that no value of the record was restored, so other clinics' holds do not count.
+        """
+        clinic = owning_clinic(pair) if pair is not None and is_complete else ""
+        held = self.schema_watch.held_at((Side.EMIAS, kind), clinic)
         if pair is not None:
             held |= pair.retained_fields(Side.EMIAS).difference(pair.emias.omitted_fields)
         return ResultMarks(self.mappings[kind], is_normalized=kind in self.normalized_kinds, held=held)

@@ -17,7 +17,7 @@ def carry_marks(work: WorkingSet, row: PairRow) -> None:
     """Carry the correction mark over a copy that is deleted, matched anew or created for a new ID."""
     if row.pair.kind == RESULT:
         _carry_correction(work, row)
-    _end_kept_wording(work.context.kind(row.pair.kind), row.pair)
+    _end_kept_wording(work.context.kind_for(row.pair), row.pair)
 
 
 def _end_kept_wording(kind: Kind, pair: Pair) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
+from collections.abc import Mapping
 from enum import Enum, auto
 
 import msgspec
@@ -14,7 +15,9 @@ from medmost.mapping.drift.classify import sections_of
 from medmost.mapping.drift.lost_values import lost_member
 from medmost.mapping.drift.profile import SchemaLearner
 from medmost.mapping.language import KindRule
+from medmost.store.controls.hold_scopes import HoldScope
 from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.clinics import owning_clinic
 
 SideKind = tuple[Side, str]
 """A system and the name of a kind."""
@@ -32,13 +35,16 @@ class FieldEvidence:
     """The current runs of distinct records that show the same about one field."""
 
     def __init__(self) -> None:
-        self.runs: dict[Evidence, set[str]] = {}
+        self.runs: dict[Evidence, dict[str, str]] = {}  # the clinic of each record, by its ID
+        # When each clinic's records were first read without a valid value (`sync.drift.hold_scopes`).
+        self.lacking: defaultdict[str, dict[str, float]] = defaultdict(dict)
+        self.is_in_sample = False  # see `sync.rereads.field_probes`
         self.probed_at = -math.inf  # see `sync.rereads.hold_probes`
 
-    def extend(self, evidence: Evidence, *refs: str) -> set[str]:
+    def extend(self, evidence: Evidence, records: Mapping[str, str]) -> dict[str, str]:
         """Add records to a run, and return all of its records."""
-        run = self.runs.setdefault(evidence, set())
-        run.update(refs)
+        run = self.runs.setdefault(evidence, {})
+        run.update(records)
         return run
 
     def interrupt(self, evidence: Evidence) -> None:
@@ -52,6 +58,7 @@ class SchemaWatch:
         self.profiles: dict[SideKind, SchemaLearner] = {}
         self.saved_at: dict[SideKind, float] = {}
         self.held: dict[SideKind, frozenset[str]] = {}
+        self.scopes: dict[FieldKey, HoldScope] = {}
         self.evidence: defaultdict[FieldKey, FieldEvidence] = defaultdict(FieldEvidence)
         self.to_read: set[Side] = set()  # systems with pending reads of individual records
         self._sections: dict[SideKind, tuple[str, ...]] = {}
@@ -61,6 +68,15 @@ class SchemaWatch:
         """Return whether a sample of the unchanged records is enough, because no field is held."""
         return not self.held.get(side_kind)
 
+    def scope(self, key: FieldKey) -> HoldScope:
+        """Return the clinics of a hold. Until they are known, it covers all."""
+        return self.scopes.get(key, HoldScope())
+
+    def held_at(self, side_kind: SideKind, clinic: str) -> frozenset[str]:
+        """Return the held fields whose holds cover a clinic."""
+        names = self.held.get(side_kind, ())
+        return frozenset(name for name in names if self.scope(FieldKey(*side_kind, name)).covers(clinic))
+
     def hold(self, side_kind: SideKind, field: str) -> None:
         """Mark a field as held."""
         self.held[side_kind] = self.held.get(side_kind, frozenset()) | {field}
@@ -68,6 +84,7 @@ class SchemaWatch:
     def release(self, side_kind: SideKind, field: str) -> None:
         """Release the hold on a field."""
         self.evidence.pop(FieldKey(*side_kind, field), None)
+        self.scopes.pop(FieldKey(*side_kind, field), None)
         remaining = self.held.get(side_kind, frozenset()) - {field}
         self.held.pop(side_kind, None)
         if remaining:
@@ -79,9 +96,9 @@ class SchemaWatch:
             self._sections[side_kind] = sections_of(rule, side_kind[0])
         return self._sections[side_kind]
 
-    def without_held_fields(self, kind: Kind) -> Kind:
-        """Return the kind with its held fields marked as one-sided, so that they are not propagated."""
-        held = {side: self.held.get((side, kind.name), frozenset()) for side in Side}
+    def without_held_fields(self, kind: Kind, clinic: str = "") -> Kind:
+        """Return the kind with a clinic's held fields marked as one-sided, which stops their propagation."""
+        held = {side: self.held_at((side, kind.name), clinic) for side in Side}
         if not any(held.values()):
             return kind
         cache_key = (kind.name, held[Side.GOSUSLUGI], held[Side.EMIAS])
@@ -109,6 +126,7 @@ class SchemaWatch:
         retained = row.pair.retained_fields(side_kind[0]) - set(state.omitted_fields)
         if state.sent is not None:
             retained -= state.sent.fields.keys()  # medmost's own write may have cleared these fields
+            held -= state.sent.fields.keys() - self.held_at(side_kind, owning_clinic(row.pair))
         if not held and not retained:
             return reading
         last_known = state.current or state.baseline or {}

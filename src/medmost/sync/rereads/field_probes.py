@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from functools import partial
 from math import inf
 from random import Random
+from typing import NamedTuple
 
 import structlog
 
@@ -21,6 +23,7 @@ from medmost.store.records.missing_values import MissingValue
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import finish
+from medmost.sync.drift.clinic_evidence import clinic_of_pair, clinics_by_pair
 from medmost.sync.drift.held_fields import hold_field
 from medmost.sync.drift.labels import is_label
 from medmost.sync.drift.missing_values import accept_loss
@@ -29,6 +32,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.retained_values import retain
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.field_samples import pairs_with_field, random_sample
 from medmost.sync.rereads.hold_probes import probe_holds
 
@@ -40,39 +44,83 @@ MIN_CANDIDATES = 12
 log = structlog.get_logger()
 
 
+class _Probe(NamedTuple):
+    """The records to read for the missing values of one clinic.
+
+    `is_borrowed` means that the clinic has no such records. Those of other clinics can then show that the
+    field is lost, but not that this clinic still has it (rule: evidence-by-clinic).
+    """
+
+    clinic: str
+    refs: list[str]
+    is_borrowed: bool = False
+
+
 async def read_probe_records(context: Context, database: Database, poller: Poller) -> int:
     """Read the probes that are due, and return their number. The responses are checked like any page."""
     statuses = (*UNDECIDED, Missing.CLEARED, Missing.MAY_BE_BACK)
     fields = await database.read(partial(missing_values.fields, side=poller.side, statuses=statuses))
     count = 0
     for key in (key for key in fields if key.kind in context.mappings):
-        if (refs := await database.read(partial(_due_probe, context=context, key=key))) is not None:
-            try:
-                await poller.read_records([(key.kind, ref) for ref in refs])
-            except Unusable:
-                raise
-            except MedmostError as error:  # the other pending reads must continue
-                log.warning("reading a sample failed, will retry", system=poller.side.value, code=error.code)
-            await database.write(partial(_conclude_probe, context=context, key=key, refs=refs))
-            count += 1
+        for clinic in await database.read(partial(_due_clinics, context=context, key=key)):
+            count += await _probe(poller, key, clinic)
         while await database.write(partial(_apply_next_batch, context=context, key=key)):
             continue
     return count + await probe_holds(poller)
 
 
-def _due_probe(tx: Transaction, context: Context, key: FieldKey) -> list[str] | None:
-    """Return the records to read, or None if no probe is due. A clock that was set back delays none."""
-    is_held = drift.is_field_held(tx, *key)
-    values = missing_values.of_field(tx, key, [Missing.MAY_BE_BACK if is_held else Missing.AWAITS_SAMPLE])
+async def _probe(poller: Poller, key: FieldKey, clinic: str) -> bool:
+    """Read a clinic's probe and decide. Return False if an earlier probe has made it unnecessary."""
+    context = poller.context
+    probe = await poller.database.read(partial(_due_probe, context=context, key=key, clinic=clinic))
+    if probe is None:
+        return False
+    context.schema_watch.evidence[key].is_in_sample = False
+    try:
+        await poller.read_records([(key.kind, ref) for ref in probe.refs])
+    except Unusable:
+        raise
+    except MedmostError as error:  # the other pending reads must continue
+        log.warning("reading a sample failed, will retry", system=poller.side.value, code=error.code)
+    await poller.database.write(partial(_conclude_probe, context=context, key=key, probe=probe))
+    return True
+
+
+def _is_due(context: Context, value: MissingValue) -> bool:
+    """Return whether a value needs a probe now. A clock that was set back delays none."""
     now = context.clock.now()
-    if all(now < value.due_at <= now + PROBE_INTERVAL_SECONDS for value in values):
+    return not now < value.due_at <= now + PROBE_INTERVAL_SECONDS
+
+
+def _due_clinics(tx: Transaction, context: Context, key: FieldKey) -> list[str]:
+    """Return the clinics whose values need a probe. A held field has one probe for all of them."""
+    if drift.is_field_held(tx, *key):
+        return [""]
+    values = missing_values.of_field(tx, key, [Missing.AWAITS_SAMPLE])
+    due = (value.pair for value in values if _is_due(context, value))
+    counts = Counter(clinics_by_pair(WorkingSet(tx, context), key, due).values())
+    return [clinic for clinic, _ in counts.most_common()]
+
+
+def _due_probe(tx: Transaction, context: Context, key: FieldKey, clinic: str) -> _Probe | None:
+    """Return the records to read, or None if no probe is due."""
+    if drift.is_field_held(tx, *key):
+        values = missing_values.of_field(tx, key, [Missing.MAY_BE_BACK])
+        is_due = any(_is_due(context, value) for value in values)
+        return _Probe("", random_sample(context, missing_values.refs(tx, key))) if is_due else None
+    values = missing_values.of_field(tx, key, [Missing.AWAITS_SAMPLE])
+    clinics = clinics_by_pair(WorkingSet(tx, context), key, (value.pair for value in values))
+    if not any(_is_due(context, value) for value in values if clinics[value.pair] == clinic):
         return None
-    if is_held:
-        return random_sample(context, missing_values.refs(tx, key))
-    return _refs_with_field(tx, context, key, values)
+    refs = _refs_with_field(tx, context, key, values, clinic)
+    if refs or not clinic:
+        return _Probe(clinic, refs)
+    return _Probe(clinic, _refs_with_field(tx, context, key, values, ""), is_borrowed=True)
 
 
-def _refs_with_field(tx: Transaction, context: Context, key: FieldKey, lost: list[MissingValue]) -> list[str]:
+def _refs_with_field(
+    tx: Transaction, context: Context, key: FieldKey, lost: list[MissingValue], clinic: str
+) -> list[str]:
     """Return the IDs of a few records that had the field and have not lost it themselves.
 
     The choice varies with the time, so that unreadable records cannot make up every sample. It prefers
@@ -83,7 +131,7 @@ def _refs_with_field(tx: Transaction, context: Context, key: FieldKey, lost: lis
     rows_without = pairs.by_ids(tx, context.cipher, [value.pair for value in lost if value.edit]).values()
     intact_at = max((_saved_at(row, key.side) for row in rows_without), default=inf)
     verified_at = context.clock.now() - context.stated_times.any_record  # an earlier accident would be known
-    for rows in pairs_with_field(tx, context, key, max(value.path for value in lost)):
+    for rows in pairs_with_field(tx, context, key, max(value.path for value in lost), clinic):
         for row in rows:
             state = row.pair.side(key.side)
             ref = state.ref or ""
@@ -112,25 +160,38 @@ def _count_unannounced(values: list[MissingValue]) -> int:
     return len({value.edit for value in values if value.edit})
 
 
-def _conclude_probe(tx: Transaction, context: Context, key: FieldKey, refs: list[str]) -> None:
+def _conclude_probe(tx: Transaction, context: Context, key: FieldKey, probe: _Probe) -> None:
     """Decide about the values that no probe has explained. An unreadable record decides nothing."""
     work = UnitOfWork(tx, context, "drift.believed")
     missing_values.postpone(tx, key, [Missing.MAY_BE_BACK, Missing.HELD], work.now + PROBE_INTERVAL_SECONDS)
     missing_values.advance(tx, key, [Missing.MAY_BE_BACK], Missing.HELD)
-    if drift.is_field_held(tx, *key) or not (values := missing_values.of_field(tx, key, ABSENT)):
+    if drift.is_field_held(tx, *key):
         return
+    pending = missing_values.of_field(tx, key, ABSENT)
+    clinics = clinics_by_pair(work, key, (value.pair for value in pending))
+    if not (own := [value for value in pending if clinics[value.pair] == probe.clinic]):
+        return
+    are_others_intact = probe.is_borrowed and context.schema_watch.evidence[key].is_in_sample
+    is_judged_alone = bool(probe.clinic) and (are_others_intact or not probe.is_borrowed)
+    values = own if is_judged_alone else pending
+    refs = [] if are_others_intact else probe.refs
     rows = work.open_pairs({work.alias(key.kind, key.side, ref)[0] or 0 for ref in refs})
-    lost_too = {row.pair.id for row in rows if key.field in row.pair.retained_fields(key.side)}
+    lost_too = {row.pair.id: row.pair for row in rows if key.field in row.pair.retained_fields(key.side)}
     is_unedited = any(value.is_unedited for value in values if value.pair in lost_too)
     edits = len({value.edit or value.pair for value in values})
     has_no_label_left = not refs and is_label(context, key) and _count_unannounced(values) > 1
     if refs and not lost_too:
-        missing_values.postpone(tx, key, ABSENT, work.now + PROBE_INTERVAL_SECONDS)
+        missing_values.postpone_pairs(
+            tx, key, [value.pair for value in own], work.now + PROBE_INTERVAL_SECONDS
+        )
     elif edits >= MIN_RUN or (is_unedited and edits > 1) or has_no_label_left:
         lock_exclusive(tx)  # every worker may reach this conclusion at the same time
-        hold_field(work, key, values[0].path)
+        shown = {clinic_of_pair(context, key, pair) for pair in lost_too.values()}
+        shown = shown or {clinics[value.pair] for value in values}
+        shown |= {clinic for clinic, count in Counter(clinics.values()).items() if count >= MIN_RUN}
+        hold_field(work, key, shown, values[0].path)
     elif not refs:
-        missing_values.advance(tx, key, ABSENT, Missing.CLEARED)
+        missing_values.clear(tx, key, [value.pair for value in own])
     finish(work)
 
 

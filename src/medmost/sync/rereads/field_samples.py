@@ -6,29 +6,39 @@ from collections.abc import Iterator
 from random import Random
 
 from medmost.domain.record import FieldKey
-from medmost.domain.states import PairState
+from medmost.store.records import clinics as record_clinics
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.drift.lost_values import shows_field
 from medmost.sync.drift.missing_values import MAX_TRACKED_RECORDS
+from medmost.sync.pairs.clinics import STATES_WITH_VALUES, is_index_complete, owning_clinic
 from medmost.sync.pairs.context import Context
 
 PROBE_SCAN_BATCH_SIZE = 200
 MAX_PROBE_SCAN_PAIRS = 10_000
 """The batch size and the maximum number of pairs to scan for records that have a field."""
-CANDIDATE_STATES = (PairState.IN_SYNC, PairState.BEHIND, PairState.WITHHELD)
-"""A record is behind while it is suspected to be missing, for example after a loss of permissions."""
 
 
-def pairs_with_field(tx: Transaction, context: Context, key: FieldKey, path: str) -> Iterator[list[PairRow]]:
-    """Yield batches of the pairs whose stored documents have a field, the oldest first."""
+def pairs_with_field(
+    tx: Transaction, context: Context, key: FieldKey, path: str, clinic: str = ""
+) -> Iterator[list[PairRow]]:
+    """Yield batches of the pairs whose stored documents have a field, the oldest first.
+
+    With `clinic`, only its pairs are read, once the pairs from before an upgrade have been indexed.
+    """
+    is_indexed = bool(clinic) and is_index_complete(tx)
+    size = PROBE_SCAN_BATCH_SIZE
     after = 0
-    for _ in range(MAX_PROBE_SCAN_PAIRS // PROBE_SCAN_BATCH_SIZE):
-        ids = pairs.ids_in_states(tx, [key.kind], CANDIDATE_STATES, PROBE_SCAN_BATCH_SIZE, after=after)
+    for _ in range(MAX_PROBE_SCAN_PAIRS // size):
+        if is_indexed:
+            ids = record_clinics.pair_ids(tx, clinic, key.kind, STATES_WITH_VALUES, after=after, limit=size)
+        else:
+            ids = pairs.ids_in_states(tx, [key.kind], STATES_WITH_VALUES, size, after=after)
         rows = pairs.by_ids(tx, context.cipher, ids).values()
-        yield [row for row in rows if has_field(context, key, path, row)]
-        if len(ids) < PROBE_SCAN_BATCH_SIZE:
+        own = (row for row in rows if clinic in ("", owning_clinic(row.pair)))
+        yield [row for row in own if has_field(context, key, path, row)]
+        if len(ids) < size:
             return
         after = ids[-1]
 

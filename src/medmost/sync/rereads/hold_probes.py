@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import Enum, auto
 from functools import partial
 from random import Random
 from typing import Final
@@ -14,13 +15,17 @@ from medmost.domain.states import Missing
 from medmost.mapping.drift.classify import MIN_RUN
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
+from medmost.store.controls.hold_scopes import EVERY_CLINIC
 from medmost.store.records import missing_values, pairs
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.drift import labels
+from medmost.sync.drift.hold_scopes import extend_scope
 from medmost.sync.drift.lost_values import shows_field
 from medmost.sync.drift.missing_values import MAX_TRACKED_RECORDS
 from medmost.sync.inbound.poll import Poller
+from medmost.sync.pairs.clinics import owning_clinic
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.field_samples import has_field, pairs_with_field
@@ -67,38 +72,73 @@ async def _probe(poller: Poller, key: FieldKey, finding: DriftRow) -> None:
         await poller.read_records([(key.kind, ref) for ref in refs[:MAX_TRACKED_RECORDS]])
 
 
+class _Labels(Enum):
+    """What a sample shows. Records that have changed or cannot be read decide nothing."""
+
+    READABLE = auto()
+    UNREADABLE = auto()
+    UNDECIDED = auto()
+    TOO_FEW = auto()  # records had unrestricted labels
+
+
 async def _check_labels(poller: Poller, key: FieldKey, finding: DriftRow) -> None:
-    """Decide whether labels are unreadable. Records that have changed or cannot be read decide nothing."""
+    """Decide whether labels are unreadable at a clinic that has shown the change, or at the others."""
     context = poller.context
-    vanished = 0
-    has_label = False
-    for pair in await poller.database.read(partial(_sample, context=context, key=key, finding=finding)):
-        record = await attempt(partial(poller.system.read, key.kind), pair.emias.ref or "")
-        if not isinstance(record, Observation) or record.gone or record.version != pair.emias.version:
-            continue
-        if has_label := shows_field(context, key, finding.at, record.doc):
+    witnesses = context.schema_watch.scope(key).witnesses
+    outcomes = set()
+    for clinic in witnesses or [""]:
+        outcomes.add(await _read_labels(poller, key, finding, clinic))
+        if _Labels.UNREADABLE in outcomes:
             break
-        vanished += labels.is_unrestricted(context, key, pair)
+    is_limited = bool(context.schema_watch.scope(key).held_clinics)
+    has_spread = is_limited and await _read_labels(poller, key, finding, "") is _Labels.UNREADABLE
+    is_unreadable = has_spread or _Labels.UNREADABLE in outcomes
 
     def store(tx: Transaction) -> None:
         work = UnitOfWork(tx, context, "drift.believed")
-        labels.set_unreadable(work, key, is_unreadable=not has_label)
+        extend_scope(work, key, [EVERY_CLINIC] if has_spread else [])
+        labels.set_unreadable(work, key, is_unreadable=is_unreadable)
         finish(work)
 
-    if has_label or vanished >= MIN_RUN:
+    if is_unreadable or outcomes - {_Labels.TOO_FEW} == {_Labels.READABLE}:
         await poller.database.write(store)
 
 
-def _sample(tx: Transaction, context: Context, key: FieldKey, finding: DriftRow) -> list[Pair]:
-    """Return records that had labels before the hold. Those known to have lost them come last."""
+async def _read_labels(poller: Poller, key: FieldKey, finding: DriftRow, clinic: str) -> _Labels:
+    context = poller.context
+    choose = partial(_sample, context=context, key=key, finding=finding, clinic=clinic)
+    if not (sample := await poller.database.read(choose)):
+        return _Labels.TOO_FEW
+    vanished = 0
+    for pair in sample:
+        record = await attempt(partial(poller.system.read, key.kind), pair.emias.ref or "")
+        if not isinstance(record, Observation) or record.gone or record.version != pair.emias.version:
+            continue
+        if shows_field(context, key, finding.at, record.doc):
+            return _Labels.READABLE
+        vanished += labels.is_unrestricted(context, key, pair)
+    return _Labels.UNREADABLE if vanished >= MIN_RUN else _Labels.UNDECIDED
+
+
+def _sample(tx: Transaction, context: Context, key: FieldKey, finding: DriftRow, clinic: str) -> list[Pair]:
+    """Return records that had labels before the hold. Those known to have lost them come last.
+
+    Without `clinic`, they come from any clinic that the hold does not name.
+    """
+    named = context.schema_watch.scope(key).held_clinics
+
+    def is_wanted(row: PairRow) -> bool:
+        own = owning_clinic(row.pair)
+        return own == clinic if clinic else own not in named
+
     tracked = {value.pair for value in missing_values.of_field(tx, key, [*Missing])}
-    rows = pairs.by_ids(tx, context.cipher, sorted(tracked)).values()
+    rows = filter(is_wanted, pairs.by_ids(tx, context.cipher, sorted(tracked)).values())
     found = {row.pair.id: row.pair for row in rows if has_field(context, key, finding.at, row)}
     is_unrestricted = partial(labels.is_unrestricted, context, key)
     untracked_count = 0
-    for batch in pairs_with_field(tx, context, key, finding.at):
+    for batch in pairs_with_field(tx, context, key, finding.at, clinic):
         earlier = (row for row in batch if row.observed_at.get(key.side.value, 0.0) < finding.found_at)
-        untracked = [row.pair for row in earlier if row.pair.id not in tracked]
+        untracked = [row.pair for row in earlier if row.pair.id not in tracked and is_wanted(row)]
         found |= {pair.id: pair for pair in untracked}
         untracked_count += sum(map(is_unrestricted, untracked))
         if untracked_count >= SAMPLE_SIZE:

@@ -19,8 +19,10 @@ from medmost.store.controls.drift import DriftRow
 from medmost.store.records import missing_values
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
+from medmost.sync.drift.clinic_evidence import clinic_of_read
 from medmost.sync.drift.returned_fields import RELEASE_STREAK_THRESHOLD, release_returned_field
 from medmost.sync.inbound.poll import Poller
+from medmost.sync.pairs.clinics import owning_clinic
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -35,6 +37,8 @@ class _Evidence:
     regained: dict[str, MappedObservation] = field(default_factory=dict)
     still_lost: set[str] = field(default_factory=set)
     released: set[str] = field(default_factory=set)  # restricted records saved without it during the hold
+    # The unedited records that lack it, by each clinic that the hold does not name.
+    elsewhere: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
 
     def sample(self) -> list[MappedObservation]:
         """Return the records with the field, if hardly any others still lack it."""
@@ -49,7 +53,8 @@ class ReturnedValues:
         self._kind = kind
         self._fields: defaultdict[str, _Evidence] = defaultdict(_Evidence)
 
-    def add(self, work: WorkingSet, records: list[MappedObservation]) -> None:
+    def add(self, work: WorkingSet, records: list[MappedObservation]) -> set[str]:
+        """Add the evidence of a page, and return the IDs of the records that may extend a hold."""
         for name in work.context.schema_watch.held.get((Side.EMIAS, self._kind), ()):
             tracked = set(missing_values.refs(work.tx, FieldKey(Side.EMIAS, self._kind, name)))
             held_at = max((hold.found_at for hold in self._holds(work.tx, name)), default=work.now)
@@ -58,6 +63,7 @@ class ReturnedValues:
                 is_tracked = record.observation.ref in tracked
                 is_edited = (record.observation.modified_ms or 0) > held_ms
                 self._add_record(work, name, record, is_tracked=is_tracked, is_edited=is_edited)
+        return {ref for item in self._fields.values() for refs in item.elsewhere.values() for ref in refs}
 
     def _holds(self, tx: Transaction, name: str) -> list[DriftRow]:
         wanted = (Side.EMIAS.value, self._kind, name, "breaking")
@@ -71,18 +77,25 @@ class ReturnedValues:
         if row is None or record.reading is None:
             return
         evidence = self._fields[name]
+        clinic = owning_clinic(row.pair)
+        scope = work.context.schema_watch.scope(FieldKey(Side.EMIAS, self._kind, name))
         state = row.pair.emias
         stored = work.context.marks(self._kind).without_own_lines(state.current or {}, state.doc)
         value = work.context.stated_fields(record.observation, record.reading).get(name)
         is_invalid = any(problem.field == name for problem in record.reading.errors)
         if is_invalid or lost_member(stored.get(name), value) is not None:
+            if not scope.is_witness(clinic) and len(evidence.elsewhere[clinic]) < MIN_RUN:
+                evidence.elsewhere[clinic].update(() if is_edited else [ref])
             may_be_cleared = is_edited and not is_invalid
             refs = evidence.released if may_be_cleared else evidence.still_lost
             if len(refs) < MIN_CLEARED and (state.restricted or not may_be_cleared):
                 refs.add(ref)
-        elif value not in (None, "", []):
+        elif value not in (None, "", []) and scope.is_witness(clinic):
             sample = evidence.regained if is_tracked else evidence.with_value
-            if len(sample) < RELEASE_STREAK_THRESHOLD:
+            is_new_clinic = clinic in scope.held_clinics and clinic not in map(
+                clinic_of_read, sample.values()
+            )
+            if len(sample) < RELEASE_STREAK_THRESHOLD or is_new_clinic:
                 sample[ref] = record
 
     async def further_refs(self, poller: Poller) -> list[str]:
@@ -97,7 +110,8 @@ class ReturnedValues:
         stored = [
             row.pair.emias.ref or ""
             for hold in self._holds(tx, name)[:1]
-            for rows in pairs_with_field(tx, context, key, hold.at)
+            for clinic in context.schema_watch.scope(key).held_clinics or [""]
+            for rows in pairs_with_field(tx, context, key, hold.at, clinic)
             for row in rows
         ]
         return random_sample(context, stored) + random_sample(context, missing_values.refs(tx, key))

@@ -82,7 +82,8 @@ async def test_unlinked_result_counts_but_its_reread_after_linking_does_not(city
 async def test_citizens_booking_is_not_the_clinics_change(city: Clinic) -> None:
     visit = document("visit", Side.GOSUSLUGI, policy_number=FIRST, organization_oid=oid(1))
     city.env.gosuslugi.put("visit", visit)
-    assert await listed(city) == []
+    (row,) = await listed(city)
+    assert (row.state, row.changes_in_7_days, row.last_change_at) == ("inactive", 0, None)
     assert city.env.emias.refs("visit")
 
 

@@ -10,68 +10,17 @@ import pytest
 
 from medmost.config.settings import AuditSettings
 from medmost.domain.record import Side
-from medmost.features.tasks import grouping
 from medmost.sync.drift.labels import missing_labels
 from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification
 from support.memory import fhir_clinic as fhir
+from support.memory.accidents import LABEL, FileSite, Site
 from support.memory.app import mappings
 from support.memory.drift import ended, held_fields
 from support.memory.patients import records
 from support.memory.unannounced_clinic import DAY, WITH_VISITS, sample, stops, synchronized
 
-LABEL = "confidentialityCode"
 AUDIT = AuditSettings()
-
-
-class Site:
-    def __init__(self, env, verification, clinic):
-        self.env = env
-        self.verification = verification
-        self.clinic = clinic
-
-    async def verify(self):
-        """Run a pass over all records, and the reads that follow it."""
-        self.env.context.clock.skipped_seconds += DAY / 2 + 1
-        await self.verification.run_due("all")
-        for _ in range(2):
-            await self.env.synchronize()
-            self.env.context.clock.skipped_seconds += 301
-            await self.verification.confirm_due()
-        await self.env.synchronize()
-
-    def shown(self, kind="result"):
-        portal = self.env.gosuslugi
-        return deepcopy({ref: portal.doc(kind, ref) for ref in portal.refs(kind)})
-
-    def names(self):
-        return {doc["Номер документа"] for doc in self.shown().values()}
-
-    async def tasks(self):
-        now = self.env.context.clock.now()
-        tasks = await self.env.database.read(lambda tx: grouping.current(tx, None, now))
-        return [(task.cause, task.severity) for task in map(grouping.summarize, tasks)]
-
-    async def assert_quiet(self):
-        assert (await held_fields(self.env), await stops(self), await self.tasks()) == ([], [], [])
-        assert set(await self.env.states("result")) <= {"level", "withheld"}
-
-
-class FileSite(Site):
-    def add(self, name, label, days=0, **members):
-        row = sample("result") | {"documentId": name, LABEL: label} | members
-        self.clinic.add("results", name, row, days=days)
-
-    @property
-    def rows(self):
-        return self.clinic.tables["results"]
-
-    def lose(self, field, form="null", names=None):
-        member = {"label": LABEL, "values": "observations", "note": "conclusion"}[field]
-        for name in names or self.rows:
-            self.rows[name][member] = None if form == "null" else type(self.rows[name][member] or "")()
-            if form == "absent":
-                del self.rows[name][member]
 
 
 class FhirSite(Site):

@@ -385,7 +385,7 @@ def test_release_is_reported_and_records_are_merged_again(
     bench: Bench, started_runs: list[tuple[Any, ...]]
 ) -> None:
     record_findings(bench, LOST, NEW)
-    bench.context.schema_watch.evidence[FieldKey(*POLICY, "phone")].extend(Evidence.RETURNED, "ref")
+    bench.context.schema_watch.evidence[FieldKey(*POLICY, "phone")].extend(Evidence.RETURNED, {"ref": ""})
     found_at = bench.clock.at
     bench.clock.at += 60.0
     release_all(bench)

@@ -261,3 +261,6 @@ def add_to_report(report: AuditReport, lost: Iterable[LostRecord], *, is_recover
                 finding.plan = plan
         if own is not None:
             own.plan = item.finding.plan
+            if own.what == "misplaced_copy":  # the copy is right, and only its source's ID has been reused
+                report.kinds[kind].increment(own.what, -1)
+                own.what = item.finding.what

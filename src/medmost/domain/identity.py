@@ -230,6 +230,15 @@ def shares_snils_with_consenter(consenter: Person, other: Person) -> bool:
     )
 
 
+def has_other_policy(previous: Person, current: Person) -> bool:
+    """Return whether a card has another valid policy number, and no SNILS shows that its holder is the same.
+
+    A number with a typo fails its checksum, and a temporary certificate has none, so neither counts.
+    """
+    is_replaced = _compare_policy_numbers(previous, current) == "differ"
+    return is_replaced and not shares_snils_with_consenter(previous, current)
+
+
 def completed(person: Person, source: Person) -> Person:
     """Return `person` with its missing attributes and a placeholder first name taken from `source`."""
     missing = {name: getattr(source, name) for name in ATTRIBUTES if getattr(person, name) is None}

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from medmost.domain.identity import (
     Person,
+    has_other_policy,
     may_be_different_patients,
     name_and_birth,
     name_key,
@@ -271,6 +272,22 @@ def test_new_policy_matches_by_snils_birth_date_and_name(case: str) -> None:
     verdict = same_holder(ALENA, new)
     assert verdict == same_holder(new, ALENA)
     assert " ".join((verdict.answer, *verdict.reasons)) == expected_verdict
+
+
+@pytest.mark.parametrize(
+    ("previous", "expected"),
+    [
+        ({"policy_number": OTHER_ENP, "snils": None}, True),
+        ({"policy_number": OTHER_ENP, "first_name": None}, True),
+        ({"policy_number": OTHER_ENP}, False),
+        ({"policy_number": ENP[:-1] + "0", "snils": None}, False),
+        ({"policy_number": "123456789", "snils": None}, False),
+    ],
+)
+def test_only_another_valid_number_without_proof_is_another_policy(
+    previous: dict[str, Any], expected: bool
+) -> None:
+    assert has_other_policy(variant(**previous), ALENA) == expected
 
 
 def test_person_with_single_name_matches_new_policy() -> None:

@@ -11,13 +11,16 @@ from __future__ import annotations
 from medmost.domain.identity import (
     ATTRIBUTES,
     compare_with_consenter,
+    has_other_policy,
     may_be_different_patients,
     person_of,
     same_person,
 )
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, OTHER_ONCE, Doc, Fields, Reading, Side
+from medmost.domain.restores import compare_times
 from medmost.domain.states import Hold, Presence
+from medmost.store import settings
 from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -56,7 +59,26 @@ def refers_to_other_patient(work: UnitOfWork, row: PairRow, mapped: MappedObserv
         and (
             is_other_person(stored_fields, mapped.reading.fields)
             or _departs_from_consenter(work, row, stored_fields, mapped.reading.fields)
+            or _may_reuse_lost_id(work, row, mapped, stored_fields, mapped.reading.fields)
         )
+    )
+
+
+def _may_reuse_lost_id(
+    work: UnitOfWork, row: PairRow, mapped: MappedObservation, stored_fields: Fields, new_fields: Fields
+) -> bool:
+    """Return whether a similar patient may have received a lost card's ID (rule: restored-system).
+
+    Both systems are paused for a restore. A correction would move the link before the operator has stated the
+    time of the backup, whereas a quarantined card can still be detached.
+    """
+    observation = mapped.observation
+    return (
+        observation.side is Side.EMIAS
+        and stored_fields.get("policy_number") != new_fields.get("policy_number")
+        and compare_times(row.pair.emias.modified_ms, observation.modified_ms) > 0
+        and has_other_policy(person_of(stored_fields), person_of(new_fields))
+        and all(side.value in settings.paused_systems(work.tx) for side in BOTH)
     )
 
 

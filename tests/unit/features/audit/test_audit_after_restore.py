@@ -183,6 +183,22 @@ async def test_exchanged_ids_are_listed_and_then_matched(site, monkeypatch):
     assert (site.portal.refs("visit"), (await site.run("tasks.list"))[1]) == (copies, [])
 
 
+async def test_the_preview_does_not_call_a_citizens_own_lost_booking_misplaced(site):
+    restore, statement = back_up(site)
+    site.portal.put("visit", visit(PORTAL, ANNA, 9))
+    await site.env.synchronize()
+    await site.pause(True)
+    restore()
+    enter(site, "visit", visit(EMIAS, BORIS, 10))
+    await site.env.synchronize()
+    code, report = await site.run("audit", kind="visit", **statement)
+    (own,) = (item for item in report["findings"] if item["refs"].get("gosuslugi"))
+    assert (code, own["what"], own["plan"]) == (1, "lost_at_restore", "emias create")
+    counts = report["kinds"]["visit"]
+    assert (counts["misplaced_copy"], counts["lost_at_restore"]) == (0, 1)
+    assert report["totals"][0]["other_findings"] == 1
+
+
 async def test_a_visit_from_before_the_backup_is_not_lost(site):
     ref = site.clinic.put("visit", visit(EMIAS, ANNA, 9))
     await site.env.synchronize()
@@ -240,6 +256,59 @@ async def test_a_card_is_lost_only_if_it_has_no_record_from_before_the_backup(si
     assert (await site.env.states("policy"))["quarantined"] == 1
     report = (await site.run("audit", kind="policy", **statement))[1]
     assert report["kinds"]["policy"]["lost_at_restore"] == (not has_older_result)
+
+
+FIRST_TWIN, SECOND_TWIN, MISTYPED = "5090499780000026", "5090499780000034", "5090499780000035"
+
+
+def twin(number, first_name="Девочка"):
+    person = {"last_name": "Двойнина", "first_name": first_name, "snils": None, "birth_date": "2001-02-03"}
+    return document("policy", EMIAS, policy_number=number, **person)
+
+
+async def register_twin(site, number):
+    """Link a new patient who has one result, and return the ID of the card."""
+    card = site.clinic.put("policy", twin(number))
+    site.clinic.put("result", result(number, "first"))
+    await site.env.synchronize()
+    await site.env.link(number)
+    await site.env.synchronize()
+    return card
+
+
+def twins_cards(site, side):
+    cards = records(site.env, side, "policy")
+    return sorted(card["policy_number"] for card in cards if card["last_name"] == "Двойнина")
+
+
+@pytest.mark.parametrize("first_name", ["Девочка", "Зоя"], ids=["same name", "other name"])
+async def test_a_link_does_not_follow_a_lost_cards_id_to_a_similar_patient(site, first_name):
+    restore, statement = back_up(site)
+    card = await register_twin(site, FIRST_TWIN)
+    await site.pause(True)
+    restore()
+    assert enter(site, "policy", twin(SECOND_TWIN, first_name)) == card
+    site.clinic.put("policy", twin(FIRST_TWIN))
+    site.clinic.put("result", result(FIRST_TWIN, "first"))
+    site.clinic.put("result", result(SECOND_TWIN, "second"))
+    await site.env.synchronize()
+    await repair(site, **statement)
+    site.clinic.put("result", result(FIRST_TWIN, "next"))
+    await site.env.synchronize()
+    assert results(site.env, PORTAL) == [("first", FIRST_TWIN), ("next", FIRST_TWIN)]
+    assert twins_cards(site, PORTAL) == twins_cards(site, EMIAS) == [FIRST_TWIN, SECOND_TWIN]
+    reviews = ["new_policy"] if first_name == "Девочка" else []  # as for any namesake without a SNILS
+    assert [task["cause"] for task in (await site.run("tasks.list"))[1]] == reviews
+
+
+@pytest.mark.parametrize(("number", "is_paused"), [(MISTYPED, True), (FIRST_TWIN, False)])
+async def test_a_corrected_number_is_still_applied(site, number, is_paused):
+    card = await register_twin(site, number)
+    await site.pause(is_paused)
+    site.clinic.put("policy", twin(SECOND_TWIN), card)
+    await site.env.synchronize()
+    await site.pause(False)
+    assert (twins_cards(site, PORTAL), (await site.run("tasks.list"))[1]) == ([SECOND_TWIN], [])
 
 
 @pytest.mark.parametrize("way", ["repair", "statement", "reused"])

@@ -70,16 +70,19 @@ def _may_reuse_lost_id(
     """Return whether a similar patient may have received a lost card's ID (rule: restored-system).
 
     Both systems are paused for a restore. A correction would move the link before the operator has stated the
-    time of the backup, whereas a quarantined card can still be detached.
+    time of the backup, whereas a quarantined card can still be detached. Without a pause, a correction is
+    more likely, unless the last name and the birth date have changed together with the number.
     """
     observation = mapped.observation
-    return (
-        observation.side is Side.EMIAS
-        and stored_fields.get("policy_number") != new_fields.get("policy_number")
-        and compare_times(row.pair.emias.modified_ms, observation.modified_ms) > 0
-        and has_other_policy(person_of(stored_fields), person_of(new_fields))
-        and all(side.value in settings.paused_systems(work.tx) for side in BOTH)
-    )
+    is_renumbered = stored_fields.get("policy_number") != new_fields.get("policy_number")
+    if observation.side is not Side.EMIAS or not is_renumbered:
+        return False
+    previous, current = person_of(stored_fields), person_of(new_fields)
+    is_later = compare_times(row.pair.emias.modified_ms, observation.modified_ms) > 0
+    if not (is_later and has_other_policy(previous, current)):
+        return False
+    is_dissimilar = {"last_name", "birth_date"}.issubset(compare_with_consenter(previous, current).reasons)
+    return is_dissimilar or settings.paused_systems(work.tx).issuperset(side.value for side in BOTH)
 
 
 def _departs_from_consenter(

@@ -301,6 +301,18 @@ async def test_a_link_does_not_follow_a_lost_cards_id_to_a_similar_patient(site,
     assert [task["cause"] for task in (await site.run("tasks.list"))[1]] == reviews
 
 
+async def test_the_same_first_name_does_not_make_a_reused_card_a_correction(site):
+    restore, statement = back_up(site)
+    card = await register_twin(site, FIRST_TWIN)
+    restore()
+    stranger = twin(SECOND_TWIN) | {"lastName": "Чужая", "birthDate": "1950-05-05"}
+    assert enter(site, "policy", stranger) == card
+    await site.env.synchronize()
+    assert twins_cards(site, PORTAL) == [FIRST_TWIN]
+    await repair(site, kind="policy", **statement)
+    assert twins_cards(site, PORTAL) == twins_cards(site, EMIAS) == [FIRST_TWIN]
+
+
 @pytest.mark.parametrize(("number", "is_paused"), [(MISTYPED, True), (FIRST_TWIN, False)])
 async def test_a_corrected_number_is_still_applied(site, number, is_paused):
     card = await register_twin(site, number)

@@ -61,6 +61,21 @@ def test_only_a_known_version_with_an_earlier_time_has_gone_back(observation, ex
     assert has_gone_back(after(10, 20).emias, observation) == expected
 
 
+@pytest.mark.parametrize(
+    ("observation", "is_restricted", "expected"),
+    [
+        pytest.param(read(10, 20), False, True, id="restored part"),
+        pytest.param(read(10, 20), True, False, id="still restricted"),
+        pytest.param(read(15, 20), False, False, id="unknown version"),
+        pytest.param(read(10, 30), False, False, id="lifted after a restore"),
+    ],
+)
+def test_a_known_version_that_lifts_a_restriction_needs_no_earlier_time(observation, is_restricted, expected):
+    state = after(10, 20).emias
+    state.restricted = True
+    assert has_gone_back(state, observation, Reading({}, restricted=is_restricted)) == expected
+
+
 def test_a_record_that_was_deleted_stays_so_until_it_is_saved():
     pair = after(10)
     pair.emias.was_deleted = True

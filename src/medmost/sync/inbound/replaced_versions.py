@@ -25,7 +25,9 @@ def find_loss(
     """Return the most serious change that a read lacks, or None if the read may be applied as usual."""
     state = row.pair.emias
     read = assessment.read
-    if record.reading is None or not read.requested_at or not has_gone_back(state, record.observation):
+    if record.reading is None or not read.requested_at:
+        return None
+    if not has_gone_back(state, record.observation, record.reading):
         return None
     suspicion = row.pair.suspicion
     is_accepted = suspicion is not None and suspicion.is_accepted and rereads.repeats(read, suspicion)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from contextlib import asynccontextmanager
+from copy import deepcopy
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from urllib.parse import parse_qs
@@ -13,6 +14,7 @@ import pytest
 
 from medmost.config.settings import AuditSettings
 from medmost.domain.record import Side
+from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.sync.rereads.pass_costs import CostEstimate
 from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification
@@ -93,6 +95,24 @@ async def test_a_pass_loads_only_linked_parts_and_finds_a_silent_label(tmp_path,
         assert loads == {"own-0": 1, "own-1": 1}
         await app.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
         assert app.gosuslugi.refs("result") == []
+
+
+async def test_a_restore_that_loses_the_label_of_a_part_publishes_nothing(tmp_path):
+    clinic = two_patients()
+    async with verified(clinic, tmp_path) as (app, verification):
+        stored = clinic.server.records["Observation"]
+        backup = deepcopy(stored["own-1"])
+        clinic.put(backup | {"meta": {"security": [{"code": "V"}]}})
+        await app.synchronize()
+        assert app.gosuslugi.refs("result") == []
+        stored["own-1"] = backup
+        await run_pass(verification)
+        for _ in range(4):
+            app.context.clock.skipped_seconds += MAX_WAIT_SECONDS
+            await verification.confirm_due()
+            await app.synchronize()
+        assert app.gosuslugi.refs("result") == []
+        assert (await app.states("result"))["ambiguous"] == 1
 
 
 async def test_a_later_link_gets_the_current_values_and_is_verified(tmp_path):

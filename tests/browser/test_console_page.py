@@ -85,9 +85,11 @@ class StubBackend:
         return 204
 
     async def run(self, request):
-        """Return the menu counters, or one hour of synchronization traffic."""
+        """Return the menu counters, no clinics, or one hour of synchronization traffic."""
         if request.operation == "counts":
             return {"conflicts": 2, "waiting": 4, "dead": 0, "brakes": 0}
+        if request.operation == "clinics.activity":
+            return []
         assert request.operation == "traffic", f"{request}: unexpected operation from the overview"
         now = int(time.time()) // 60 * 60
         waves = [math.sin(minute / 8) + math.sin(minute / 3) / 3 for minute in range(60)]

@@ -47,10 +47,10 @@ GROUPS: Final[tuple[tuple[Label | None, tuple[tuple[str, Label, Right], ...]], .
 )
 """Each group's title and pages. A page consists of a path, a label and a required permission."""
 OWN_PAGES: Final[dict[Role, tuple[str, ...]]] = {
-    Role.VIEWER: ("/", "/tasks", "/shift", "/runs", "/help"),
-    Role.OPERATOR: ("/tasks", "/", "/shift", "/entries", "/stages", "/notices", "/help"),
-    Role.SENIOR: ("/", "/tasks", "/shift", "/bulk", "/stages", "/mappings", "/drift", "/notices", "/help"),
-    Role.ADMIN: ("/systems", "/", "/mappings", "/schedule", "/notices", "/users", "/help"),
+    Role.VIEWER: ("/", "/tasks", "/shift", "/clinics", "/runs", "/help"),
+    Role.OPERATOR: ("/tasks", "/", "/shift", "/entries", "/clinics", "/stages", "/notices", "/help"),
+    Role.SENIOR: ("/", "/tasks", "/shift", "/bulk", "/clinics", "/stages", "/mappings", "/drift", "/notices"),
+    Role.ADMIN: ("/systems", "/", "/clinics", "/mappings", "/schedule", "/notices", "/users", "/help"),
     Role.DOCTOR: ("/signing", "/help"),
     Role.CLERK: ("/entries", "/", "/help"),
     Role.LINK_OFFICER: ("/links", "/", "/tasks", "/help"),

@@ -8,6 +8,7 @@ from typing import Any
 from medmost.auth.sessions import Auth
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Side
+from medmost.features.clinics.schemas import ListClinicActivity
 from medmost.features.status.schemas import ShowStatus, Status
 from medmost.metrics import Metrics
 from medmost.operations.base import Attention
@@ -71,6 +72,8 @@ class FakeBackend:
     async def run(self, request):
         if isinstance(request, ShowStatus):
             return await self.status()
+        if isinstance(request, ListClinicActivity):
+            return []
         raise AssertionError(f"{request}: this backend does not run operations")
 
     def ports(self) -> ConsolePorts:

@@ -13,6 +13,7 @@ from stdnum import luhn
 
 from medmost.domain.record import Fields
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost.features.acceptance.schemas import TEST_CLINIC_PREFIX
 
 SURNAME = "Испытательный"
 """The surname by which users of both systems can recognize a test record."""
@@ -65,7 +66,7 @@ class TestRecords:
         self._day = (now.astimezone(MOSCOW) + timedelta(days=14)).replace(
             hour=9, minute=0, second=0, microsecond=0
         )
-        self.oid = f"1.2.643.5.1.13.13.12.2.77.99999.0.{self._draw.randrange(10**6, 10**7)}"
+        self.oid = f"{TEST_CLINIC_PREFIX}{self._draw.randrange(10**6, 10**7)}"
         self.schedule_id = f"acpt-{tag}"
         self.doctor = self._snils()
         self.patient, self.other_patient, self.unlinked = self._policy(), self._policy(), self._policy()

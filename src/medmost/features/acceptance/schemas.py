@@ -7,6 +7,9 @@ from msgspec import Struct
 from medmost.operations.base import WriteOperation, operation
 from medmost.operations.rights import Right
 
+TEST_CLINIC_PREFIX = "1.2.643.5.1.13.13.12.2.77.99999.0."
+"""The start of the OID of each clinic that a run creates."""
+
 Texts = tuple[str, str, str]
 
 

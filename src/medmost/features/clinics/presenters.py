@@ -6,6 +6,7 @@ import time
 from typing import Final
 
 from medmost.features.clinics.schemas import ClinicActivity
+from medmost.features.clinics.service import QUIET_AFTER_SECONDS
 from medmost.i18n.formatting import short_duration
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
@@ -19,7 +20,8 @@ _STATE_LABELS: Final = {
 
 def describe_state(clinic: ClinicActivity, lang: Lang) -> str:
     if clinic.last_change_at is None:  # the counters start with the upgrade
-        return Label("nothing counted yet").text(lang)
+        is_quiet = clinic.state == "quiet"
+        return (Label("quiet, nothing counted yet") if is_quiet else Label("nothing counted yet")).text(lang)
     seconds = time.time() - clinic.last_change_at
     return _STATE_LABELS[clinic.state].text(lang).format(duration=short_duration(seconds, lang))
 
@@ -28,3 +30,10 @@ def describe_last_result(clinic: ClinicActivity, lang: Lang) -> str:
     if clinic.last_result_at is None:
         return "–"
     return f"{short_duration(time.time() - clinic.last_result_at, lang)} {Label('ago').text(lang)}"
+
+
+def sends_no_results(clinic: ClinicActivity) -> bool:
+    """Return whether a clinic has stopped sending results, although its other records arrive."""
+    if clinic.state != "sending" or clinic.last_result_at is None:
+        return False
+    return time.time() - clinic.last_result_at >= QUIET_AFTER_SECONDS

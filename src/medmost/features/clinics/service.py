@@ -7,9 +7,10 @@ from collections import Counter
 from typing import Final
 
 from medmost.app import App
+from medmost.features.acceptance.schemas import TEST_CLINIC_PREFIX
 from medmost.features.clinics.connection_service import clinic_kinds
 from medmost.features.clinics.schemas import ActivityState, ClinicActivity, ListClinicActivity
-from medmost.features.pairs.clinics_service import MAX_CLINICS, clinic_names
+from medmost.features.pairs.clinics_service import MAX_CLINICS, all_clinic_names
 from medmost.features.tasks import snapshot
 from medmost.store.controls import clinic_connections, safety_stops
 from medmost.store.history import clinic_activity
@@ -24,12 +25,11 @@ INACTIVE_AFTER_SECONDS: Final = 30 * 86_400
 
 async def list_clinic_activity(app: App, request: ListClinicActivity) -> list[ClinicActivity]:
     """Return the matching clinics: first those with a safety stop, then quiet ones, then those with tasks."""
-    rows = await app.database.read(lambda tx: _read(tx, app))
     search = _normalize(request.search or "")
-    return sorted((row for row in rows if search == row.oid or search in _normalize(row.name)), key=_rank)
+    return sorted(await app.database.read(lambda tx: _read(tx, app, search)), key=_rank)
 
 
-def _read(tx: Transaction, app: App) -> list[ClinicActivity]:
+def _read(tx: Transaction, app: App, search: str) -> list[ClinicActivity]:
     now = app.context.clock.now()
     activity = clinic_activity.totals(tx, now)
     in_tasks = Counter[str]()
@@ -39,17 +39,24 @@ def _read(tx: Transaction, app: App) -> list[ClinicActivity]:
     stops = {stop.id: set(stop.held_clinics) for stop in safety_stops.active(tx)}
     connections = clinic_connections.load(tx)
     tables = {kind: connections[kind] for kind in clinic_kinds(app)}
-    oids = {*activity, *in_tasks, *clinics.organizations(tx, MAX_CLINICS)}.union(*stops.values())
+    named_in_records = {
+        oid
+        for oid in (*activity, *clinics.organizations(tx, MAX_CLINICS))
+        if not oid.startswith(TEST_CLINIC_PREFIX)
+    }
+    oids = named_in_records.union(in_tasks, *stops.values())
     oids |= {oid for table in tables.values() for oid in (*table.entries, *table.proposals)}
     oids -= {"", clinic_connections.OTHERS}
-    names = clinic_names(tx, app, oids)
+    names = {oid: [oid] for oid in oids} | all_clinic_names(tx, app, oids)
+    counted_since = clinic_activity.counted_since(tx)
 
     def describe(oid: str) -> ClinicActivity:
         totals = activity.get(oid, clinic_activity.Totals())
+        silent_since = totals.last_change_at or (counted_since if oid in named_in_records else None)
         return ClinicActivity(
             oid=oid,
-            name=names.get(oid, oid),
-            state=_state(totals.last_change_at, now),
+            name=names[oid][0],
+            state=_state(silent_since, now, has_changes=totals.last_change_at is not None),
             changes_today=totals.today,
             changes_in_7_days=totals.week,
             last_change_at=totals.last_change_at,
@@ -60,13 +67,19 @@ def _read(tx: Transaction, app: App) -> list[ClinicActivity]:
             proposed_kinds=[kind for kind, table in tables.items() if oid in table.proposals],
         )
 
-    return [describe(oid) for oid in oids]
+    return [
+        describe(oid)
+        for oid in oids
+        if search == oid or any(search in _normalize(name) for name in names[oid])
+    ]
 
 
-def _state(last_change_at: float | None, now: float) -> ActivityState:
-    if last_change_at is None or now - last_change_at >= INACTIVE_AFTER_SECONDS:
+def _state(silent_since: float | None, now: float, *, has_changes: bool) -> ActivityState:
+    if silent_since is None or now - silent_since >= INACTIVE_AFTER_SECONDS:
         return "inactive"
-    return "quiet" if now - last_change_at >= QUIET_AFTER_SECONDS else "sending"
+    if now - silent_since >= QUIET_AFTER_SECONDS:
+        return "quiet"
+    return "sending" if has_changes else "inactive"
 
 
 def _normalize(name: str) -> str:

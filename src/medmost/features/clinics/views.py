@@ -8,7 +8,7 @@ from litestar import Response, get
 from litestar.params import QueryParameter
 
 from medmost.auth.roles import STATE
-from medmost.features.clinics.presenters import describe_last_result, describe_state
+from medmost.features.clinics.presenters import describe_last_result, describe_state, sends_no_results
 from medmost.features.clinics.schemas import ListClinicActivity
 from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
@@ -36,4 +36,5 @@ async def clinic_list(
         filters={"search": search} if search else {},
         describe_state=describe_state,
         describe_last_result=describe_last_result,
+        sends_no_results=sends_no_results,
     )

@@ -30,12 +30,17 @@ async def list_clinics(app: App, request: ListClinics) -> list[Clinic]:
 
 
 def clinic_names(tx: Transaction, app: App, oids: Iterable[str]) -> dict[str, str]:
-    """Return the known names of these organizations."""
+    """Return the known names of these organizations, preferring the short ones."""
+    return {oid: names[0] for oid, names in all_clinic_names(tx, app, oids).items()}
+
+
+def all_clinic_names(tx: Transaction, app: App, oids: Iterable[str]) -> dict[str, list[str]]:
+    """Return the short and the full name of each of these organizations that has at least one."""
     ids = pairs.ids_by_keys(tx, KIND, {app.context.cipher.blind(f"key {KIND}", oid) for oid in oids})
     rows = pairs.by_ids(tx, app.context.cipher, [id_ for key_ids in ids.values() for id_ in key_ids])
     return {
-        str(fields.get("oid")): str(name)
+        str(fields.get("oid")): names
         for row in rows.values()
         if (fields := identifying_fields(row.pair))
-        and (name := fields.get("short_name") or fields.get("full_name"))
+        and (names := [str(name) for key in ("short_name", "full_name") if (name := fields.get(key))])
     }

@@ -14,6 +14,7 @@ from litestar.response import ServerSentEvent
 from litestar.response.sse import ServerSentEventMessage
 
 from medmost.auth.roles import AUTO_REFRESH, STATE, Right, SignedInUser
+from medmost.features.clinics.schemas import ListClinicActivity
 from medmost.features.common.views import fingerprint_of
 from medmost.features.status.choices import HEALTH_LABELS
 from medmost.features.status.presenters import View, build_overview
@@ -88,6 +89,7 @@ async def home(request: WebRequest, ports: Ports) -> Response[str]:
         request,
         "overview.html",
         overview=await overview(ports, page_language(request), optional_user(request)),
+        clinics=await ports.run(ListClinicActivity()),
         support=ports.support,
     )
 

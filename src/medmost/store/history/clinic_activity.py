@@ -12,10 +12,12 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost.store import settings
 from medmost.store.history.counters import shard_of
 from medmost.store.transaction import Transaction
 
 DAYS: Final = 7
+_SINCE_SETTING: Final = "clinic_activity.since"
 
 
 class Change(NamedTuple):
@@ -50,6 +52,17 @@ _UPSERT: Final = (
 
 def _day(at: float) -> int:
     return datetime.fromtimestamp(at, MOSCOW).toordinal()
+
+
+def start_counting(tx: Transaction, now: float) -> None:
+    """Record the first start. The silence of a clinic without a counted change is measured from it."""
+    if counted_since(tx) is None:
+        settings.set_setting(tx, _SINCE_SETTING, str(now))
+
+
+def counted_since(tx: Transaction) -> float | None:
+    since = settings.setting(tx, _SINCE_SETTING)
+    return None if since is None else float(since)
 
 
 def add(tx: Transaction, changes: Iterable[Change], now: float, writer: str) -> None:

@@ -12,7 +12,7 @@ from medmost.store import retention
 from medmost.store.channels import bookings, policy_checks
 from medmost.store.controls import drift, task_notes
 from medmost.store.database import Database
-from medmost.store.history import journal
+from medmost.store.history import clinic_activity, journal
 from medmost.store.leader import Leader, Leadership
 from medmost.store.records import deliveries, pairs
 from medmost.store.retention import DAY
@@ -37,6 +37,7 @@ async def run_housekeeping(context: Context, database: Database, leadership: Lea
             continue
 
     await prepare_clinics(context, database)
+    await database.write(lambda tx: clinic_activity.start_counting(tx, now))
     await in_batches(lambda tx: classify_next_batch(tx, context))
     await in_batches(lambda tx: task_notes.purge(tx, now - periods.decided * DAY))
     await in_batches(lambda tx: _purge_expired_pairs(tx, context.elapsed_time()))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -12,14 +12,17 @@ import pytest
 
 from medmost.domain.record import BOTH, Side
 from medmost.domain.safety_stops import ChangeType
+from medmost.features.acceptance import sample_records
 from medmost.features.clinics.cli import print_clinics
 from medmost.features.clinics.presenters import describe_state
 from medmost.features.clinics.schemas import ClinicActivity, ListClinicActivity
 from medmost.features.clinics.service import list_clinic_activity
 from medmost.store.controls import safety_stops
 from medmost.store.history import clinic_activity
+from medmost.store.leader import SoleProcess
 from medmost.store.records import clinics
 from medmost.store.transaction import Transaction
+from medmost.sync.engine.housekeeping import run_housekeeping
 from support.console.server import Client, console_env
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
@@ -141,12 +144,33 @@ async def test_clinics_that_need_attention_come_first(
 
 
 async def test_search_matches_a_name_or_an_oid(city: Clinic) -> None:
-    city.env.emias.put("organization", document("organization", Side.EMIAS, oid=oid(1), short_name="ГП № 62"))
+    names = {"short_name": "ГП № 62", "full_name": "Городская поликлиника № 62"}
+    city.env.emias.put("organization", document("organization", Side.EMIAS, oid=oid(1), **names))
     await city.env.engine.poll_once(["organization"])
     add_result(city, 1)
     add_result(city, 2)
-    for search in ("гп №62", oid(1)):
+    for search in ("гп №62", "поликлиника № 62", oid(1)):
         assert [row.name for row in await listed(city, search)] == ["ГП № 62"]
+
+
+async def test_silence_counts_from_the_first_start_after_the_upgrade(city: Clinic) -> None:
+    await city.env.database.write(lambda tx: clinics.save(tx, [(10_000, oid(1))]))
+    states = []
+    for days in (0, 2.9, 0.2, 27):
+        city.clock.at += days * DAY
+        await run_housekeeping(city.env.context, city.env.database, SoleProcess())
+        states += [(row.state, describe_state(row, "en")) for row in await listed(city)]
+    uncounted = ("inactive", "nothing counted yet")
+    assert states == [uncounted, uncounted, ("quiet", "quiet, nothing counted yet"), uncounted]
+
+
+async def test_clinic_of_an_acceptance_test_is_not_listed(city: Clinic) -> None:
+    test_clinic = sample_records.TestRecords("run", datetime.now(UTC)).oid
+    ref = city.env.emias.put("result", result(FIRST, "test", organization_oid=test_clinic))
+    add_result(city, 2)
+    await city.sync()
+    city.env.emias.remove("result", ref)
+    assert [row.oid for row in await listed(city)] == [oid(2)]
 
 
 async def fetch_page(client: Client, path: str) -> str:
@@ -181,3 +205,32 @@ async def test_task_count_is_a_link_only_for_roles_that_can_follow_it(tmp_path: 
                 html = await fetch_page(client, "/clinics?lang=en")
             assert "With tasks: 1." in html
             assert ('href="/tasks?clinic=1.2.' in html) is has_link
+
+
+async def test_silent_clinics_and_laboratories_stand_out(tmp_path: Path) -> None:
+    now = time.time()
+
+    def count(clinic: int, days_ago: int, is_result: bool) -> Awaitable[None]:
+        change = clinic_activity.Change(oid(clinic), now - days_ago * DAY, is_result)
+        return env.backend.database.write(lambda tx: clinic_activity.add(tx, [change], now, "main"))
+
+    async with console_env(tmp_path) as env, env.browser("viewer") as client:
+        for change in ((1, 0, True), (2, 218, True), (2, 0, False)):
+            await count(*change)
+        assert "data-quiet-clinics" not in await fetch_page(client, "/")
+        await count(3, 4, True)
+        assert "have sent nothing for 3 days or more: 1<" in await fetch_page(client, "/?lang=en")
+        html = await fetch_page(client, "/clinics?lang=en")
+    assert re.findall(r'<th scope="row">.*?class="pill (\w+)">(.*?)<', html) == [
+        ("pending", "quiet for 4 d"),
+        ("good", "sending"),
+        ("pending", "sending, but no results"),
+    ]
+
+
+async def test_page_is_in_the_main_menu(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env:
+        for role in ("viewer", "operator", "senior", "admin"):
+            async with env.browser(role) as client:
+                html = await fetch_page(client, "/")
+            assert 'href="/clinics"' in html.partition('id="menu"')[2].partition("<details")[0], role

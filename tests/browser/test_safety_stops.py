@@ -1,4 +1,4 @@
-"""An operator reviews a safety stop and releases some of its changes. Deletes require a second user."""
+"""Users release a safety stop and connect a clinic. Deletes and connections require a second user."""
 
 from __future__ import annotations
 
@@ -8,9 +8,12 @@ from pathlib import Path
 from playwright.async_api import Page, expect
 
 from browser.chromium import MARKS, MonitoredBrowser, axe_violations, has_no_overflow
+from medmost.domain.record import Side
 from medmost.store.controls import safety_stops
 from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
+from support.memory.connections import PILOT
+from support.memory.patients import PATIENTS, register_patients, result, results
 
 pytestmark = MARKS
 HELD = "[data-held]"
@@ -66,4 +69,45 @@ async def test_safety_stop_is_reviewed_and_released(tmp_path: Path, browser: Mon
         await expect(senior.get_by_role("status")).to_have_text("Массовое действие выполнено.")
         await env.synchronize()
         assert len(env.gosuslugi.refs("policy")) == 2
+        assert browser.errors == []
+
+
+async def test_clinic_is_disconnected_and_connected(tmp_path: Path, browser: MonitoredBrowser) -> None:
+    async with console_env(tmp_path) as server, aclosing(browser):
+        env = server.backend
+
+        async def published_after(*names: str) -> list[str]:
+            for name in names:
+                env.emias.put("result", result(PATIENTS[0], name, organization_oid=PILOT))
+            await env.synchronize()
+            return [name for name, _ in results(env, Side.GOSUSLUGI)]
+
+        await register_patients(env)
+        assert await published_after("before") == ["before"]
+        senior = await open_as(server, browser, "senior")
+        await senior.goto(server.url)
+        await senior.locator("#menu").get_by_role("link", name="Клиники").click()
+        row = senior.locator(f'[data-clinic="{PILOT}"]')
+        await row.get_by_role("checkbox").check()
+        await senior.locator("#connection").get_by_label("Тип данных").select_option("result")
+        await senior.get_by_role("button", name="Отключить выбранные").click()
+        await expect(row.locator("[data-connected]")).to_have_text("не подключена Результаты исследований")
+        assert await published_after("during") == ["before"]
+
+        await row.get_by_role("checkbox").check()
+        await senior.get_by_role("button", name="Подключить выбранные").click()
+        await expect(senior.get_by_role("status")).to_contain_text("должен утвердить другой")
+        await expect(senior.get_by_role("button", name="Утвердить")).to_have_count(0)
+        assert await published_after() == ["before"]
+
+        admin = await open_as(server, browser, "admin")
+        await admin.goto(server.url)
+        await expect(admin.locator('[data-count="/clinics"]')).to_have_text("1")
+        await admin.locator("[data-attention=approval]").get_by_role("link", name="Клиники").click()
+        assert await axe_violations(admin) == []
+        await admin.set_viewport_size({"width": 390, "height": 800})
+        assert await has_no_overflow(admin)
+        await admin.get_by_role("button", name="Утвердить").click()
+        await expect(admin.get_by_role("status")).to_contain_text("Подключено")
+        assert await published_after() == ["before", "during"]
         assert browser.errors == []

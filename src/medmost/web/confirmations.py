@@ -21,6 +21,8 @@ CONFIRMATION_LABELS: Final = Choices(
         "bulk_undone": Label("Undone in all records."),
         "bulk_proposed": Label("Proposed. A shift lead must approve it."),
         "bulk_withdrawn": Label("The proposal is withdrawn."),
+        "clinics_connected": Label("Connected. The waiting records are queued for sending."),
+        "clinics_disconnected": Label("Disconnected. New records wait, and existing copies stay current."),
         "code_none": Label("Choose what the code means, or type the other system's value."),
         "document_signed": Label("Signature accepted. The organization's signature is added automatically."),
         "drift": Label("The format change is closed, and the field is being sent."),

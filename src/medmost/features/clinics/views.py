@@ -1,30 +1,96 @@
-"""The Clinics page."""
+"""The Clinics page, and its form that connects and disconnects clinics."""
 
 from __future__ import annotations
 
-from typing import Annotated, Final
+from collections.abc import Sequence
+from typing import Annotated, Final, Literal
 
-from litestar import Response, get
+from litestar import Response, get, post
 from litestar.params import QueryParameter
+from litestar.response import Redirect
 
-from medmost.auth.roles import STATE
-from medmost.features.clinics.presenters import describe_last_result, describe_state, sends_no_results
-from medmost.features.clinics.schemas import ListClinicActivity
+from medmost.auth.roles import SETTINGS, STATE
+from medmost.domain.errors import MedmostError
+from medmost.features.clinics.presenters import (
+    CONNECTION_FILTERS,
+    describe_last_result,
+    describe_state,
+    group_proposals,
+    sends_no_results,
+)
+from medmost.features.clinics.schemas import (
+    ConnectClinics,
+    ConnectionChange,
+    DisconnectClinics,
+    ListClinicActivity,
+    ListClinicConnections,
+)
+from medmost.operations.base import LocalizedText
+from medmost.web.filters import list_address
 from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
+from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
 PAGE_SIZE: Final = 50
+Search = Annotated[str, QueryParameter(max_length=100)]
+Connection = Annotated[Literal["", "connected", "disconnected", "proposed"], QueryParameter()]
+After = Annotated[int, QueryParameter(ge=0)]
 
 
 @get("/clinics", include_in_schema=False, opt=STATE)
 async def clinic_list(
-    request: WebRequest,
-    ports: Ports,
-    search: Annotated[str, QueryParameter(max_length=100)] = "",
-    after: Annotated[int, QueryParameter(ge=0)] = 0,
+    request: WebRequest, ports: Ports, search: Search = "", connection: Connection = "", after: After = 0
 ) -> Response[str]:
-    clinics = await ports.run(ListClinicActivity(search))
+    return await _render(request, ports, {"search": search, "connection": connection}, after)
+
+
+@post("/clinics", include_in_schema=False, opt=SETTINGS, status_code=200)
+async def change_connection(
+    request: WebRequest, ports: Ports, search: Search = "", connection: Connection = "", after: After = 0
+) -> Response[str] | Redirect:
+    """Connect or disconnect the selected clinics, and return to the same part of the list."""
+    form = await request.form()
+    filters = {"search": search, "connection": connection}
+    oids = [str(oid) for oid in form.getall("id", [])]
+    kind = str(form.get("kind", "")) or None
+    is_connecting = form.get("act") == "connect"
+    said = "bulk_none"
+    if oids:
+        try:
+            change = await ports.run((ConnectClinics if is_connecting else DisconnectClinics)(oids, kind))
+        except MedmostError as error:
+            return await _render(request, ports, filters, after, error=error)
+        said = _connection_result(change, oids, kind) if is_connecting else "clinics_disconnected"
+        if change.warnings:
+            return await _render(request, ports, filters, after, said=said, warnings=change.warnings)
+    return Redirect("/clinics" + list_address(filters, after=after or None, said=said), status_code=303)
+
+
+def _connection_result(change: ConnectionChange, oids: list[str], kind: str | None) -> str:
+    """Return the key of the confirmation. Proposals for other clinics and data types do not count."""
+    is_waiting = any(
+        state.proposed_by
+        for clinic in change.clinics
+        for name, state in clinic.kinds.items()
+        if clinic.oid in oids and kind in (None, name)
+    )
+    return "proposed" if is_waiting else "clinics_connected"
+
+
+async def _render(
+    request: WebRequest,
+    ports: ConsolePorts,
+    filters: dict[str, str],
+    after: int,
+    *,
+    error: MedmostError | None = None,
+    said: str = "",
+    warnings: Sequence[LocalizedText] = (),
+) -> Response[str]:
+    connections = await ports.run(ListClinicConnections())
+    found = await ports.run(ListClinicActivity(filters["search"]))
+    clinics = list(filter(CONNECTION_FILTERS[filters["connection"]], found))
     start = after if after < len(clinics) else 0
     end = start + PAGE_SIZE
     return render_screen(
@@ -33,8 +99,14 @@ async def clinic_list(
         clinics=clinics,
         rows=clinics[start:end],
         next_cursor=end if end < len(clinics) else None,
-        filters={"search": search} if search else {},
+        filters={name: value for name, value in filters.items() if value},
+        form_action="/clinics" + list_address(filters, after=start or None),
+        others=connections[0],
+        proposals=group_proposals(connections),
         describe_state=describe_state,
         describe_last_result=describe_last_result,
         sends_no_results=sends_no_results,
+        error=error,
+        said=said,
+        warnings=warnings,
     )

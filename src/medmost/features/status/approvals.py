@@ -7,7 +7,7 @@ from medmost.features.stages import pause_store
 from medmost.features.stages.pause_store import pause_details
 from medmost.i18n.names import iso
 from medmost.operations.base import Attention
-from medmost.store.controls import bulk_proposals, mapping_versions, trials
+from medmost.store.controls import bulk_proposals, clinic_connections, mapping_versions, trials
 from medmost.store.transaction import Transaction
 from medmost.sync.remapping.mapping_amendments import amendments
 
@@ -23,6 +23,14 @@ def pending_attention_items(tx: Transaction) -> list[Attention]:
         scope: Attention = {"system": pause.of} if pause.of in tuple(Side) else {"kind": pause.of}
         items.append({"what": "paused", **scope, **pause_details(pause)})  # type: ignore[typeddict-item]  # all keys are valid
     proposed = [("/bulk", by, at) for by, at in bulk_proposals.waiting(tx)]
+    proposed += sorted(  # one item for each request, however many clinics and kinds it names
+        {
+            ("/clinics", proposal.by, proposal.at)
+            for kind, table in clinic_connections.load(tx).items()
+            if kind != clinic_connections.LATER_KINDS
+            for proposal in table.proposals.values()
+        }
+    )
     proposed += [
         ("/stages", proposal.proposed_by, proposal.proposed_at) for proposal in trials.proposals(tx).values()
     ]

@@ -35,6 +35,7 @@ PROBLEM_LABELS: Final = Choices(
 APPROVAL_LABELS: Final = Choices(
     {
         "/bulk": Label("Bulk actions"),
+        "/clinics": Label("Clinics"),
         "/stages": Label("Rollout stages"),
         "/mappings": Label("Field mappings"),
     }

@@ -54,7 +54,7 @@ COUNTED_PAGES: Final = (
 """The menu entries that display the number of items waiting for any user."""
 
 
-APPROVAL_PAGES: Final = ("/bulk", "/stages", "/mappings")
+APPROVAL_PAGES: Final = ("/bulk", "/clinics", "/stages", "/mappings")
 """The menu entries that display the number of proposals that the current user can approve."""
 
 

@@ -59,7 +59,12 @@ _CERTIFICATE_CODES: Final = (
 )
 
 
-_APPROVAL_RIGHTS: Final = {"/bulk": Right.BULK, "/stages": Right.SETTINGS, "/mappings": Right.SETTINGS}
+_APPROVAL_RIGHTS: Final = {
+    "/bulk": Right.BULK,
+    "/clinics": Right.SETTINGS,
+    "/stages": Right.SETTINGS,
+    "/mappings": Right.SETTINGS,
+}
 
 
 class ConcernPart(msgspec.Struct, frozen=True):

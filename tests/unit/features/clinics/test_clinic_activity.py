@@ -224,7 +224,7 @@ async def test_silent_clinics_and_laboratories_stand_out(tmp_path: Path) -> None
     assert re.findall(r'<th scope="row">.*?class="pill (\w+)">(.*?)<', html) == [
         ("pending", "quiet for 4 d"),
         ("good", "sending"),
-        ("pending", "sending, but no results"),
+        ("pending", "no recent results"),
     ]
 
 

@@ -26,7 +26,7 @@ SECTIONS: Final = (
     (
         _("Set up").as_dict(),
         """installation proxy registration adapt-emias systems change-mapping linking remd booking ferzl smev
-        going-live trials""",
+        going-live clinics trials""",
     ),
     (
         _("Operate").as_dict(),

@@ -6,11 +6,12 @@ import asyncio
 import base64
 from collections import Counter
 from collections.abc import Callable, Sequence
+from functools import lru_cache
 from pathlib import Path
 
 from lxml import etree
 
-from medmost.features.documents.cda.parse import organization_and_patient
+from medmost.features.documents.cda import parse
 from medmost.features.documents.remd.callbacks import RemdEndpoint
 from medmost.features.documents.remd.client import RemdClient, load_error_actions
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
@@ -32,6 +33,8 @@ from support.signing_keys import ecdsa_files
 SERVICE = "http://egisz.rosminzdrav.ru/iehr/emdr/service/"
 CALLBACK = "http://egisz.rosminzdrav.ru/iehr/emdr/callback/"
 ADDRESS = "https://ips.example.org/emdr"
+organization_and_patient = lru_cache(maxsize=256)(parse.organization_and_patient)
+"""Each search examines every registered file."""
 
 
 class Register:

@@ -1,0 +1,279 @@
+"""*Pilot clinics and recalls* (docs/en/clinics.md): both procedures, step by step, with twenty clinics.
+
+Results go through the exchange API or through REMD. Each step is judged by the records that citizens can see.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from textwrap import dedent
+
+import pytest
+
+from drills.harness import MINUTE
+from drills.outside_parts import FEDERAL_SERVICES, FailingSite
+from medmost.features.documents.dictionaries.loader import import_dictionary
+from medmost.features.links.schemas import ImportLinks
+from medmost.server.run import registry_endpoint
+from simulation import documents
+from support.documents import clinic
+from support.documents.samples import samples
+from support.fakes import fer_hub
+from support.paths import ROOT
+
+pytestmark = pytest.mark.slow
+PAGE = ROOT / "docs/en/clinics.md"
+CLINICS = [*(f"1.2.643.5.1.13.13.12.2.77.{number}" for number in range(1, 20)), documents.CLINIC]
+"""The OIDs of clinics 10 to 19 start with the digits of clinic 1, but they are not its departments."""
+PILOT, WAVE, REST = CLINICS[:2], CLINICS[2:8], CLINICS[8:]
+LABORATORY, NEIGHBOR = CLINICS[0], CLINICS[10]
+CITIZENS = {"7756410834200001": "11223344595", "7756410834200002": "12345678964"}
+"""The SNILS of each policy holder."""
+REMD = (
+    '[gosuslugi.channels]\nresult = "remd"\n' + FEDERAL_SERVICES[FEDERAL_SERVICES.index("[gosuslugi.remd]") :]
+)
+
+
+class City(FailingSite):
+    """Twenty clinics with a history, their citizens, and two administrators. medmost is at `observe`."""
+
+    jobs = ("forward_events", "run_requested_jobs", "reread_held_records")
+
+    def __init__(self, loop, directory, clinic_name, has_remd):
+        super().__init__(loop, directory, clinic_name, REMD if has_remd else "")
+        settings = directory / "medmost.toml"
+        settings.write_text(settings.read_text().replace('= "full"', '= "observe"'))
+        self.has_remd = has_remd
+        self.emias = self.clinic.system
+        self.results = {}
+        self.visits = {}
+        self.recalled = []
+        for index, (number, snils) in enumerate(CITIZENS.items()):
+            person = {
+                "snils": snils,
+                "last_name": documents.letters(100 + index),
+                "clinic_oid": CLINICS[index],
+            }
+            self.emias.user_create("policies", fer_hub.record("policy", policy_number=number, **person))
+        self.emias.user_delete("organizations", *self.emias.live_refs("organizations"))
+        for oid in CLINICS:
+            self.emias.user_create("organizations", fer_hub.record("organization", oid=oid, parent_oid=None))
+            self.add_result(oid)
+            self.add_visit("emias", oid)
+
+    def _loops(self, stop):
+        yield from super()._loops(stop)
+        if self.has_remd:
+            (self.registry.endpoint,) = registry_endpoint(self.app).values()
+            yield self._register_documents(stop)
+
+    async def wait(self):
+        """Poll immediately, which saves CPU time, and give medmost and REMD a minute to deliver."""
+        self.poll()
+        await asyncio.sleep(MINUTE)
+
+    # ------------------------------------------------------------ clinics and citizens
+    def _next_record(self):
+        number, name, _ = self._next()
+        return number, f"[{name}]", list(CITIZENS)[number % len(CITIZENS)]
+
+    def add_result(self, oid):
+        _, name, patient = self._next_record()
+        fields = {"document_id": name.strip("[]"), "conclusion": name, "organization_oid": oid}
+        ref = self.emias.user_create("results", clinic.record("result", policy_number=patient, **fields))
+        self.results[name] = (oid, ref)
+        return name
+
+    def cancel_result(self, name):
+        _, ref = self.results[name]
+        self.emias.user_update("results", ref, self.emias.doc("results", ref) | {"status": "CANCELLED"})
+        self.recalled.append(name)
+
+    def correct_result(self, name):
+        """Replace a result's conclusion, and return its new name."""
+        _, new_name, _ = self._next_record()
+        self.results[new_name] = self.results[name]
+        _, ref = self.results[name]
+        self.emias.user_update("results", ref, self.emias.doc("results", ref) | {"conclusion": new_name})
+        self.recalled.append(name)
+        return new_name
+
+    def add_visit(self, side, oid):
+        number, name, patient = self._next_record()
+        values = {"comment": name, "room": "1", "doctor_name": "Врач"}
+        slot = (5 + number // 10, 8 + number % 10, 0, documents.DOCTORS[0])
+        visit = documents.new_document(side, "visits", patient, slot, values)
+        if side == "emias":
+            self.emias.user_create("visits", visit | {"lpuOid": oid, "source": "REGISTRY"})
+        else:
+            self.portal.user_create("visits", visit | {"OID организации": oid})
+        self.visits[name] = oid
+        return name
+
+    def names_in(self, system, collection):
+        docs = (system.doc(collection, ref) for ref in system.live_refs(collection))
+        return sorted(name for doc in docs for name in re.findall(r"\[n\d+\]", str(doc))[:1])
+
+    async def shown_results(self):
+        """Return the names of the results that citizens can open and that are not marked as canceled."""
+        if self.has_remd:
+            latest = set(self.registry.latest().values())
+            uids = [uid for uid, file in self.registry.registered.items() if file in latest]
+            texts = [(await self.registry.file(uid)).decode() for uid in uids]
+        else:
+            docs = [self.portal.doc("results", ref) for ref in self.portal.live_refs("results")]
+            texts = [str(doc) for doc in docs if doc["Статус"] != "Отменён"]
+        return sorted(name for text in texts for name in re.findall(r"\[n\d+\]", text)[:1])
+
+    async def assert_shown(self, clinics=CLINICS, *, except_for=()):
+        """Assert that citizens see each result and visit of these clinics once, and nothing else."""
+        results = [name for name, (oid, _) in self.results.items() if oid in clinics]
+        assert await self.shown_results() == sorted(set(results) - set(except_for))
+        visits = [name for name, oid in self.visits.items() if oid in clinics]
+        assert self.names_in(self.portal, "visits") == sorted(visits)
+
+    # ------------------------------------------------------------ administrators
+    async def do(self, operation, **arguments):
+        code, response = await self.operate(operation, **arguments)
+        assert code == 0, f"{operation}: {response}"
+        return response
+
+    async def connect_clinics(self, clinics, kind=None):
+        shown = await self.shown_results()
+        await self.do("clinics.connect", clinics=clinics, kind=kind, actor="anna")
+        await self.wait()
+        assert await self.shown_results() == shown, "one user has connected a clinic"
+        await self.do("clinics.connect", clinics=clinics, kind=kind, actor="boris")
+
+    async def disconnected(self):
+        return {row["oid"] for row in await self.do("clinics.activity") if row["disconnected_kinds"]}
+
+    async def prepare(self):
+        """Follow *Going live* up to the import of the consents."""
+        for dictionary in samples().values() if self.has_remd else ():
+            await self.app.database.write(
+                lambda tx, entry=dictionary: import_dictionary(tx, self.app.context, entry, "admin")
+            )
+        await self.operate("sync")
+        rows = [
+            {"oid": f"1{number[-9:]}", "policy_number": number, "consent": {"text": "бланк № 17"}}
+            for number in CITIZENS
+        ]
+        await self.do(ImportLinks.operation, rows=rows)
+
+    async def enable_writes(self):
+        await self.do("stage.set", kind="all", stage="full", actor="anna")
+        await self.do("stage.approve", kind="all", actor="boris")
+        await self.do("migrate")
+
+    def withhold(self, names):
+        """Install the manual's overlay with the document numbers of these results."""
+        overlay = dedent(re.search(r"```yaml\n(.*?) *```", PAGE.read_text(encoding="utf-8"), re.DOTALL)[1])
+        numbers = ", ".join(name.strip("[]") for name in names)
+        (self._directory / "kinds").mkdir(exist_ok=True)
+        (self._directory / "kinds/result.yaml").write_text(re.sub(r"\[.*\]", f"[{numbers}]", overlay))
+
+    async def assert_complete(self, kind=None):
+        """Run the commands with which both procedures end."""
+        await self.do("audit", kind=kind)
+        assert (await self.do("documents.list", state="unsigned"))["rows"] == []
+        assert await self.do("tasks.list") == []
+
+
+async def pilot(city):
+    # Steps 1 to 3: only the pilot clinics are connected when writes begin.
+    await city.do("clinics.disconnect", clinics=["others"], actor="anna")
+    await city.connect_clinics(PILOT)
+    assert await city.disconnected() == {*WAVE, *REST}
+    await city.enable_writes()
+    for oid in (PILOT[0], WAVE[0], REST[0]):
+        city.add_result(oid)
+    await city.wait()
+    await city.assert_shown(PILOT)
+    await city.assert_complete()
+    await city.do("status")  # waiting records are not faults
+
+    # A citizen books at a clinic that is not connected.
+    booking = city.add_visit("gosuslugi", WAVE[0])
+    await city.wait()
+    assert city.names_in(city.emias, "visits").count(booking) == 1
+
+    # Steps 4 to 6: a wave, the remaining clinics, and the test of success.
+    for wave, connected in ((WAVE, PILOT + WAVE), (["others"], CLINICS)):
+        await city.connect_clinics(wave)
+        await city.wait()
+        await city.assert_shown(connected)
+        assert await city.disconnected() == set(CLINICS) - set(connected)
+        await city.assert_complete()
+
+
+async def stop_new_results(city, method):
+    if method == "disconnect":
+        await city.do("clinics.disconnect", clinics=[LABORATORY], kind="result", actor="anna")
+    else:
+        await city.do("stage.set", kind="result", stage="shadow", actor="anna")
+
+
+async def resume_results(city, method):
+    if method == "disconnect":
+        await city.connect_clinics([LABORATORY], "result")
+    else:
+        await city.do("stage.cancel", kind="result", actor="anna")
+        await city.do("stage.approve", kind="result", actor="boris")
+
+
+def recall(city, method):
+    """Recall five wrong results. One arrives after step 1, and two cannot be canceled in time."""
+    canceled, corrected, *overdue = (city.add_result(LABORATORY) for _ in range(4))
+    waiting = []
+
+    async def assert_hidden(*names):
+        await city.wait()
+        await city.assert_shown(except_for=[*city.recalled, *names])
+
+    async def stop_and_cancel():  # steps 1 and 2
+        await assert_hidden()
+        await stop_new_results(city, method)
+        late, correct = (city.add_result(LABORATORY) for _ in range(2))
+        neighbors = city.add_result(NEIGHBOR)
+        waiting.extend([correct] if method == "disconnect" else [correct, neighbors])
+        city.add_visit("emias", LABORATORY)
+        await assert_hidden(late, *waiting)
+        city.cancel_result(canceled)
+        city.cancel_result(late)
+        if method == "disconnect":
+            city.correct_result(corrected)
+        elif city.has_remd:  # in shadow mode, a corrected document would stay visible
+            city.cancel_result(corrected)
+        else:
+            waiting.append(city.correct_result(corrected))
+        await assert_hidden(*waiting)
+
+    async def withhold():  # step 3
+        await assert_hidden(*overdue, *waiting)
+        for name in overdue:
+            city.cancel_result(name)
+        await assert_hidden(*waiting)
+
+    async def resume():  # the end of step 3, and steps 4 and 5
+        await city.do("mapping.apply", kind="result", actor="anna")
+        await assert_hidden(*waiting)
+        await resume_results(city, method)
+        await assert_hidden()
+        await city.assert_complete("result")
+
+    city.run(stop_and_cancel, as_service=True)
+    city.withhold(overdue)
+    city.run(withhold, as_service=True)
+    city.withhold([])
+    city.run(resume, as_service=True)
+
+
+@pytest.mark.parametrize("has_remd", [False, True], ids=["exchange", "remd"])
+def test_pilot_and_recalls(tmp_path, has_remd):
+    with City.create(tmp_path, has_remd=has_remd) as city:
+        city.run(city.prepare)
+        city.run(lambda: pilot(city), as_service=True)
+        for method in ("disconnect", "shadow"):
+            recall(city, method)

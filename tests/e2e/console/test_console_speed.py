@@ -73,6 +73,8 @@ SMALL_TABLES = (
     "pulse",
     "proposal",
     "task",
+    "clinic_activity",  # seven rows for each clinic and writer
+    "clinic",  # the result of a loose index scan, with one row for each clinic
 )
 """Tables that stay small regardless of the amount of data, so a full scan is acceptable."""
 TASK_GROUPING = ["SCAN item USING COVERING INDEX pair_cause_task", "SCAN item"]

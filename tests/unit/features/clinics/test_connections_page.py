@@ -41,7 +41,7 @@ async def disconnected(env: ConsoleEnv) -> dict[str, list[str]]:
 
 async def test_list_keeps_its_filter_and_position_after_a_change(env: ConsoleEnv) -> None:
     async with env.browser("admin") as client:
-        others = (await fetch(client)).xpath("//*[@data-others]//form")[0]
+        others = (await fetch(client)).xpath("//*[@id='others']//form")[0]
         await submit(client, [*others.form_values(), ("act", "disconnect")], others.action)
         assert len(await disconnected(env)) == 700
         assert (await fetch(client, "&connection=connected")).xpath("//@data-clinic") == []

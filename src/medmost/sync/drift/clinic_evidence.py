@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from medmost.domain.record import FieldKey, Pair, Side
 from medmost.store.records import clinics as record_clinics
 from medmost.store.records.clinics import CLINIC_FIELD
-from medmost.sync.pairs.clinics import has_clinics, owning_clinic
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.owning_clinics import has_clinics, owning_clinic
 from medmost.sync.pairs.working_set import WorkingSet
 
 

@@ -28,8 +28,8 @@ from medmost.sync.commit import finish
 from medmost.sync.drift import held_releases, labels
 from medmost.sync.drift.hold_scopes import extend_scope, start_scope
 from medmost.sync.drift.learned_schemas import load_profile
-from medmost.sync.pairs.clinics import owning_clinic
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.owning_clinics import owning_clinic
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.schema_profiles import SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork

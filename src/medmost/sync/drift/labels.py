@@ -15,8 +15,8 @@ from medmost.mapping.restrictions import label_fields, withholds
 from medmost.store.controls import drift
 from medmost.store.records import wakeups
 from medmost.sync.drift.lost_values import LostValue
-from medmost.sync.pairs.clinics import owning_clinic
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.owning_clinics import owning_clinic
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 

@@ -12,8 +12,8 @@ from medmost.store.records import missing_values, pairs
 from medmost.sync.drift.clinic_evidence import clinic_of_read
 from medmost.sync.drift.held_fields import release_fields
 from medmost.sync.drift.lost_values import field_rule, has_moved_value, previous_state
-from medmost.sync.pairs.clinics import owning_clinic
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.owning_clinics import owning_clinic
 from medmost.sync.pairs.schema_profiles import Evidence, SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 

@@ -10,17 +10,16 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from medmost.domain.kinds import Kind
-from medmost.domain.record import BOTH, Pair
+from medmost.domain.record import BOTH
 from medmost.domain.rollout.double_entry import organization
 from medmost.domain.states import PairState
 from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.records import clinics as record_clinics
 from medmost.store.records import pairs
-from medmost.store.records.clinics import CLINIC_FIELD
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.owning_clinics import has_clinics
 
 if TYPE_CHECKING:
     from medmost.sync.pairs.context import Context
@@ -55,16 +54,6 @@ def clinic_of(row: PairRow) -> str:
     """Return the OID of the record's clinic, or an empty string if neither side specifies it."""
     side_fields = (row.pair.side(side).current or row.pair.side(side).baseline for side in reversed(BOTH))
     return next((clinic for fields in side_fields if (clinic := organization(fields))), "")
-
-
-def has_clinics(kind: Kind) -> bool:
-    return any(field.name == CLINIC_FIELD for field in kind.fields)
-
-
-def owning_clinic(pair: Pair) -> str:
-    """Return the clinic that keeps a record, or "". A policy has none, because any clinic can edit it."""
-    fields = pair.emias.current or pair.emias.baseline or pair.gosuslugi.current or {}
-    return str(fields.get(CLINIC_FIELD) or "")
 
 
 def index_listed(tx: Transaction, context: Context, rows: Iterable[PairRow]) -> None:

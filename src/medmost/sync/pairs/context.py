@@ -35,7 +35,7 @@ from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs import remap
-from medmost.sync.pairs.clinics import owning_clinic
+from medmost.sync.pairs.owning_clinics import owning_clinic
 from medmost.sync.pairs.result_marks import ResultMarks
 from medmost.sync.pairs.schema_profiles import SchemaWatch
 from medmost.systems.adapter.definition.load import shipped

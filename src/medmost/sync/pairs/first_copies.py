@@ -5,7 +5,8 @@ from __future__ import annotations
 from medmost.domain.record import Pair
 from medmost.domain.states import Presence
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.clinics import clinic_of_listed, owning_clinic
+from medmost.sync.pairs.clinics import clinic_of_listed
+from medmost.sync.pairs.owning_clinics import owning_clinic
 from medmost.sync.pairs.working_set import WorkingSet
 
 

@@ -25,8 +25,8 @@ from medmost.sync.drift.hold_scopes import extend_scope
 from medmost.sync.drift.lost_values import shows_field
 from medmost.sync.drift.missing_values import MAX_TRACKED_RECORDS
 from medmost.sync.inbound.poll import Poller
-from medmost.sync.pairs.clinics import owning_clinic
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.owning_clinics import owning_clinic
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.field_samples import has_field, pairs_with_field
 from medmost.systems.isolation import attempt

@@ -22,8 +22,8 @@ from medmost.sync.commit import finish
 from medmost.sync.drift.clinic_evidence import clinic_of_read
 from medmost.sync.drift.returned_fields import RELEASE_STREAK_THRESHOLD, release_returned_field
 from medmost.sync.inbound.poll import Poller
-from medmost.sync.pairs.clinics import owning_clinic
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.owning_clinics import owning_clinic
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.field_samples import pairs_with_field, random_sample

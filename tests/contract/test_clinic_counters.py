@@ -49,3 +49,15 @@ async def test_indexed_clinics_are_listed_once(database: Database) -> None:
     await database.write(lambda tx: clinics.save(tx, enumerate(["1.4", "1.2", "", "1.2", "1.3"])))
     assert await database.read(lambda tx: clinics.organizations(tx, 9)) == ["1.2", "1.3", "1.4"]
     assert await database.read(lambda tx: clinics.organizations(tx, 2)) == ["1.2", "1.3"]
+
+
+async def test_filters_offer_a_clinic_once_one_of_its_records_is_listed(database) -> None:
+    async def offered(**options):
+        return await database.read(lambda tx: clinics.organizations(tx, 10, **options))
+
+    await database.write(lambda tx: clinics.save(tx, [(1, "1.1")]))
+    await database.write(lambda tx: clinics.save_unlisted(tx, {2: "1.1", 3: "1.2", 4: "1.3", 5: "1.3"}))
+    assert (await offered(), await offered(only_listed=True)) == (["1.1", "1.2", "1.3"], ["1.1"])
+    await database.write(lambda tx: clinics.save(tx, [(3, "1.2")]))
+    await database.write(lambda tx: clinics.save_unlisted(tx, {4: "1.4", 6: "1.2"}))
+    assert await offered(only_listed=True) == ["1.1", "1.2", "1.4"]

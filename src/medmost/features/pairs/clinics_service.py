@@ -22,7 +22,7 @@ async def list_clinics(app: App, request: ListClinics) -> list[Clinic]:
     """
 
     def read(tx: Transaction) -> list[Clinic]:
-        oids = [request.oid] if request.oid else clinics.organizations(tx, MAX_CLINICS)
+        oids = [request.oid] if request.oid else clinics.organizations(tx, MAX_CLINICS, only_listed=True)
         names = clinic_names(tx, app, oids)
         return sorted((Clinic(oid, names.get(oid, oid)) for oid in oids), key=lambda clinic: clinic.name)
 

@@ -14,12 +14,29 @@ from medmost.store.transaction import Transaction, query_in
 
 CLINIC_FIELD: Final = "organization_oid"
 """The field that names the clinic that keeps a record."""
+_UNLISTED: Final = "clinics.unlisted."
+"""The prefix of the settings that name the clinics of which no record has appeared in a list."""
 
 
 def save(tx: Transaction, clinics: Iterable[tuple[int, str]]) -> None:
-    """Store (pair ID, organization OID) rows, replacing the previous organization of each pair."""
+    """Store (pair ID, organization OID) rows of listed pairs, replacing their previous organizations."""
     current = dict(clinics)
     _replace(tx, of_pairs(tx, list(current)), current)
+    _mark_as_listed(tx, current.values())
+
+
+def save_unlisted(tx: Transaction, clinics: Mapping[int, str]) -> None:
+    """Store the organizations of pairs that may need no review, without adding them to the lists' filters."""
+    query = (
+        "INSERT INTO setting (name, value) SELECT ?, '' "
+        "WHERE NOT EXISTS (SELECT 1 FROM record_clinic WHERE organization = ?) ON CONFLICT DO NOTHING"
+    )
+    tx.executemany(query, [(_UNLISTED + oid, oid) for oid in sorted(set(clinics.values()))])
+    _replace(tx, of_pairs(tx, list(clinics)), clinics)
+
+
+def _mark_as_listed(tx: Transaction, oids: Iterable[str]) -> None:
+    tx.executemany("DELETE FROM setting WHERE name = ?", [(_UNLISTED + oid,) for oid in sorted(set(oids))])
 
 
 def update(tx: Transaction, clinics: Mapping[int, str]) -> None:
@@ -44,6 +61,8 @@ def _replace(tx: Transaction, previous: Mapping[int, str], current: Mapping[int,
         tx.executemany(insert_statement("record_clinic", ("pair", "organization"), "pair"), changed)
     if moved := [pair for pair, _ in changed if pair in previous]:
         end_waits(tx, moved)
+        # A record that is not held can have a task too.
+        _mark_as_listed(tx, (current[pair] for pair in moved))
 
 
 def of_pairs(tx: Transaction, pairs: Sequence[int]) -> dict[int, str]:
@@ -62,20 +81,22 @@ def pair_ids(
     return [id_ for (id_,) in tx.execute(query, (organization, after, kind, *map(str, states), limit))]
 
 
-def organizations(tx: Transaction, limit: int) -> list[str]:
+def organizations(tx: Transaction, limit: int, *, only_listed: bool = False) -> list[str]:
     """Return the distinct OIDs of clinics that have indexed records or double-entry comparisons.
 
     This is a loose index scan: it jumps from one clinic to the next, so its cost depends only on the number
-    of clinics.
+    of clinics. `only_listed` omits the clinics of which no record has appeared in a list.
     """
     oids: set[str] = set()
     for table in ("record_clinic", "comparison"):
+        is_filtered = only_listed and table == "record_clinic"
+        condition = f" WHERE NOT EXISTS (SELECT 1 FROM setting WHERE name = '{_UNLISTED}' || code)"
         following = f"SELECT MIN(organization) FROM {table} WHERE organization >"
         query = (
             f"SELECT code FROM (WITH RECURSIVE clinic (code) AS ({following} '' "
             f"UNION ALL SELECT ({following} clinic.code) FROM clinic WHERE code IS NOT NULL) "
             "SELECT code FROM clinic WHERE code IS NOT NULL LIMIT ?) AS clinics"
-        )
+        ) + (condition if is_filtered else "")
         oids.update(oid for (oid,) in tx.execute(query, (limit,)))
     return sorted(oids)[:limit]
 

@@ -19,7 +19,7 @@ from medmost.store.records import clinics as record_clinics
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.owning_clinics import has_clinics
+from medmost.sync.pairs.owning_clinics import has_clinics, owning_clinic
 
 if TYPE_CHECKING:
     from medmost.sync.pairs.context import Context
@@ -106,7 +106,9 @@ def index_next_batch(tx: Transaction, context: Context) -> bool:
         return False
     kinds = [name for name in context.mappings if has_clinics(context.declared_kind(name))]
     ids = pairs.ids_in_states(tx, kinds, STATES_WITH_VALUES, BATCH_SIZE, after=int(position or 0))
-    index_clinics(tx, pairs.by_ids(tx, context.cipher, ids).values())
+    rows = pairs.by_ids(tx, context.cipher, ids).values()
+    if clinics := {row.pair.id: clinic for row in rows if (clinic := owning_clinic(row.pair))}:
+        record_clinics.save_unlisted(tx, clinics)
     has_more = len(ids) == BATCH_SIZE
     settings.set_setting(tx, POSITION_SETTING, str(ids[-1]) if has_more else DONE)
     return has_more

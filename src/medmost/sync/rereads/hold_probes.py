@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from enum import Enum, auto
 from functools import partial
 from random import Random
@@ -82,32 +83,48 @@ class _Labels(Enum):
 
 
 async def _check_labels(poller: Poller, key: FieldKey, finding: DriftRow) -> None:
-    """Decide whether labels are unreadable at a clinic that has shown the change, or at the others."""
+    """Decide whether labels are unreadable at a clinic that has shown the change, or at the others.
+
+    Clinics with too few labels are sampled with the others. An unreadable label covers all clinics unless
+    one of the others shows a label.
+    """
     context = poller.context
-    witnesses = context.schema_watch.scope(key).witnesses
+    scope = context.schema_watch.scope(key)
+    judged_alone = set(scope.witnesses)
     outcomes = set()
-    for clinic in witnesses or [""]:
-        outcomes.add(await _read_labels(poller, key, finding, clinic))
-        if _Labels.UNREADABLE in outcomes:
+    for clinic in scope.witnesses or [""]:
+        outcome = await _read_labels(poller, key, finding, clinic)
+        if outcome is _Labels.TOO_FEW:
+            judged_alone.discard(clinic)
+        else:
+            outcomes.add(outcome)
+        if outcome is _Labels.UNREADABLE:
             break
-    is_limited = bool(context.schema_watch.scope(key).held_clinics)
-    has_spread = is_limited and await _read_labels(poller, key, finding, "") is _Labels.UNREADABLE
-    is_unreadable = has_spread or _Labels.UNREADABLE in outcomes
+    is_unreadable = _Labels.UNREADABLE in outcomes
+    has_spread = False
+    if scope.held_clinics or (scope.witnesses and not is_unreadable):
+        others = await _read_labels(poller, key, finding, "", without=judged_alone)
+        has_spread = others is _Labels.UNREADABLE or (is_unreadable and others is _Labels.TOO_FEW)
 
     def store(tx: Transaction) -> None:
         work = UnitOfWork(tx, context, "drift.believed")
         extend_scope(work, key, [EVERY_CLINIC] if has_spread else [])
-        labels.set_unreadable(work, key, is_unreadable=is_unreadable)
+        labels.set_unreadable(work, key, is_unreadable=is_unreadable or has_spread)
         finish(work)
 
-    if is_unreadable or outcomes - {_Labels.TOO_FEW} == {_Labels.READABLE}:
+    if is_unreadable or has_spread or outcomes == {_Labels.READABLE}:
         await poller.database.write(store)
 
 
-async def _read_labels(poller: Poller, key: FieldKey, finding: DriftRow, clinic: str) -> _Labels:
+async def _read_labels(
+    poller: Poller, key: FieldKey, finding: DriftRow, clinic: str, without: Collection[str] = ()
+) -> _Labels:
+    """Read a sample. The rest of the clinics is read even if it is small, because one label is enough."""
     context = poller.context
-    choose = partial(_sample, context=context, key=key, finding=finding, clinic=clinic)
-    if not (sample := await poller.database.read(choose)):
+    choose = partial(_sample, context=context, key=key, finding=finding, clinic=clinic, without=without)
+    sample = await poller.database.read(choose)
+    has_too_few = sum(labels.is_unrestricted(context, key, pair) for pair in sample) < MIN_RUN
+    if has_too_few and not without:
         return _Labels.TOO_FEW
     vanished = 0
     for pair in sample:
@@ -117,19 +134,28 @@ async def _read_labels(poller: Poller, key: FieldKey, finding: DriftRow, clinic:
         if shows_field(context, key, finding.at, record.doc):
             return _Labels.READABLE
         vanished += labels.is_unrestricted(context, key, pair)
+    if has_too_few:
+        return _Labels.TOO_FEW
     return _Labels.UNREADABLE if vanished >= MIN_RUN else _Labels.UNDECIDED
 
 
-def _sample(tx: Transaction, context: Context, key: FieldKey, finding: DriftRow, clinic: str) -> list[Pair]:
+def _sample(
+    tx: Transaction,
+    context: Context,
+    key: FieldKey,
+    finding: DriftRow,
+    *,
+    clinic: str,
+    without: Collection[str],
+) -> list[Pair]:
     """Return records that had labels before the hold. Those known to have lost them come last.
 
-    Without `clinic`, they come from any clinic that the hold does not name.
+    If `clinic` is empty, they come from all clinics except those in `without`.
     """
-    named = context.schema_watch.scope(key).held_clinics
 
     def is_wanted(row: PairRow) -> bool:
         own = owning_clinic(row.pair)
-        return own == clinic if clinic else own not in named
+        return own == clinic if clinic else own not in without
 
     tracked = {value.pair for value in missing_values.of_field(tx, key, [*Missing])}
     rows = filter(is_wanted, pairs.by_ids(tx, context.cipher, sorted(tracked)).values())
@@ -147,4 +173,4 @@ def _sample(tx: Transaction, context: Context, key: FieldKey, finding: DriftRow,
     ordered = sorted(found.values(), key=lambda pair: (pair.id in tracked, chance.random()))
     unrestricted = [pair for pair in ordered if is_unrestricted(pair)]
     restrictive = [pair for pair in ordered if not is_unrestricted(pair)]
-    return unrestricted[:SAMPLE_SIZE] + restrictive[:SAMPLE_SIZE] if len(unrestricted) >= MIN_RUN else []
+    return unrestricted[:SAMPLE_SIZE] + restrictive[:SAMPLE_SIZE]

@@ -130,6 +130,40 @@ async def test_lost_labels_that_spread_publish_nothing(tmp_path, is_verified):
         assert (city.names(), await city.scopes()) == (before, [""])
 
 
+@pytest.mark.parametrize(("others", "scope"), [("--", ""), ("V-", "b"), ("N-", "b")])
+async def test_unreadable_labels_cover_all_unless_another_clinic_shows_one(tmp_path, others, scope):
+    async with city_with(tmp_path, a="N", b="NNNN", w=others) as city:
+        for clinic in "ab":  # the first loss is too small for a hold
+            city.lose("label", names=city.of(clinic))
+            await city.verify()
+        city.add("a-9")
+        await city.env.synchronize()
+        assert (await city.scopes(), "a-9" in city.names()) == ([scope], bool(scope))
+
+
+async def test_small_clinics_labels_are_sampled_together(tmp_path):
+    async with city_with(tmp_path, a="NN", b="NN") as city:
+        city.lose("label", "absent")
+        city.save("aN0")
+        await city.env.synchronize()
+        city.add("a-9")
+        await city.env.synchronize()
+        assert "a-9" not in city.names()
+
+
+async def test_first_clinics_labels_do_not_end_the_wait_of_the_others(tmp_path):
+    async with city_with(tmp_path, **HEALTHY, a="NNNNN") as city:
+        city.lose("label", names=city.of("a")[:4])
+        await city.verify()
+        city.lose("label", names=city.of(*HEALTHY))
+        for name in ("w-8", "w-9"):
+            city.env.context.clock.skipped_seconds += 601
+            await city.env.synchronize()
+            city.add(name)
+            await city.env.synchronize()
+        assert not city.names() & {"w-8", "w-9"}
+
+
 async def test_unannounced_loss_at_another_clinic_extends_the_hold(tmp_path):
     async with city_with(tmp_path, **HEALTHY, a="NNNN") as city:
         before = city.shown()

@@ -11,7 +11,7 @@ from medmost.store.controls.drift import DriftRow
 from medmost.store.records import missing_values, pairs
 from medmost.sync.drift.clinic_evidence import clinic_of_read
 from medmost.sync.drift.held_fields import release_fields
-from medmost.sync.drift.lost_values import field_rule, has_moved_value, previous_state
+from medmost.sync.drift.lost_values import clinics_with_value, field_rule, has_moved_value, previous_state
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.owning_clinics import owning_clinic
 from medmost.sync.pairs.schema_profiles import Evidence, SideKind
@@ -53,6 +53,9 @@ def release_returned_field(work: UnitOfWork, key: FieldKey, page: list[MappedObs
         missing_values.advance(work.tx, key, [Missing.MAY_BE_BACK], Missing.HELD)
     streak = set(evidence.extend(Evidence.RETURNED, {}))
     is_back_in_all = len(lost) > 1 and lost <= streak and all(item.what == "lost" for item in findings)
+    if lost and lost <= streak:  # a small clinic may have no third record to show
+        others = [mapped for mapped in page if not watch.scope(key).is_witness(clinic_of_read(mapped))]
+        is_back_in_all |= bool(clinics_with_value(work, others, key, path))
     if len(streak) < RELEASE_STREAK_THRESHOLD and not is_back_in_all:
         return
     groups = [lost, *_lost_by_clinic(work, key, findings)]

@@ -164,6 +164,20 @@ async def test_first_clinics_labels_do_not_end_the_wait_of_the_others(tmp_path):
         assert not city.names() & {"w-8", "w-9"}
 
 
+@pytest.mark.parametrize("is_repaired", [True, False])
+async def test_hold_of_a_clinic_without_three_records_ends_with_its_cause(tmp_path, is_repaired):
+    async with city_with(tmp_path, **HEALTHY, a="NN") as city:
+        row = deepcopy(city.rows["aN0"])
+        city.rename("aN0")
+        await city.env.synchronize()
+        if is_repaired:
+            city.clinic.add("results", "aN0", row, days=0)
+        for name in ("aN1", *city.of("w")):
+            city.save(name)
+        await city.env.synchronize()
+        assert await city.scopes() == ([] if is_repaired else ["a"])
+
+
 async def test_unannounced_loss_at_another_clinic_extends_the_hold(tmp_path):
     async with city_with(tmp_path, **HEALTHY, a="NNNN") as city:
         before = city.shown()

@@ -178,6 +178,15 @@ async def test_hold_of_a_clinic_without_three_records_ends_with_its_cause(tmp_pa
         assert await city.scopes() == ([] if is_repaired else ["a"])
 
 
+async def test_hold_starts_with_every_clinic_that_has_three_losses(tmp_path):
+    async with city_with(tmp_path, **HEALTHY, a="NNN", b="NNN") as city:
+        for name in city.of("a", "b"):
+            city.save(name, without=["conclusion"])
+        await city.env.engine.poll_once()
+        await city.env.engine.run_until_idle()
+        assert await city.scopes() == ["ab"]
+
+
 async def test_unannounced_loss_at_another_clinic_extends_the_hold(tmp_path):
     async with city_with(tmp_path, **HEALTHY, a="NNNN") as city:
         before = city.shown()

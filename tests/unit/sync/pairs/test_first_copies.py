@@ -130,6 +130,23 @@ async def test_bookings_pass_and_follow_a_move_but_the_clinics_own_visits_wait(c
     assert visits(env, Side.GOSUSLUGI) == [(FIRST, 11, "booked")]
 
 
+async def test_booking_is_no_first_copy_after_its_pair_and_copy_are_lost(city: City, tmp_path: Path) -> None:
+    city.env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9, organization_oid=PILOT))
+    await city.sync()
+    (tmp_path / "rebuilt").mkdir()
+    async with open_city(tmp_path / "rebuilt") as rebuilt:
+        await rebuilt.disconnect("others")
+        (ref,) = city.env.emias.refs("visit")
+        booking = await city.env.emias.read("visit", ref)
+        await rebuilt.env.emias.write(
+            Write(
+                kind="visit", ref=None, doc=booking.doc, base=None, expected=0, key="1", origin=booking.origin
+            )
+        )
+        await rebuilt.wait_minutes(3)
+        assert visits(rebuilt.env, Side.GOSUSLUGI) == [(FIRST, 9, "booked")]
+
+
 async def test_kinds_are_disconnected_separately_and_policies_never(city: City) -> None:
     await city.disconnect("others", kind="result")
     city.enter("new", PILOT)

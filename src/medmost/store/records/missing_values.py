@@ -61,12 +61,18 @@ def of_field(tx: Transaction, key: FieldKey, statuses: Sequence[Missing]) -> lis
 
 def refs(tx: Transaction, key: FieldKey) -> list[str]:
     """Return the IDs of the first existing records that have lost a field."""
+    return list(refs_by_pair(tx, key).values())
+
+
+def refs_by_pair(tx: Transaction, key: FieldKey) -> dict[int, str]:
+    """Return the IDs of `refs` by the ID of their pair."""
     at = key.side.value[0]
     query = (
-        f"SELECT {at}_ref FROM missing_value AS lost CROSS JOIN pair WHERE pair.id = lost.pair AND side = ? "
-        f"AND lost.kind = ? AND field = ? AND {at}_presence = 'here' ORDER BY lost.pair LIMIT {BATCH_SIZE}"
+        f"SELECT id, {at}_ref FROM missing_value AS lost CROSS JOIN pair WHERE pair.id = lost.pair "
+        f"AND side = ? AND lost.kind = ? AND field = ? AND {at}_presence = 'here' "
+        f"ORDER BY lost.pair LIMIT {BATCH_SIZE}"
     )
-    return [ref for (ref,) in tx.execute(query, _values(key))]
+    return dict(tx.execute(query, _values(key)).fetchall())
 
 
 def advance(tx: Transaction, key: FieldKey, old: Sequence[Missing], new: Missing) -> None:

@@ -9,7 +9,7 @@ from medmost.mapping.language import FieldRule
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
 from medmost.store.records import missing_values, pairs
-from medmost.sync.drift.clinic_evidence import clinic_of_read
+from medmost.sync.drift.clinic_evidence import clinic_of_read, clinics_by_pair
 from medmost.sync.drift.held_fields import release_fields
 from medmost.sync.drift.lost_values import clinics_with_value, field_rule, has_moved_value, previous_state
 from medmost.sync.pairs.context import MappedObservation
@@ -52,11 +52,9 @@ def release_returned_field(work: UnitOfWork, key: FieldKey, page: list[MappedObs
         evidence.interrupt(Evidence.RETURNED)
         missing_values.advance(work.tx, key, [Missing.MAY_BE_BACK], Missing.HELD)
     streak = set(evidence.extend(Evidence.RETURNED, {}))
-    is_back_in_all = len(lost) > 1 and lost <= streak and all(item.what == "lost" for item in findings)
-    if lost and lost <= streak:  # a small clinic may have no third record to show
-        others = [mapped for mapped in page if not watch.scope(key).is_witness(clinic_of_read(mapped))]
-        is_back_in_all |= bool(clinics_with_value(work, others, key, path))
-    if len(streak) < RELEASE_STREAK_THRESHOLD and not is_back_in_all:
+    if len(streak) < RELEASE_STREAK_THRESHOLD and not (
+        lost & streak and _is_back_in_all(work, key, streak, findings, page=page, path=path)
+    ):
         return
     groups = [lost, *_lost_by_clinic(work, key, findings)]
     is_unconfirmed = any(refs and not refs & streak for refs in groups)
@@ -65,6 +63,27 @@ def release_returned_field(work: UnitOfWork, key: FieldKey, page: list[MappedObs
         watch.to_read.add(side)
         return
     release_fields(work, findings, drift.RETURNED)
+
+
+def _is_back_in_all(
+    work: UnitOfWork,
+    key: FieldKey,
+    streak: set[str],
+    findings: list[DriftRow],
+    *,
+    page: list[MappedObservation],
+    path: str,
+) -> bool:
+    """Return whether a short streak is enough, because a small clinic may have no third record to show."""
+    scope = work.context.schema_watch.scope(key)
+    refs = missing_values.refs_by_pair(work.tx, key)
+    clinics = clinics_by_pair(work, key, refs)
+    lost = {ref for pair, ref in refs.items() if not clinics[pair] or scope.is_witness(clinics[pair])}
+    if not lost or not lost <= streak:
+        return False
+    others = [mapped for mapped in page if not scope.is_witness(clinic_of_read(mapped))]
+    are_several_back = len(lost) > 1 and all(finding.what == "lost" for finding in findings)
+    return are_several_back or bool(clinics_with_value(work, others, key, path))
 
 
 def _lost_by_clinic(work: UnitOfWork, key: FieldKey, findings: list[DriftRow]) -> list[set[str]]:

@@ -178,6 +178,19 @@ async def test_hold_of_a_clinic_without_three_records_ends_with_its_cause(tmp_pa
         assert await city.scopes() == ([] if is_repaired else ["a"])
 
 
+async def test_small_clinics_hold_ends_after_other_clinics_have_lost_and_regained_labels(tmp_path):
+    async with city_with(tmp_path, a="VV", w="V", x="V") as city:
+        rows = deepcopy(city.rows)
+        for names in (city.of("a"), city.of("w", "x")):
+            city.lose("label", names=names)
+            await city.verify()
+            assert (city.names(), await city.scopes()) == (set(), ["a"])
+        city.rows.update(rows)
+        await city.verify()
+        assert city.names() == set()
+        await city.assert_quiet()
+
+
 async def test_hold_starts_with_every_clinic_that_has_three_losses(tmp_path):
     async with city_with(tmp_path, **HEALTHY, a="NNN", b="NNN") as city:
         for name in city.of("a", "b"):

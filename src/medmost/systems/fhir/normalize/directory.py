@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from medmost.domain.record import Doc
 from medmost.systems.fhir.comments import citizens_part
 from medmost.systems.fhir.contacts import address_text, keep_current_contacts
 from medmost.systems.fhir.datatypes import (
     by_preference,
-    codes,
-    copied,
     element,
     elements,
     fill_text,
@@ -20,12 +17,13 @@ from medmost.systems.fhir.datatypes import (
 )
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.identifiers import CLINICS, INN, OGRN, SCHEDULE, current_identifier, put_first
-from medmost.systems.fhir.normalize.references import identify
+from medmost.systems.fhir.normalize.participants import is_vacant_role
+from medmost.systems.fhir.normalize.places import name_room, workplaces
+from medmost.systems.fhir.normalize.visit_actors import set_doctor_and_place
 from medmost.systems.fhir.terminology import SNOMED, system_name
 
 _ADDRESS_USES = {"work": 0, "": 0, "temp": 1, "billing": 2}
 _UNCONFIRMED = ("proposed", "pending", "waitlist")
-_MAIN_ROLES = frozenset({"PPRF", "ATND"})
 
 
 def organization(record: Normalized, graph: Graph) -> None:
@@ -47,7 +45,10 @@ def schedule(record: Normalized, graph: Graph) -> None:
     system = graph.systems.get("Schedule", SCHEDULE)
     put_first(doc, system, current_identifier(doc, system, graph.today) or {"value": doc.get("id")})
     if "actor" in doc:
-        doc["actor"] += _workplaces(doc["actor"], doc, graph)
+        actors = elements(doc, "actor")
+        name_room(actors, doc, graph)
+        places = workplaces(actors, doc, graph)
+        doc["actor"] = sorted(actors, key=lambda actor: is_vacant_role(actor, doc, graph)) + places
     if horizon := period_days(element(doc, "planningHorizon")):
         doc["planningHorizon"] = horizon
     for specialty in elements(doc, "specialty"):
@@ -81,65 +82,4 @@ def appointment(record: Normalized, graph: Graph) -> None:
         doc["serviceType"][0]["text"] = "; ".join(dict.fromkeys(forms))
     if "comment" in doc:  # an explicit null does not count as a field that the server has lost
         doc["comment"] = citizens_part(doc["comment"])
-    participants = elements(doc, "participant")
-    record.unread += _participant_problems(doc, participants)
-    participants.sort(key=lambda entry: (entry.get("status") == "declined", not _is_main(entry)))
-    actors = [element(entry, "actor") for entry in participants]
-    implied = _workplaces(actors, doc, graph)
-    for reference in elements(doc, "slot")[:1]:
-        implied += _from_slot(doc, reference, graph)
-    for actor in implied:
-        if not any(other.get("type") == actor["type"] for other in actors):
-            actors.append(actor)
-            participants.append({"actor": actor, "status": "accepted"})
-
-
-def _is_main(participant: Doc) -> bool:
-    return any(code in _MAIN_ROLES for role in elements(participant, "type") for _, code in codes(role))
-
-
-def _participant_problems(doc: Doc, participants: list[Doc]) -> list[str]:
-    """Report a group appointment, and a booked one that the patient or every doctor has declined."""
-    problems = []
-    for type_ in ("Patient", "Practitioner"):
-        indexes = [i for i, entry in enumerate(participants) if element(entry, "actor").get("type") == type_]
-        if type_ == "Patient" and len(indexes) > 1:
-            problems.append(f"participant[{indexes[1]}].actor")
-        statuses = {string(participants[index], "status") for index in indexes}
-        if doc.get("status") == "booked" and statuses == {"declined"}:
-            problems.append(f"participant[{indexes[0]}].status")
-    return problems
-
-
-def _workplaces(actors: list[Doc], container: Doc, graph: Graph) -> list[Doc]:
-    """Return the Location that a PractitionerRole or HealthcareService implies, if no actor is a Location."""
-    if any(actor.get("type") == "Location" for actor in actors):
-        return []
-    for actor in actors:
-        if graph.type_of(actor, container) in ("PractitionerRole", "HealthcareService"):
-            role = graph.resolve(actor, container) or {}
-            owners = [element(role, "organization"), element(role, "providedBy")]
-            locations = elements(role, "location")
-            for reference in copied([*(locations if len(locations) == 1 else []), *owners]):
-                identify(reference, role, graph)
-                if "identifier" in reference:
-                    return [{"type": "Location", "identifier": reference["identifier"]}]
-    return []
-
-
-def _from_slot(doc: Doc, reference: Doc, graph: Graph) -> list[Doc]:
-    """Add the Schedule of an appointment's Slot to the appointment, and return its doctor and place."""
-    booked = graph.resolve(reference, doc, "Slot") or {}
-    link = copied(element(booked, "schedule"))
-    if not link:
-        return []
-    identify(link, booked, graph, "Schedule")
-    known = elements(doc, "supportingInformation")
-    if not any(entry.get("type") == "Schedule" for entry in known):
-        doc["supportingInformation"] = [*known, link]
-    grid = graph.resolve(link, booked, "Schedule") or {}
-    actors: list[Doc] = copied(elements(grid, "actor"))
-    for actor in actors:
-        identify(actor, grid, graph)
-    actors += _workplaces(actors, grid, graph)
-    return [actor for actor in actors if actor.get("type") in ("Practitioner", "Location")]
+    set_doctor_and_place(record, graph)

@@ -28,8 +28,7 @@ def describe_doctor(doctor: Doc, container: Doc, graph: Graph) -> None:
         doctor.pop("identifier", None)  # an organization's OID is not a doctor's SNILS
         return
     role = _role(doctor, container, graph)
-    reference = element(role, "practitioner") if role else doctor
-    person = (graph.resolve(reference, container, "Practitioner") if doctor.get("type") else None) or {}
+    person = _person(doctor, container, graph) if doctor.get("type") else {}
     name = current_name(person, graph.today) or {}
     family, given = name_parts(name)
     if family:
@@ -48,6 +47,26 @@ def describe_doctor(doctor: Doc, container: Doc, graph: Graph) -> None:
     )
     if len(posts) == 1:
         set_extension(doctor, "post", posts.pop())
+
+
+def name_doctor(doctor: Doc, container: Doc, graph: Graph) -> None:
+    """Add a missing `display` to a reference to a Practitioner or a PractitionerRole."""
+    if doctor.get("display"):
+        return
+    name = current_name(_person(doctor, container, graph), graph.today) or {}
+    if name_parts(name)[0]:
+        doctor["display"] = full_name(name)
+
+
+def is_vacant_role(reference: Doc, container: Doc, graph: Graph) -> bool:
+    """Return whether a reference is to a PractitionerRole that is known to have no practitioner."""
+    role = _role(reference, container, graph)
+    return bool(role) and not element(role, "practitioner")
+
+
+def _person(doctor: Doc, container: Doc, graph: Graph) -> Doc:
+    role = _role(doctor, container, graph)
+    return graph.resolve(element(role, "practitioner") if role else doctor, container, "Practitioner") or {}
 
 
 def _posts(concepts: list[Doc]) -> set[str]:

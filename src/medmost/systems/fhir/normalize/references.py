@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import re
+
 from medmost.domain.record import Doc
 from medmost.domain.values import normalize
 from medmost.systems.fhir.contacts import current_name, name_parts
-from medmost.systems.fhir.datatypes import copied, descendants, element, string
+from medmost.systems.fhir.datatypes import codes, copied, descendants, element, string
 from medmost.systems.fhir.graph import Graph
 from medmost.systems.fhir.identifiers import belongs_to, current_identifier, value_of
 from medmost.systems.fhir.normalize.patient import current_policy, survivor
+
+_ROOM_WORD = re.compile(r"\b(кабинет|каб|room)(?![^\W\d])", re.IGNORECASE)
 
 
 def identify_all(resource: Doc, graph: Graph) -> list[str]:
@@ -71,6 +75,15 @@ def identify(reference: Doc, container: Doc, graph: Graph, expected_type: str = 
         if type_ == "Practitioner" and "name" in reference:
             family, given = name_parts(current_name(target, graph.today) or {})
             reference["name"] = [{"use": "official", "family": family, "given": given}]
+        if type_ == "Location" and not reference.get("display") and (room := room_name(target)):
+            reference["display"] = room
+
+
+def room_name(location: Doc) -> str:
+    """Return the name of a Location that is a room by its `physicalType` or, without one, by that name."""
+    name = string(location, "name")
+    types = {code for _, code in codes(element(location, "physicalType"))}
+    return name if "ro" in types or (not types and _ROOM_WORD.search(name)) else ""
 
 
 def business_identifier(resource: Doc, graph: Graph) -> str:

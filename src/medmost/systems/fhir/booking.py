@@ -7,7 +7,7 @@ request of its own before the Appointment is written, and a transaction only fre
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import compress
 from typing import cast
 
@@ -36,18 +36,39 @@ Send = Callable[[], Awaitable[SystemResponse]]
 
 @dataclass(frozen=True)
 class Change:
-    """A write of one resource. `stored` is empty for a create, and `resource` is empty for a delete."""
+    """A write of one resource. `stored` is empty for a create, and `resource` is empty for a delete.
+
+    Attributes:
+        destination: The members that name the Schedule or the doctor, if those of `resource` may not.
+        is_relocated: The visit moves to another Schedule.
+    """
 
     stored: Doc
     resource: Doc
     key: str
     origin: str | None = None
+    destination: Doc = field(default_factory=dict)
+    is_relocated: bool = False
+
+    @property
+    def is_move(self) -> bool:
+        """Whether an existing visit gets another start or Schedule, or may outgrow its Slots."""
+        versions = (self.stored, self.resource)
+        old_start, start = (instant(version.get("start")) for version in versions)
+        old_end, end = (instant(version.get("end")) for version in versions)
+        is_extended = bool(self.stored.get("slot") and old_end and end and end > old_end)
+        return bool(self.stored) and (self.is_relocated or start != old_start or is_extended)
 
     @property
     def reserves(self) -> bool:
-        is_same_time = instant(self.stored.get("start")) == instant(self.resource.get("start"))
-        has_slot = self.stored.get("status") in OCCUPYING and is_same_time
+        has_slot = self.stored.get("status") in OCCUPYING and not self.is_move
         return self.resource.get("status") in UPCOMING and not has_slot
+
+    @property
+    def requested(self) -> Doc:
+        """The Appointment for which a Slot is needed, with the Slots that it occupies now."""
+        occupied = self.stored.get("slot") if self.stored.get("status") in OCCUPYING else None
+        return self.resource | self.destination | {"slot": occupied}
 
     @property
     def releases(self) -> bool:
@@ -84,7 +105,10 @@ class Bookings:
         owner = str(origin or change.origin or f"Appointment/{change.stored.get('id')}")
         if change.reserves:
             with before_write():
-                change.assign(await self.slots.reserve(change.resource, owner, until))
+                slot = await self.slots.reserve(change.requested, owner, until)
+                if slot is None and change.is_move:
+                    await self.slots.require_no_slots(change.requested, until)
+            change.assign(slot)
         try:
             response = await self._in_transaction(change, owner, until)
             return response or await self._in_steps(change, owner, send, until)

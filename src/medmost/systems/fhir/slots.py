@@ -43,16 +43,22 @@ class Slots:
     async def _choose(self, appointment: Doc, owner: str, until: float) -> Doc | None:
         """Return the appointment's Slot as it must be stored, or None if there is no Slot at that time.
 
-        `owner` identifies the booking. Raises `Refused` with the meaning `slot_taken` if no Slot is free.
+        `owner` identifies the booking. Raises `Refused` with the meaning `slot_taken` if no Slot is free,
+        and without a meaning if the appointment is longer than the free ones.
         """
         slots = await self._candidates(appointment, until)
         if not slots:
             return None
         taken = await self._taken([slot["id"] for slot in slots], appointment, owner, until)
         usable = [slot for slot in slots if slot["id"] not in taken]
-        own = [slot for slot in usable if slot.get("status") == "busy" and _mark(slot, RESERVATION) == owner]
-        if available := own or [slot for slot in usable if slot.get("status") == "free"]:
-            return _marked(freed(available[0]), RESERVATION, owner) | {"status": "busy"}
+        occupied = {target.id for target in self._targets(appointment.get("slot"), "Slot")}
+        busy = [slot for slot in usable if slot.get("status") == "busy"]
+        own = [slot for slot in busy if _mark(slot, RESERVATION) == owner or slot["id"] in occupied]
+        available = own + [slot for slot in usable if slot.get("status") == "free"]
+        if fitting := [slot for slot in available if _fits(appointment, slot)]:
+            return _marked(freed(fitting[0]), RESERVATION, owner) | {"status": "busy"}
+        if available:
+            raise self._misfit_error()
         raise rejection_error(
             self._side, RemoteError("slot-taken", _("The slot is already taken").ru, means="slot_taken")
         )
@@ -68,6 +74,21 @@ class Slots:
                 await self._update(_marked(slot, UNCONFIRMED, BOOKING, period=period), until)
                 return slot
         raise retry_later_error(self._side, None)
+
+    async def require_no_slots(self, appointment: Doc, until: float) -> None:
+        """Reject a move that has found no Slot, unless neither the visit nor its new Schedule has any."""
+        if "Slot" in self._client.unavailable:
+            return
+        if self._targets(appointment.get("slot"), "Slot"):
+            raise self._misfit_error()
+        if schedules := await self._schedules(appointment, until):
+            page = await self._client.page("/Slot", {"schedule": _references(schedules), "_count": 1}, until)
+            if any(self._is_in(slot, schedules) for slot in page.resources("Slot")):
+                raise self._misfit_error()
+
+    def _misfit_error(self) -> Refused:
+        reason = _("The visit does not fit into one slot of the schedule").ru
+        return rejection_error(self._side, RemoteError("slot-misfit", reason))
 
     async def held_by(self, appointment: Doc, owner: str, until: float) -> list[Doc]:
         """Return the busy Slots that an appointment references and that no other booking uses."""
@@ -144,9 +165,8 @@ class Slots:
     def _side(self) -> Side:
         return self._client.side
 
-    async def _candidates(self, appointment: Doc, until: float) -> list[Doc]:
-        """Return the Slots at the appointment's start in its Schedule, or else in its doctor's Schedules."""
-        start = instant(appointment.get("start"))
+    async def _schedules(self, appointment: Doc, until: float) -> set[str]:
+        """Return the ID of the appointment's Schedule, or else those of its doctor's Schedules."""
         schedules = {
             target.id for target in self._targets(appointment.get("supportingInformation"), "Schedule")
         }
@@ -158,18 +178,24 @@ class Slots:
                 for schedule in await self._client.search_any("Schedule", "actor", actors, until)
                 if doctors & {target.id for target in self._targets(schedule.get("actor"), "Practitioner")}
             }
+        return schedules
+
+    def _is_in(self, slot: Doc, schedules: set[str]) -> bool:
+        return any(target.id in schedules for target in self._targets(slot.get("schedule"), "Schedule"))
+
+    async def _candidates(self, appointment: Doc, until: float) -> list[Doc]:
+        """Return the Slots at the appointment's start."""
+        start = instant(appointment.get("start"))
+        schedules = await self._schedules(appointment, until)
         if start is None or not schedules:
             return []
-        parameters = {
-            "schedule": ",".join(f"Schedule/{id_}" for id_ in sorted(schedules)),
-            "start": appointment["start"],
-        }
+        parameters = {"schedule": _references(schedules), "start": appointment["start"]}
         return [
             slot
             for slot in await self._client.search("Slot", parameters, until)
             if instant(slot.get("start")) == start
             and slot.get("status") != "entered-in-error"
-            and schedules & {target.id for target in self._targets(slot.get("schedule"), "Schedule")}
+            and self._is_in(slot, schedules)
         ]
 
     async def _taken(self, ids: list[str], appointment: Doc, owner: str, until: float) -> set[str]:
@@ -190,6 +216,16 @@ class Slots:
         references = (str(entry.get("reference")) for __, entry in descendants(value))
         targets = (parse_reference(reference, self._client.bases) for reference in references)
         return [target for target in targets if target is not None and target.type == type_]
+
+
+def _references(schedules: set[str]) -> str:
+    return ",".join(f"Schedule/{id_}" for id_ in sorted(schedules))
+
+
+def _fits(appointment: Doc, slot: Doc) -> bool:
+    """Return whether an appointment ends with its Slot or earlier. Some Slots end at the 59th second."""
+    end, limit = (instant(resource.get("end")) for resource in (appointment, slot))
+    return end is None or limit is None or end - limit < timedelta(minutes=1)
 
 
 def freed(slot: Doc) -> Doc:

@@ -28,11 +28,14 @@ from medmost.systems.fhir.identifiers import (
 
 _RUCORE = "https://fhir.ru/ig/core/CodeSystem/"
 _N3_SYSTEMS = {code: system for system, code in N3_POLICIES.items()}
+_REFERENCE_LISTS = ("participant", "supportingInformation")
 _QUALIFIERS = frozenset({"system", "use", "type", "url", "period", "rank"})
 
 
-def updated(stored: Doc, base: Doc, edited: Doc, graph: Graph) -> Doc:
+def updated(stored: Doc, base: Doc, edited: Doc, graph: Graph, normalized: Doc) -> Doc:
     """Return a copy of `stored` with the changes from `base` to `edited`.
+
+    `normalized` is the current form of `stored`. An earlier release may have chosen other actors for `base`.
 
     Raises:
         UnreadableError: The changed value is not stored in this resource.
@@ -61,14 +64,14 @@ def updated(stored: Doc, base: Doc, edited: Doc, graph: Graph) -> Doc:
             _update_name(result, base, edited, graph.today)
         elif name == "comment" and stored.get("resourceType") == "Appointment":
             result[name] = with_citizens_part(stored.get(name), edited.get(name))
-        elif name in ("participant", "supportingInformation"):
+        elif name in _REFERENCE_LISTS:
             _update_entries(
                 result,
                 name,
                 base,
                 edited=edited,
                 key_of=_actor_type,
-                current=_stored_actor(result, name, base),
+                current=_stored_actor(result, name, normalized),
             )
         else:
             result[name] = _merged(result.get(name), base.get(name), edited.get(name))
@@ -146,6 +149,9 @@ def _update_entries(
             "value" in before.get(key, {}) and not entry.get("value")
         )
         entries = result.setdefault(name, [])
+        if target is None and name in _REFERENCE_LISTS and key in before:
+            target = _bare(before[key])  # the entry was derived, and is stored from now on
+            entries.append(target)
         if target is None:
             entries += [] if is_cleared else [copied(entry)]
             continue
@@ -153,6 +159,14 @@ def _update_entries(
         merged = None if is_cleared else _merged(target, before.get(key, {}), entry)
         is_empty = merged is None or ("actor" in merged and merged["actor"] is None)
         entries[index : index + 1] = [] if is_empty else [merged]
+
+
+def _bare(entry: Doc) -> Doc:
+    """Return a derived entry with nothing but its target."""
+    if "actor" in entry:
+        return entry | {"actor": _bare(entry["actor"])}
+    is_literal = not str(entry.get("reference", "#")).startswith("#")
+    return {name: entry.get(name) for name in (("reference",) if is_literal else ("type", "identifier"))}
 
 
 def _system(entry: Doc) -> str:
@@ -163,19 +177,27 @@ def _actor_type(entry: Doc) -> str:
     return str((element(entry, "actor") or entry).get("type"))
 
 
-def _stored_actor(result: Doc, name: str, base: Doc) -> Callable[[str], Doc | None]:
+def _stored_actor(result: Doc, name: str, normalized: Doc) -> Callable[[str], Doc | None]:
     """Return a function that finds the stored entry behind the normalized entry of a type."""
 
     def find(type_: str) -> Doc | None:
-        remote_entry = next((entry for entry in elements(base, name) if _actor_type(entry) == type_), {})
-        literal = (element(remote_entry, "actor") or remote_entry).get("reference")
-        for entry in elements(result, name):
-            reference = (element(entry, "actor") or entry).get("reference")
-            if reference == literal and (literal or _actor_type(entry) == type_):
-                return entry
-        return None
+        chosen = next((entry for entry in elements(normalized, name) if _actor_type(entry) == type_), None)
+        return next((entry for entry in elements(result, name) if chosen and _is_source(entry, chosen)), None)
 
     return find
+
+
+def _is_source(stored: Doc, normalized: Doc) -> bool:
+    """Return whether a stored entry has the target of a normalized one, in the same role."""
+    if "actor" in normalized and any(stored.get(n) != normalized.get(n) for n in ("type", "required")):
+        return False
+    reference, wanted = (element(entry, "actor") or entry for entry in (stored, normalized))
+    if "reference" in reference or "reference" in wanted:
+        return reference.get("reference") == wanted.get("reference")
+    if "type" in reference:
+        return str(reference["type"]).removesuffix("Role") == wanted.get("type")
+    value = value_of(element(reference, "identifier"))
+    return bool(value) and value == value_of(element(wanted, "identifier"))
 
 
 def _identifier(result: Doc, base: Doc, system: str, graph: Graph) -> Doc | None:

@@ -1,0 +1,240 @@
+"""A FHIR visit shows the doctor who sees the patient and the room, and a move reserves what it occupies."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.errors import Refused
+from medmost.domain.record import Side
+from support.memory.app import MemoryEnv
+from support.memory.fhir_clinic import BOOKING, CLINIC, MAPPINGS, Clinic, appointment, coded, ref
+from support.memory.fhir_offices import (
+    DOCTORS,
+    actors_of,
+    at,
+    office,
+    offices,
+    participant,
+    place,
+    room,
+    schedule,
+    shown_visits,
+    slot_of,
+    visit,
+)
+
+DOCTOR = participant("Practitioner/d1")
+ROOM = participant("Location/r1")
+REFERRER = participant("Practitioner/d3", "REF")
+VACANCY = {"resourceType": "PractitionerRole", "id": "vacant", "organization": ref("Organization/clinic")}
+ROLE = VACANCY | {"id": "role", "practitioner": ref("Practitioner/d1"), "location": [ref("Location/r1")]}
+BUILDING = room(0, name="Корпус 2", physicalType=coded("bu"))
+
+
+def busy_slots(clinic: Clinic) -> list[str]:
+    return [id_ for id_, slot in clinic.server.records["Slot"].items() if slot["status"] == "busy"]
+
+
+def stored(clinic: Clinic) -> dict:
+    (resource,) = clinic.server.records["Appointment"].values()
+    return resource
+
+
+async def request(app: MemoryEnv, **fields) -> None:
+    (id_,) = app.gosuslugi.refs("visit")
+    doc = MAPPINGS["visit"].write(Side.GOSUSLUGI, fields, app.gosuslugi.doc("visit", id_))
+    app.gosuslugi.edit("visit", id_, **doc)
+    await app.synchronize()
+
+
+@pytest.mark.parametrize(
+    "participants",
+    [
+        [DOCTOR, ROOM],
+        [],
+        [REFERRER, DOCTOR],
+        [REFERRER],
+        [REFERRER | {"status": "declined"}],
+        [participant("Practitioner/d3", required="information-only")],
+        [participant("Practitioner/d3", type=[{"text": "Направивший врач"}])],
+        [participant("Practitioner/d3", "SPRF")],
+        [participant("PractitionerRole/vacant")],
+        [participant("PractitionerRole/role")],
+        [DOCTOR, participant("Location/r0"), ROOM],
+    ],
+)
+async def test_visit_names_its_own_doctor_and_room(participants: list[dict]) -> None:
+    clinic = Clinic(*offices(), VACANCY, ROLE, BUILDING, *visit(*participants))
+    assert actors_of(await clinic.fields("visit", "a")) == office(1)
+
+
+@pytest.mark.parametrize(
+    ("members", "participants", "expected"),
+    [
+        ({}, [REFERRER, ROOM], (None, None, "211")),
+        ({}, [REFERRER, participant("Practitioner/d1", "CON"), ROOM], office(1)),
+        ({}, [participant("PractitionerRole/role")], office(1)),
+        ({}, [participant("PractitionerRole/role", "REF")], (None, None, None)),
+        (
+            {"supportingInformation": [ref("Schedule/s2")]},
+            [participant("PractitionerRole/role", "REF")],
+            office(2),
+        ),
+    ],
+)
+async def test_visit_without_a_slot(members: dict, participants: list[dict], expected: tuple) -> None:
+    clinic = Clinic(*offices(), ROLE, *visit(*participants, slot=None, **members))
+    assert actors_of(await clinic.fields("visit", "a")) == expected
+
+
+async def test_referrer_does_not_stand_in_for_a_doctor_who_has_declined() -> None:
+    clinic = Clinic(*offices(), *visit(REFERRER, DOCTOR | {"status": "declined"}))
+    assert await clinic.held_for("visit", "a") == ["participant[2].status"]
+
+
+async def test_role_without_a_practitioner_does_not_hide_the_doctor_of_a_schedule() -> None:
+    actors = ("PractitionerRole/vacant", "Practitioner/d1", "Location/r0", "Location/r1")
+    clinic = Clinic(*offices(), VACANCY, BUILDING, schedule(1, *actors), *visit())
+    fields = await clinic.fields("schedule", "s1")
+    assert (fields["doctor_snils"], fields["room"]) == (DOCTORS[1], "211")
+    assert actors_of(await clinic.fields("visit", "a")) == office(1)
+
+
+@pytest.mark.parametrize(
+    ("name", "type_", "expected"),
+    [
+        ("Корпус 2", coded("bu"), None),
+        ("Поликлиника № 2", None, None),
+        ("Кабардинский филиал", None, None),
+        ("Кабинет 214", None, "Кабинет 214"),
+    ],
+)
+async def test_only_a_room_gives_its_name(name: str, type_: dict | None, expected: str | None) -> None:
+    clinic = Clinic(*offices(), room(1, name=name, physicalType=type_), *visit(DOCTOR, ROOM))
+    assert (await clinic.fields("visit", "a"))["room"] == expected
+    assert (await clinic.fields("schedule", "s1"))["room"] == expected
+
+
+@pytest.mark.parametrize("clock", ["09:00", "13:00"])
+@pytest.mark.parametrize("own", [[DOCTOR, ROOM], [], [participant("PractitionerRole/role", "ATND")]])
+async def test_move_to_a_colleague_changes_slot_schedule_and_room(tmp_path: Path, own, clock: str) -> None:
+    others = [participant("Practitioner/d1", "REF"), participant("PractitionerRole/vacant")]
+    target = slot_of(2, clock)
+    clinic = Clinic(*offices(), ROLE, VACANCY, target, *visit(*others, *own))
+    async with clinic.synchronized(tmp_path) as app:
+        await request(app, **place(2, clock))
+        (shown,) = shown_visits(app)
+        assert (actors_of(shown), shown["schedule_id"]) == (office(2), "s2")
+        assert await app.states("visit") == {"level": 1}
+    assert busy_slots(clinic) == [target["id"]]
+    participants = stored(clinic)["participant"]
+    assert participants[1:3] == others
+    assert [entry["actor"]["reference"] for entry in participants[3:]] == ["Practitioner/d2", "Location/r2"]
+    assert [entry["reference"] for entry in stored(clinic)["supportingInformation"]] == ["Schedule/s2"]
+    assert not any(entry["actor"].keys() & {"display", "name"} for entry in participants)
+
+
+@pytest.mark.parametrize("new_room", [room(2, name=None), None])
+async def test_previous_room_disappears_if_the_new_one_is_unknown(tmp_path: Path, new_room) -> None:
+    role = VACANCY | {"practitioner": ref("Practitioner/d2")}
+    changed = [new_room] if new_room else [role, schedule(2, "PractitionerRole/vacant")]
+    clinic = Clinic(*offices(), *changed, slot_of(2, "13:00"), *visit(DOCTOR, ROOM))
+    async with clinic.synchronized(tmp_path) as app:
+        await request(app, **place(2, "13:00"))
+        assert [*map(actors_of, shown_visits(app))] == [(*office(2)[:2], None)]
+        assert await app.states("visit") == {"level": 1}
+
+
+@pytest.mark.parametrize("names_schedule", [True, False])
+async def test_booking_moves_to_a_colleague_at_the_same_time(names_schedule: bool) -> None:
+    clinic = Clinic(*offices(), slot_of(1, "09:00"), slot_of(2, "09:00"))
+    created = await clinic.create("visit", BOOKING | place(1, "09:00") | {"room": "211"})
+    await clinic.update(
+        "visit", created.ref, **(place(2, "09:00") if names_schedule else {"doctor_snils": DOCTORS[2]})
+    )
+    fields = await clinic.fields("visit", created.ref)
+    assert (actors_of(fields), fields["schedule_id"], fields["organization_oid"]) == (office(2), "s2", CLINIC)
+    assert busy_slots(clinic) == ["s2-0900"]
+
+
+async def test_previous_doctor_without_a_snils_is_replaced() -> None:
+    nameless = {"resourceType": "Practitioner", "id": "d1"}
+    clinic = Clinic(*offices(), nameless, slot_of(2, "13:00"), *visit(DOCTOR, ROOM))
+    await clinic.update("visit", "a", **place(2, "13:00"))
+    assert actors_of(await clinic.fields("visit", "a")) == office(2)
+
+
+@pytest.mark.parametrize("participants", [[], [REFERRER], [REFERRER, DOCTOR, ROOM]])
+async def test_new_time_is_reserved_in_the_schedule_of_the_visit(participants: list[dict]) -> None:
+    *slots, before = visit(*participants)
+    clinic = Clinic(*offices(), slot_of(3, "13:00"), slot_of(1, "13:00"), *slots, before)
+    await clinic.update("visit", "a", **place(1, "13:00"))
+    assert busy_slots(clinic) == ["s1-1300"]
+    assert stored(clinic)["participant"] == before["participant"]
+
+
+@pytest.mark.parametrize(
+    "fields", [place(1, "13:00", 30), place(1, "13:05"), place(2, "13:00"), {"ends_at": at("09:45")}]
+)
+async def test_move_that_does_not_fit_a_slot_is_rejected(fields: dict) -> None:
+    free = [slot_of(1, "13:00"), slot_of(1, "13:15")]
+    clinic = Clinic(*offices(), *free, *visit(DOCTOR, ROOM, clocks=("09:00", "09:15")))
+    with pytest.raises(Refused):
+        await clinic.update("visit", "a", **fields)
+    assert clinic.server.written == []
+
+
+async def test_visit_without_a_slot_cannot_move_between_slots() -> None:
+    clinic = Clinic(*offices(), slot_of(1, "13:00", "busy"), visit(DOCTOR, ROOM, slot=None)[-1])
+    with pytest.raises(Refused):
+        await clinic.update("visit", "a", starts_at=at("13:05"), ends_at=at("13:20"))
+
+
+async def test_booking_that_is_longer_than_its_slot_is_rejected() -> None:
+    clinic = Clinic(*offices(), slot_of(1, "13:00"))
+    with pytest.raises(Refused):
+        await clinic.create("visit", BOOKING | place(1, "13:00", 30))
+    assert clinic.server.written == []
+
+
+async def test_citizen_learns_that_a_long_visit_was_not_moved(tmp_path: Path) -> None:
+    clinic = Clinic(*offices(), slot_of(1, "13:00"), *visit(DOCTOR, ROOM, clocks=("09:00", "09:15")))
+    async with clinic.synchronized(tmp_path) as app:
+        await request(app, **place(1, "13:00", 30))
+        assert [shown["starts_at"] for shown in shown_visits(app)] == [at("09:00")]
+        assert "отклонён: Поликлиника не приняла изменение" in clinic.sent[-1]["Комментарий"]
+
+
+async def test_long_visit_can_be_commented_shortened_and_canceled() -> None:
+    *slots, before = visit(REFERRER, DOCTOR, ROOM, clocks=("09:00", "09:15", "09:30"))
+    clinic = Clinic(*offices(), *slots, before)
+    written = await clinic.update("visit", "a", comment="Опоздаю")
+    assert (written | {"comment": None}, len(clinic.server.written)) == (before | {"comment": None}, 1)
+    await clinic.update("visit", "a", **place(1, "09:15"))
+    assert busy_slots(clinic) == ["s1-0915"]
+    clinic.put(*slots, before)
+    await clinic.update("visit", "a", status="cancelled")
+    assert busy_slots(clinic) == []
+
+
+async def test_schedule_that_is_only_filled_in_is_not_a_move() -> None:
+    clinic = Clinic(*offices(), *visit(DOCTOR, ROOM, slot=None))
+    await clinic.update("visit", "a", schedule_id="s1")
+    assert [resource["resourceType"] for resource in clinic.server.written] == ["Appointment"]
+
+
+async def test_server_without_slots_accepts_bookings_and_moves() -> None:
+    clinic = Clinic(*offices())
+    created = await clinic.create("visit", BOOKING | place(1, "09:00", 30))
+    await clinic.update("visit", created.ref, **place(2, "13:05", 30))
+    fields = await clinic.fields("visit", created.ref)
+    assert (actors_of(fields), fields["starts_at"]) == (office(2), at("13:05"))
+
+
+async def test_edited_name_of_an_implied_doctor_stores_only_a_reference() -> None:
+    clinic = Clinic(*offices(), *visit())
+    written = await clinic.update("visit", "a", doctor_name="Лекарев П.")
+    expected = {"actor": ref("Practitioner/d1") | {"display": "Лекарев П."}, "status": "accepted"}
+    assert written["participant"] == [*appointment()["participant"], expected]

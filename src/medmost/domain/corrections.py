@@ -61,6 +61,9 @@ def _change(shown: Shown, statement: Statement) -> Change | None:
     if shown.facts is not None and statement.facts is not None:
         before = replace(before, rows=shown.facts)
         after = replace(after, rows=statement.facts)
+    if shown.conditions is not None and statement.conditions is not None:
+        before = replace(before, rows=before.rows + shown.conditions)
+        after = replace(after, rows=after.rows + statement.conditions)
     change = compare(before, after)
     return Change.CORRECTED if Change.CORRECTED in (change, shown.difference) else change or shown.difference
 

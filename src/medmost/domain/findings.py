@@ -1,7 +1,7 @@
 """The findings of a result, and whether they have changed (rule: marks-are-not-changes).
 
-Findings are the tests, values, units, ranges, flags, specimen, organism and the clinic's own text. Added
-codes, medmost's wording and the order of rows are not findings. The functions are pure.
+Findings are the tests, values, units, ranges, flags, specimen and its condition, organism and the clinic's
+own text. Added codes, medmost's wording and the order of rows are not findings. The functions are pure.
 """
 
 from __future__ import annotations
@@ -39,6 +39,8 @@ class Statement(NamedTuple):
         facts: A finer form of `findings.rows`, in which an addition to a row changes no other digest.
             It is compared only if both versions have it, because release 0.6.0 stored none.
         sole_organisms: The names of susceptibility rows, each with the only organism in its panel.
+        conditions: The digests of the warnings about the specimens. They are compared only if both versions
+            have them, because release 0.8.0 stored none.
     """
 
     findings: Findings
@@ -48,10 +50,12 @@ class Statement(NamedTuple):
     unmarked: Fields | None = None
     facts: tuple[bytes, ...] | None = None
     sole_organisms: Sequence[Sequence[str]] = ()
+    conditions: tuple[bytes, ...] | None = None
 
     def agrees_with(self, other: Statement) -> bool:
-        has_same_facts = None in (self.facts, other.facts) or self.facts == other.facts
-        return has_same_facts and self.findings == other.findings
+        details = ((self.facts, other.facts), (self.conditions, other.conditions))
+        has_same_details = all(None in both or both[0] == both[1] for both in details)
+        return has_same_details and self.findings == other.findings
 
 
 def digest(finding: Any) -> bytes:

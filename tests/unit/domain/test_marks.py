@@ -230,6 +230,18 @@ def test_word_with_another_stem_is_not_a_mention(text, phrase):
     assert not marks.mentions(text, phrase)
 
 
+@pytest.mark.parametrize(
+    ("before", "after", "line"),
+    [((), (b"hem",), EXTENDED), ((b"hem",), (), CORRECTED), (None, (b"hem",), None)],
+)
+def test_condition_of_a_specimen_is_a_finding_if_both_versions_state_it(before, after, line):
+    pair = delivered(shown=Shown(findings("a"), conditions=before))
+    statement = Statement(findings("a"), conditions=after)
+    correction = corrections.correction_for(pair, result(), statement, AT)
+    assert (correction and correction.line) == line
+    assert statement.agrees_with(Statement(findings("a"), conditions=before)) is (line is None)
+
+
 def test_only_a_signed_document_keeps_its_wording():
     signed = replace(RESULT, sole_writer_sides=(Side.GOSUSLUGI,))
     assert corrections.keeps_wording(signed, delivered())

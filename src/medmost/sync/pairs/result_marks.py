@@ -49,6 +49,10 @@ class ResultMarks:
         statement = self.statement(doc)
         return statement and digest(statement.findings)
 
+    def conditions(self, doc: Doc | None) -> tuple[bytes, ...] | None:
+        statement = self.statement(doc)
+        return None if statement is None else statement.conditions
+
     def rendered(self, pair: Pair, reading: Reading) -> Reading:
         """Return a reading of the clinic's record in the form of `Pair.emias.current`."""
         if pair.correction is None:
@@ -106,7 +110,9 @@ class ResultMarks:
         if difference is Change.EXTENDED and self._is_normalized and is_same_version:
             difference = None  # the source has always had it
         correction = pair.correction if is_current or difference is None else None
-        pair.shown = Shown(statement.findings, correction, source.stamp, difference, statement.facts)
+        pair.shown = Shown(
+            statement.findings, correction, source.stamp, difference, statement.facts, statement.conditions
+        )
 
     def mark(self, pair: Pair, doc: Doc | None, reading: Reading, stamp: datetime | None, now: float) -> None:
         """Set the pair's correction for a reading. `stamp` is the record's modification time."""
@@ -216,4 +222,5 @@ def _stated_by_connector(doc: Doc) -> Statement | None:
         stated["correction"],
         facts=msgspec.convert(stated.get("facts"), tuple[bytes, ...] | None),
         sole_organisms=stated.get("sole_organisms", ()),
+        conditions=msgspec.convert(stated.get("conditions"), tuple[bytes, ...] | None),
     )

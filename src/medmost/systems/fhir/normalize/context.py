@@ -16,6 +16,7 @@ from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import date_text, day_of, element, instant, is_partial, label, string
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.normalize.observations import ResultRow, Specimen
+from medmost.systems.fhir.normalize.specimen_conditions import warnings_of
 from medmost.systems.fhir.normalize.vocabulary import specimen_type, stated_name
 
 _ASKS_FOR_ORGANISM = re.compile(
@@ -59,9 +60,8 @@ def read_specimen(reference: Doc, container: Doc, record: Normalized, graph: Gra
         stated_name(element(specimen, "type")) or string(reference, "display"),
         stated_name(element(element(specimen, "collection"), "bodySite")),
     )
-    return Specimen(
-        ", ".join(filter(None, (name, "" if mentions(name, site) else site))), collected_at, stated
-    )
+    full_name = ", ".join(filter(None, (name, "" if mentions(name, site) else site)))
+    return Specimen(full_name, collected_at, stated, warnings_of(specimen, graph.terms))
 
 
 def earliest_time(rows: list[ResultRow], specimens: list[Specimen]) -> str:

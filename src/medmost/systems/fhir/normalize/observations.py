@@ -58,6 +58,7 @@ class Specimen:
     name: str = ""
     collected_at: str = ""
     stated: tuple[str, ...] = ()  # its type and body site in the source's own words
+    warnings: tuple[tuple[str, str], ...] = ()  # see `specimen_conditions.warnings_of`
 
 
 @dataclass(eq=False)

@@ -45,6 +45,7 @@ from medmost.systems.fhir.normalize.observations import (
 from medmost.systems.fhir.normalize.owners import MAX_PANEL_DEPTH
 from medmost.systems.fhir.normalize.participants import clinic_of, describe_doctor, device_name, set_extension
 from medmost.systems.fhir.normalize.references import identify
+from medmost.systems.fhir.normalize.specimen_conditions import condition_digests, condition_lines
 from medmost.systems.fhir.normalize.vocabulary import absence_reason, answer
 from medmost.systems.fhir.terminology import SERVICES, STUDIES, TESTS, Terminology, code_in, with_code_first
 
@@ -89,6 +90,7 @@ def diagnostic_report(
                 list(part) for part in msgspec.to_builtins(findings_of(source, rows, specimens, texts))
             ],
             "facts": msgspec.to_builtins(facts_of(source, rows, specimens)),
+            "conditions": msgspec.to_builtins(condition_digests(rows, specimens)),
             "sole_organisms": sole_organisms(rows),
             "headlines": len(headlines),
             "context": context,
@@ -98,7 +100,8 @@ def diagnostic_report(
     lines += [*texts, *_remark_lines(rows)]
     if is_incomplete or not all(findings):
         lines.append(f"Часть сведений здесь не показана: {AT_THE_CLINIC}")
-    lines = [*headlines, correction, *context, *lines, *_set_times(doc, taken_at), *performers]
+    conditions = condition_lines(rows, specimens)
+    lines = [*headlines, correction, *context, *conditions, *lines, *_set_times(doc, taken_at), *performers]
     if any(lines):
         doc["conclusion"] = "\n".join(dict.fromkeys(filter(None, lines)))
 

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from medmost.domain.appointments.skipped_values import CORRECTED_FIELDS, earlier_readings, was_misread
 from medmost.domain.findings import digest
 from medmost.domain.kinds import Kind
 from medmost.domain.marks import CONCLUSION, RESULT, ROWS, without_correction, written_correction
@@ -28,7 +29,20 @@ def has_other_findings(context: Context, pair: Pair, record: MappedObservation) 
     if observation.side is not Side.EMIAS or pair.kind not in context.normalized_kinds:
         return False
     marks = context.marks(pair.kind)
-    return marks.apply and marks.findings_digest(observation.doc) != marks.findings_digest(pair.emias.doc)
+    docs = (observation.doc, pair.emias.doc)
+    # A document that release 0.8.0 stored is replaced once, so that a later warning counts as a correction.
+    has_specimen = record.reading is not None and record.reading.fields.get("specimen") is not None
+    if has_specimen and marks.conditions(docs[0]) != marks.conditions(docs[1]):
+        return True
+    return marks.apply and marks.findings_digest(docs[0]) != marks.findings_digest(docs[1])
+
+
+def corrects_participants(pair: Pair, record: MappedObservation) -> bool:
+    """Return whether a visit is stored with a doctor or clinic that its connector no longer chooses."""
+    stored = pair.emias.current
+    if stored is None or record.reading is None or record.observation.side is not Side.EMIAS:
+        return False
+    return was_misread(stored, record.reading.fields, record.observation.doc)
 
 
 def is_rewording(context: Context, pair: Pair, record: MappedObservation) -> bool:
@@ -52,8 +66,9 @@ def is_rewording(context: Context, pair: Pair, record: MappedObservation) -> boo
     if not _is_fhir(observation.doc):
         return observation.doc == state.doc
     kind = context.declared_kind(pair.kind)
+    corrected = CORRECTED_FIELDS if corrects_participants(pair, record) else frozenset()
     return all(
-        _may_be_reworded(kind, name, state.current.get(name), value)
+        name in corrected or _may_be_reworded(kind, name, state.current.get(name), value)
         for name, value in reading.fields.items()
         if value != state.current.get(name)
     )
@@ -105,6 +120,8 @@ def _restates_summary(context: Context, pair: Pair, record: MappedObservation) -
     if summary is None or observation.side is not Side.EMIAS:
         return False
     marks = context.marks(pair.kind)
+    if _was_summarized_as_misread(kind, summary, record):
+        return True
     if not marks.apply:
         return pair.kind in context.normalized_kinds and kind.source is Side.EMIAS
     if summary.findings is None:  # the digest of an earlier release omits some lines
@@ -112,6 +129,12 @@ def _restates_summary(context: Context, pair: Pair, record: MappedObservation) -
     return pair.kind in context.normalized_kinds and summary.findings == marks.findings_digest(
         observation.doc
     )
+
+
+def _was_summarized_as_misread(kind: Kind, summary: Summary, record: MappedObservation) -> bool:
+    fields = record.reading.fields if record.reading else {}
+    readings = earlier_readings(fields, record.observation.doc)
+    return any(digest_of(kind, reading) == summary.digest for reading in readings)
 
 
 def summary_of_read(context: Context, pair: Pair, record: MappedObservation, *, is_reworded: bool) -> Summary:
@@ -125,6 +148,10 @@ def summary_of_read(context: Context, pair: Pair, record: MappedObservation, *, 
     reading = context.stored_form(pair, observation.side, record.reading)
     summary = summarize(kind, state, observation.version, reading)
     summary = replace(summary, is_on_unknown_card=record.is_on_unknown_card)
+    if is_reworded and previous is not None and _was_summarized_as_misread(kind, previous, record):
+        summary = replace(
+            summary, digest=previous.digest
+        )  # the digest identifies the slot, which is the same
     is_delivered = is_reworded and previous is not None and previous.digest == previous.delivered_digest
     if marks.apply and observation.side is Side.GOSUSLUGI:
         unmarked = without_correction(reading.fields, written_correction(reading.fields))

@@ -1,0 +1,192 @@
+"""Visits and results that release 0.8.0 has delivered gain details, and that is not the clinic's edit."""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager
+
+import pytest
+
+from medmost.config.settings import AuditSettings
+from medmost.domain.findings import STATED
+from medmost.domain.record import Side
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.rereads.promises import stated_times
+from medmost.sync.rereads.verification import Verification
+from medmost.systems.fhir import normalize
+from medmost.systems.fhir.normalize import context, references, visit_actors
+from support.memory.fhir_clinic import FILE, Clinic, observation, patient, ref, report
+from support.memory.fhir_offices import (
+    DOCTORS,
+    actors_of,
+    office,
+    offices,
+    participant,
+    place,
+    schedule,
+    shown_visits,
+    slot_of,
+    visit,
+)
+from support.memory.results import differences, withdraw_consent
+
+AUDIT = AuditSettings()
+REFERRER = participant("Practitioner/d3", "REF")
+ROOM = participant("Location/r1")
+SERUM = {"resourceType": "Specimen", "id": "u", "type": {"text": "Сыворотка"}}
+UNFIT = SERUM | {"status": "unsatisfactory", "condition": [{"text": "Гемолиз"}]}
+WARNING = "Состояние биоматериала: признан непригодным; Гемолиз"
+
+
+def read_as_released(patch: pytest.MonkeyPatch) -> None:
+    """Take the first Practitioner for the doctor, and derive no names or conditions."""
+    diagnostic_report = normalize._NORMALIZERS["DiagnosticReport"]
+    appointment = normalize._NORMALIZERS["Appointment"]
+
+    def without_conditions(record, graph):
+        diagnostic_report(record, graph)
+        record.doc.get("medmost", {}).get(STATED, {}).pop("conditions", None)
+
+    def without_skipped(record, graph):
+        appointment(record, graph)
+        record.doc.pop("medmost", None)
+
+    patch.setitem(normalize._NORMALIZERS, "DiagnosticReport", without_conditions)
+    patch.setitem(normalize._NORMALIZERS, "Appointment", without_skipped)
+    patch.setattr(context, "warnings_of", lambda *_: ())
+    patch.setattr(references, "room_name", lambda _: "")
+    patch.setattr(visit_actors, "name_doctor", lambda *_: None)
+    patch.setattr(visit_actors, "_doctors", lambda practitioners, *_: practitioners)
+
+
+@asynccontextmanager
+async def upgraded(clinic: Clinic, folder):
+    """Yield a medmost whose records were delivered by release 0.8.0."""
+    times = stated_times(FILE.collections, FILE, AUDIT)
+    with pytest.MonkeyPatch.context() as patch:
+        read_as_released(patch)
+        async with clinic.synchronized(folder, stated_times=times) as app:
+            patch.undo()
+            yield app
+
+
+async def verify(clinic: Clinic, app, kind: str) -> int:
+    """Run a verification pass, and return the number of changes that count toward a safety stop."""
+    app.context.clock.skipped_seconds += 1
+    await app.engine.poll_once()  # a record counts once per cycle
+    verification = Verification(app.engine.pollers[Side.EMIAS], FILE, clinic.system._settings, AUDIT)
+    promise = next(promise for promise in verification.promises[kind] if promise.group == "all")
+    counted = []
+    with pytest.MonkeyPatch.context() as patch:
+        for name in ("count_change", "count_delete"):
+            patch.setattr(UnitOfWork, name, lambda *arguments: counted.append(arguments))
+        assert await verification._run_pass(promise) is None
+    await app.synchronize()
+    return len(counted)
+
+
+@pytest.mark.parametrize(
+    ("resources", "before", "after"),
+    [
+        (visit(participant("Practitioner/d1"), ROOM), DOCTORS[1], office(1)),
+        (visit(REFERRER, participant("Practitioner/d1"), ROOM), DOCTORS[3], office(1)),
+        (visit(REFERRER), DOCTORS[3], office(1)),
+        (visit(participant("PractitionerRole/vacant")), None, office(1)),
+        (visit(REFERRER, ROOM, slot=None), DOCTORS[3], (None, None, "211")),
+    ],
+)
+async def test_visit_gains_its_doctor_and_room(tmp_path, resources, before, after) -> None:
+    clinic = Clinic(*offices(), {"resourceType": "PractitionerRole", "id": "vacant"}, *resources)
+    async with upgraded(clinic, tmp_path) as app:
+        copies = app.gosuslugi.refs("visit")
+        assert [*map(actors_of, shown_visits(app))] == [(before, None, None)]
+        assert await verify(clinic, app, "visit") == 0
+        assert [(actors_of(shown), shown["status"]) for shown in shown_visits(app)] == [(after, "booked")]
+        assert (app.gosuslugi.refs("visit"), clinic.server.written) == (copies, [])
+        assert await app.states("visit") == {"level": 1}
+
+
+async def test_new_doctor_of_a_schedule_still_counts_as_a_change(tmp_path) -> None:
+    clinic = Clinic(*offices(), *visit(REFERRER))
+    async with upgraded(clinic, tmp_path) as app:
+        assert await verify(clinic, app, "visit") == 0
+        clinic.put(schedule(1, "Practitioner/d2", "Location/r1"))
+        assert await verify(clinic, app, "visit") == 1
+
+
+async def test_booking_of_a_patient_without_consent_stays(tmp_path) -> None:
+    clinic = Clinic(*offices(), *visit(REFERRER))
+    async with upgraded(clinic, tmp_path) as app:
+        await withdraw_consent(app)
+        await app.synchronize()
+        before = shown_visits(app)
+        for _ in range(2):
+            assert await verify(clinic, app, "visit") == 0
+        assert (len(before), shown_visits(app), clinic.server.written) == (1, before, [])
+
+
+async def test_move_before_the_first_pass_retains_the_referrer(tmp_path) -> None:
+    clinic = Clinic(*offices(), slot_of(2, "13:00"), *visit(REFERRER, participant("Practitioner/d1"), ROOM))
+    with pytest.MonkeyPatch.context() as patch:
+        read_as_released(patch)
+        base = await clinic.record("visit", "a")
+
+    async def stored_record(*_):
+        return base
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(clinic, "record", stored_record)
+        await clinic.update("visit", "a", **place(2, "13:00"))
+    assert clinic.server.records["Appointment"]["a"]["participant"][1] == REFERRER
+    assert actors_of(await clinic.fields("visit", "a")) == office(2)
+
+
+def laboratory(specimen: dict) -> Clinic:
+    return Clinic(
+        patient(),
+        specimen,
+        observation(valueInteger=7),
+        report("Observation/o", specimen=[ref("Specimen/u")]),
+    )
+
+
+def sign_results(app) -> None:
+    mappings = app.context.mappings
+    mappings["result"] = mappings["result"].with_kind(sole_writer_sides=(Side.GOSUSLUGI,))
+
+
+def conclusion(app) -> str:
+    (id_,) = app.gosuslugi.refs("result")
+    return app.gosuslugi.doc("result", id_)["Заключение"]
+
+
+@pytest.mark.parametrize("is_signed", [False, True])
+async def test_result_gains_the_condition_and_a_document_with_its_next_correction(
+    tmp_path, is_signed
+) -> None:
+    clinic = laboratory(UNFIT)
+    async with upgraded(clinic, tmp_path) as app:
+        if is_signed:
+            sign_results(app)
+            assert await differences(app) == []
+        assert await verify(clinic, app, "result") == 0
+        assert conclusion(app).splitlines()[1:] == ([] if is_signed else [WARNING])
+        assert (len(app.gosuslugi.written("result")), await differences(app)) == (1 if is_signed else 2, [])
+        clinic.put(observation(valueInteger=8))
+        await app.synchronize()
+        assert conclusion(app).startswith("Результат исправлен")
+        assert WARNING in conclusion(app)
+
+
+@pytest.mark.parametrize("is_signed", [False, True])
+async def test_warning_after_the_upgrade_is_a_correction(tmp_path, is_signed) -> None:
+    clinic = laboratory(SERUM)
+    async with upgraded(clinic, tmp_path) as app:
+        if is_signed:
+            sign_results(app)
+        assert (await verify(clinic, app, "result"), len(app.gosuslugi.written("result"))) == (0, 1)
+        clotted = UNFIT | {"condition": [{"text": "Сгусток"}]}
+        for specimen, word in ((UNFIT, "дополнен"), (clotted, "исправлен")):
+            clinic.put(specimen)
+            await verify(clinic, app, "result")
+            assert conclusion(app).startswith(f"Результат {word}")
+            assert (WARNING in conclusion(app)) == (specimen is UNFIT)

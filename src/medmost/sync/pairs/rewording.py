@@ -149,9 +149,7 @@ def summary_of_read(context: Context, pair: Pair, record: MappedObservation, *, 
     summary = summarize(kind, state, observation.version, reading)
     summary = replace(summary, is_on_unknown_card=record.is_on_unknown_card)
     if is_reworded and previous is not None and _was_summarized_as_misread(kind, previous, record):
-        summary = replace(
-            summary, digest=previous.digest
-        )  # the digest identifies the slot, which is the same
+        summary = replace(summary, digest=previous.digest)  # it identifies the slot, which is the same
     is_delivered = is_reworded and previous is not None and previous.digest == previous.delivered_digest
     if marks.apply and observation.side is Side.GOSUSLUGI:
         unmarked = without_correction(reading.fields, written_correction(reading.fields))

@@ -17,8 +17,9 @@ from medmost.features.clinics.schemas import (
     KindConnection,
     ListClinicConnections,
 )
+from medmost.features.common.clinic_names import clinic_names
 from medmost.features.common.service import append_journal_entry, resolve_kinds
-from medmost.features.pairs.clinics_service import MAX_CLINICS, clinic_names
+from medmost.features.pairs.clinics_service import MAX_CLINICS
 from medmost.store.controls import clinic_connections
 from medmost.store.controls.clinic_connections import LATER_KINDS, OTHERS, Connections, Proposal
 from medmost.store.history import clinic_activity

@@ -10,7 +10,8 @@ from medmost.app import App
 from medmost.features.acceptance.schemas import TEST_CLINIC_PREFIX
 from medmost.features.clinics.connection_service import clinic_kinds
 from medmost.features.clinics.schemas import ActivityState, ClinicActivity, ListClinicActivity
-from medmost.features.pairs.clinics_service import MAX_CLINICS, all_clinic_names
+from medmost.features.common.clinic_names import all_clinic_names
+from medmost.features.pairs.clinics_service import MAX_CLINICS
 from medmost.features.tasks import snapshot
 from medmost.store.controls import clinic_connections, safety_stops
 from medmost.store.history import clinic_activity

@@ -9,11 +9,11 @@ from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.record import Fields
 from medmost.domain.rollout.double_entry import organization
 from medmost.domain.states import View
+from medmost.features.common.clinic_names import clinic_names
 from medmost.features.common.service import available_fields, resolve_kinds
 from medmost.features.double_entry import store
 from medmost.features.double_entry.pending import pending_requests, portal_values
 from medmost.features.double_entry.schemas import ListPending, NameEntries, PendingEntry, PendingPage
-from medmost.features.pairs.clinics_service import clinic_names
 from medmost.features.pairs.labels_service import name_rows
 from medmost.features.pairs.schemas import RecordName
 from medmost.operations.viewer import disclose

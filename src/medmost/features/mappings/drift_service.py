@@ -7,6 +7,7 @@ import msgspec
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
+from medmost.features.common.clinic_names import clinic_names
 from medmost.features.common.service import deliver, field_title
 from medmost.features.mappings.propose_overlay import propose
 from medmost.features.mappings.schemas import (
@@ -19,7 +20,6 @@ from medmost.features.mappings.schemas import (
     ShowCrosswalk,
     ShowDrift,
 )
-from medmost.features.pairs.clinics_service import clinic_names
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.mapping.language import KindRule, RowField
 from medmost.store.controls import drift, hold_scopes

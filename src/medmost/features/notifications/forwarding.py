@@ -10,12 +10,12 @@ import msgspec
 from medmost.app import App
 from medmost.config import Config
 from medmost.domain.routes import Route, RouteName
+from medmost.features.common.clinic_names import clinic_names
 from medmost.features.notifications import silences
 from medmost.features.notifications.contact_urls import sample_urls
 from medmost.features.notifications.destinations import Destinations
 from medmost.features.notifications.notifier import Notifier
 from medmost.features.notifications.state import Event, NotifierState, decode, encode
-from medmost.features.pairs.clinics_service import clinic_names
 from medmost.store import settings
 from medmost.store.controls import drift, hold_scopes
 from medmost.store.database import Database

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Final
 
 from medmost.app import App
+from medmost.features.common.clinic_names import clinic_names
 from medmost.features.pairs.schemas import Clinic, ListClinics
-from medmost.store.records import clinics, pairs
+from medmost.store.records import clinics
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.replan import identifying_fields
 
-KIND: Final = "organization"
 MAX_CLINICS: Final = 2000
 
 
@@ -27,20 +25,3 @@ async def list_clinics(app: App, request: ListClinics) -> list[Clinic]:
         return sorted((Clinic(oid, names.get(oid, oid)) for oid in oids), key=lambda clinic: clinic.name)
 
     return await app.database.read(read)
-
-
-def clinic_names(tx: Transaction, app: App, oids: Iterable[str]) -> dict[str, str]:
-    """Return the known names of these organizations, preferring the short ones."""
-    return {oid: names[0] for oid, names in all_clinic_names(tx, app, oids).items()}
-
-
-def all_clinic_names(tx: Transaction, app: App, oids: Iterable[str]) -> dict[str, list[str]]:
-    """Return the short and the full name of each of these organizations that has at least one."""
-    ids = pairs.ids_by_keys(tx, KIND, {app.context.cipher.blind(f"key {KIND}", oid) for oid in oids})
-    rows = pairs.by_ids(tx, app.context.cipher, [id_ for key_ids in ids.values() for id_ in key_ids])
-    return {
-        str(fields.get("oid")): names
-        for row in rows.values()
-        if (fields := identifying_fields(row.pair))
-        and (names := [str(name) for key in ("short_name", "full_name") if (name := fields.get(key))])
-    }

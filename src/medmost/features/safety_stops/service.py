@@ -19,6 +19,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.merge import PlannedWrite
 from medmost.domain.record import Side
 from medmost.domain.states import View
+from medmost.features.common.clinic_names import clinic_names
 from medmost.features.common.service import (
     append_journal_entry,
     coded_value_labels,
@@ -27,7 +28,6 @@ from medmost.features.common.service import (
     masked_key,
     resolve_kinds,
 )
-from medmost.features.pairs.clinics_service import clinic_names
 from medmost.features.safety_stops.schemas import (
     HeldChange,
     HeldChanges,

@@ -11,9 +11,9 @@ from medmost.app import App
 from medmost.auth import store as accounts
 from medmost.domain.errors import Fatal
 from medmost.domain.values.moscow_time import start_of_day
+from medmost.features.common.clinic_names import clinic_names
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.links.evidence import differing_attributes
-from medmost.features.pairs.clinics_service import clinic_names
 from medmost.features.pairs.service import pair_line
 from medmost.features.tasks import grouping, letters, snapshot, store, titles
 from medmost.features.tasks.grouping import TaskFilter, TaskGroups

@@ -60,4 +60,4 @@ async def test_filters_offer_a_clinic_once_one_of_its_records_is_listed(database
     assert (await offered(), await offered(only_listed=True)) == (["1.1", "1.2", "1.3"], ["1.1"])
     await database.write(lambda tx: clinics.save(tx, [(3, "1.2")]))
     await database.write(lambda tx: clinics.save_unlisted(tx, {4: "1.4", 6: "1.2"}))
-    assert await offered(only_listed=True) == ["1.1", "1.2", "1.4"]
+    assert await offered(only_listed=True) == ["1.1", "1.2"]

@@ -7,8 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from medmost.features.clinics.schemas import ClinicActivity, ClinicConnection
-from medmost.features.clinics.service import QUIET_AFTER_SECONDS
+from medmost.features.clinics.schemas import QUIET_AFTER_SECONDS, ClinicActivity, ClinicConnection
 from medmost.i18n.formatting import short_duration
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 from msgspec import Struct
 
 from medmost.operations.base import LocalizedText, Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
+QUIET_AFTER_SECONDS: Final = 3 * 86_400
+"""Longer than a weekend."""
 ActivityState = Literal["sending", "quiet", "inactive"]
 
 

@@ -9,7 +9,12 @@ from typing import Final
 from medmost.app import App
 from medmost.features.acceptance.schemas import TEST_CLINIC_PREFIX
 from medmost.features.clinics.connection_service import clinic_kinds
-from medmost.features.clinics.schemas import ActivityState, ClinicActivity, ListClinicActivity
+from medmost.features.clinics.schemas import (
+    QUIET_AFTER_SECONDS,
+    ActivityState,
+    ClinicActivity,
+    ListClinicActivity,
+)
 from medmost.features.common.clinic_names import all_clinic_names
 from medmost.features.pairs.clinics_service import MAX_CLINICS
 from medmost.features.tasks import snapshot
@@ -18,8 +23,6 @@ from medmost.store.history import clinic_activity
 from medmost.store.records import clinics
 from medmost.store.transaction import Transaction
 
-QUIET_AFTER_SECONDS: Final = 3 * 86_400
-"""Longer than a weekend."""
 INACTIVE_AFTER_SECONDS: Final = 30 * 86_400
 """A clinic that has closed, or that appears only in old records, must not stay at the top of the list."""
 

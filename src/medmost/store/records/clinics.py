@@ -16,6 +16,10 @@ CLINIC_FIELD: Final = "organization_oid"
 """The field that names the clinic that keeps a record."""
 _UNLISTED: Final = "clinics.unlisted."
 """The prefix of the settings that name the clinics of which no record has appeared in a list."""
+_IS_LISTED: Final = " OR ".join(
+    f"EXISTS (SELECT 1 FROM {table} WHERE {table}.pair = record_clinic.pair)"
+    for table in ("pair_cause", "document", "citizen_report")
+)
 
 
 def save(tx: Transaction, clinics: Iterable[tuple[int, str]]) -> None:
@@ -47,11 +51,7 @@ def update(tx: Transaction, clinics: Mapping[int, str]) -> None:
 
 def delete_unlisted(tx: Transaction, pairs: Sequence[int]) -> None:
     """Forget the clinics of pairs whose values were erased, unless a list can still show them."""
-    unlisted = (
-        f"NOT EXISTS (SELECT 1 FROM {table} WHERE {table}.pair = record_clinic.pair)"
-        for table in ("pair_cause", "document", "citizen_report")
-    )
-    query_in(tx, f"DELETE FROM record_clinic WHERE {' AND '.join(unlisted)} AND pair IN (?…)", (), pairs)
+    query_in(tx, f"DELETE FROM record_clinic WHERE NOT ({_IS_LISTED}) AND pair IN (?…)", (), pairs)
 
 
 def _replace(tx: Transaction, previous: Mapping[int, str], current: Mapping[int, str]) -> None:
@@ -61,8 +61,9 @@ def _replace(tx: Transaction, previous: Mapping[int, str], current: Mapping[int,
         tx.executemany(insert_statement("record_clinic", ("pair", "organization"), "pair"), changed)
     if moved := [pair for pair, _ in changed if pair in previous]:
         end_waits(tx, moved)
-        # A record that is not held can have a task too.
-        _mark_as_listed(tx, (current[pair] for pair in moved))
+        query = f"SELECT organization FROM record_clinic WHERE ({_IS_LISTED}) AND pair IN (?…)"
+        if listed := [oid for (oid,) in query_in(tx, query, (), moved)]:
+            _mark_as_listed(tx, listed)
 
 
 def of_pairs(tx: Transaction, pairs: Sequence[int]) -> dict[int, str]:

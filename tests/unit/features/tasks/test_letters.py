@@ -160,10 +160,12 @@ async def test_move_to_another_clinic_ends_the_wait_for_the_former_one(clinic: C
         assert (recipient.id, recipient.open, recipient.waiting) == expected
 
 
-async def test_move_does_not_index_a_record_without_a_task(clinic: Clinic) -> None:
+async def test_move_does_not_list_a_record_without_a_task(clinic: Clinic) -> None:
     await deliver(clinic, "LAB-1", NORTH)
     await edit_result(clinic, "LAB-1", lpuOid=SOUTH)
-    assert SOUTH not in await clinic.env.database.read(lambda tx: clinics.organizations(tx, 10))
+    assert SOUTH not in await clinic.env.database.read(
+        lambda tx: clinics.organizations(tx, 10, only_listed=True)
+    )
 
 
 async def test_former_clinic_of_an_invalid_correction_receives_no_personal_data(clinic: Clinic) -> None:

@@ -21,6 +21,7 @@ from medmost.app import (
 from medmost.config import Config
 from medmost.config.guesses import configured_guesses
 from medmost.config.horizons import horizons_of
+from medmost.config.quick_lists import quick_kinds
 from medmost.config.system_files import (
     kind_folders,
     systems_of,
@@ -69,6 +70,7 @@ from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.live_settings import canaries_of, limits_of, system_fingerprints
 from medmost.sync.engine.outages import Subscribe
 from medmost.sync.engine.pruning import apply_horizons
+from medmost.sync.engine.quick_reads import QuickPlan
 from medmost.sync.engine.recovery import check_for_rollback, newest_generation
 from medmost.sync.engine.schedule import PollInterval
 from medmost.sync.engine.token_store import StateClock
@@ -306,6 +308,7 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
         stale_grace_seconds=config.poll.alarm,
         queue=queue,
         leaders=leaders,
+        quick=_quick_plan(config, context, metrics),
     )
     receivers = {side: Receiver(context, database, systems[side], wakeup, secrets[side]) for side in Side}
 
@@ -343,6 +346,13 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
         queue=queue,
         started_at=context.clock.now(),
     )
+
+
+def _quick_plan(config: Config, context: Context, metrics: Metrics) -> QuickPlan | None:
+    if not config.poll.quick:
+        return None
+    kinds = quick_kinds(systems_of(config)[Side.EMIAS], context.mappings)
+    return QuickPlan(config.poll.quick, kinds, metrics.quick_read)
 
 
 async def _connect(

@@ -35,6 +35,7 @@ LABELS: Final[dict[str, frozenset[str]]] = {
     "write": frozenset(SendResult),
     "webhook": frozenset(("accepted", "duplicate", "bad_signature", "malformed", "later", "too_large")),
     "poll": frozenset(("done", "transient", "fatal", "page_error")),
+    "quick_read": frozenset(("done", "failed", "no_capacity", "skipped", "coarse_filter")),
     "state": frozenset(PairState) - {PairState.CLOSED},
     "delivery": frozenset(DeliveryState),
     "brake": frozenset(REASONS),
@@ -70,6 +71,9 @@ class Metrics:
         self._webhooks = self._counter("webhooks", "Webhooks received, by outcome", [*system, "outcome"])
         self._polls = self._histogram(
             "poll_seconds", "Duration of a poll of one data type", [*system_kind, "outcome"]
+        )
+        self._quick_reads = self._counter(
+            "quick_reads", "Quick reads that were due, by outcome", ["kind", "outcome"]
         )
         self._delivered = self._histogram(
             "delivery_seconds", "Time from detecting a change to confirming its write", system_kind
@@ -131,6 +135,9 @@ class Metrics:
     def polled(self, system: str, kind: str, outcome: str, seconds: float) -> None:
         labels = label("system", system), self._kind(kind), label("poll", outcome)
         self._polls.labels(*labels).observe(seconds)
+
+    def quick_read(self, kind: str, outcome: str) -> None:
+        self._quick_reads.labels(self._kind(kind), label("quick_read", outcome)).inc()
 
     def delivered(self, system: str, kind: str, seconds: float) -> None:
         self._delivered.labels(label("system", system), self._kind(kind)).observe(seconds)

@@ -300,6 +300,9 @@ async def fhir_emias(folder: Path, options: argparse.Namespace, data: FhirData |
         before, table, emias = systems.read_text(encoding="utf-8").partition("[emias]\n")
         emias = re.sub("base_url = .*", f'system = "{options.emias}"\nbase_url = "{url}"', emias, count=1)
         systems.write_text(before + table + emias, encoding="utf-8")
+        settings = folder / "medmost.toml"
+        text = settings.read_text(encoding="utf-8")
+        settings.write_text(text.replace("[poll]\n", "[poll]\nquick = 5\n"), encoding="utf-8")
         if data is not None:  # every report has been loaded, so no Observation needs to wait for one
             file = folder / "systems" / f"{options.emias}.yaml"
             file.parent.mkdir(exist_ok=True)

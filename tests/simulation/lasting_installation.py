@@ -201,6 +201,9 @@ class Installation:
         with (self._directory / "systems.toml").open("a") as file:
             file.write(line + "\n")
 
+    def use_quick_reads(self, seconds=5):
+        self.environ["MEDMOST_POLL__QUICK"] = str(seconds)
+
     def run(self, scenario, *, as_service=False):
         """Start a process, and return the result of `await scenario()`."""
         return self.loop.run_until_complete(self._process(scenario, as_service))

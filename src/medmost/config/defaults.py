@@ -37,6 +37,9 @@ port = 8800
 [poll]                            # секунды между опросами / seconds between polls
 min = 300
 max = 900
+# Быстрое чтение клиники без вебхуков. Только если она сохраняет ограничения доступа не позже результата.
+# Quick reads of a clinic without webhooks. Only if it stores restrictions before or with the result.
+# quick = 5
 
 [environment]
 name = "test"                     # stand | test | production

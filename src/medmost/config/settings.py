@@ -164,6 +164,7 @@ class PollSettings(_Section, frozen=True, kw_only=True):
 
     min: float = 300
     max: float = 900
+    quick: float = 0  # the seconds between quick reads of a clinic without webhooks; 0 turns them off
     # Seconds beyond 15 minutes (or `max`) after which the data is stale and operators are notified.
     alarm: float = 300
 

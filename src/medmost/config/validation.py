@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import difflib
 import ipaddress
+import math
 import re
 from collections.abc import Collection
 from urllib.parse import urlsplit
@@ -27,6 +28,7 @@ from medmost.domain.decisions import MAX_UNDO_SECONDS
 from medmost.domain.errors import Fatal
 from medmost.domain.rollout.criteria import THRESHOLDS
 from medmost.domain.rollout.stages import stages_of
+from medmost.domain.traffic.spare_capacity import MIN_QUICK_SECONDS
 from medmost.domain.values.contacts import ADDRESS_PARSERS, CONTACT_METHODS, ContactMethod, InvalidAddress
 from medmost.domain.values.maintenance_windows import parse
 from medmost.systems.adapter.definition.load import find_system
@@ -154,6 +156,18 @@ class ConfigValidator:
                 _("must be 1 to 60 Latin letters, digits, dots or hyphens, starting with a letter or digit"),
             )
 
+    def _check_polling(self) -> None:
+        poll = self.config.poll
+        if not poll.min > 0:
+            self._report(("poll", "min"), _("must be a positive number of seconds"))
+        elif poll.max < poll.min:
+            self._report(
+                ("poll", "max"), _("must be at least poll.min ({min:g} seconds)").format(min=poll.min)
+            )
+        if poll.quick != 0 and not MIN_QUICK_SECONDS <= poll.quick < math.inf:
+            message = _("must be at least {min} seconds, or 0 to turn quick reads off")
+            self._report(("poll", "quick"), message.format(min=MIN_QUICK_SECONDS))
+
     def _check_numbers(self) -> None:
         config = self.config
         if not 0 <= config.console.port <= 65535:
@@ -172,12 +186,7 @@ class ConfigValidator:
                     max_undo_seconds=MAX_UNDO_SECONDS
                 ),
             )
-        if not config.poll.min > 0:
-            self._report(("poll", "min"), _("must be a positive number of seconds"))
-        elif config.poll.max < config.poll.min:
-            self._report(
-                ("poll", "max"), _("must be at least poll.min ({min:g} seconds)").format(min=config.poll.min)
-            )
+        self._check_polling()
         if config.secrets.days < 0:
             self._report(("secrets", "days"), _("the number of days must not be negative"))
         for name in [name for name in ("quiet", "critical_after") if getattr(config.notices, name) < 0]:

@@ -12,7 +12,15 @@ from collections.abc import Collection
 
 from medmost.store.clock import StoreClock
 from medmost.store.database import Database
-from medmost.store.leader import LEASE_SECONDS, MAX_LEASE_SECONDS, Leader, Leaders, count_leases, end_lease
+from medmost.store.leader import (
+    LEASE_SECONDS,
+    MAX_LEASE_SECONDS,
+    Leader,
+    Leaders,
+    Leadership,
+    count_leases,
+    end_lease,
+)
 from medmost.store.transaction import Transaction
 
 COMMON_HOLDER = "polling by kind"
@@ -89,6 +97,11 @@ class PollLeases:
         if leader.token is None and len(self._held()) >= self._share():
             return None
         return leader if await leader.is_leader() else None
+
+    def held_term(self, kind: str) -> Leadership | None:
+        """Return the current term of a kind's lease if this process holds it, without acquiring it."""
+        leader = self._leader(kind)
+        return None if leader.token is None else leader.term()
 
     async def release_surplus(self, busy: Collection[str]) -> None:
         """Release the leases beyond this process's share, except those of the kinds in `busy`."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from medmost.systems.clock import Clock
-from medmost.systems.http.limits import PURPOSE
+from medmost.systems.http.limits import PURPOSE, is_quick_read
 
 TOLERANCE_SECONDS = 5.0
 """The difference in seconds that can be attributed to rounding and slow responses."""
@@ -42,9 +42,10 @@ class RemoteClock:
     def backward_jump(self, kind: str, remote_time: datetime, started_at: float) -> timedelta:
         """Return how far the remote clock was set back since the last completed polling cycle of `kind`.
 
-        `started_at` is the monotonic time at which this cycle started, so a slow response is no jump.
+        `started_at` is the monotonic time at which this cycle started, so a slow response is no jump. A quick
+        read leaves the jump to the next cycle.
         """
-        if kind not in self._cycle_starts:
+        if kind not in self._cycle_starts or is_quick_read():
             return timedelta(0)
         remote_start, local_start = self._cycle_starts[kind]
         lost_seconds = (started_at - local_start) - (remote_time - remote_start).total_seconds()
@@ -57,8 +58,8 @@ class RemoteClock:
     def finished(self, kind: str, started: datetime, started_at: float) -> None:
         """Record a completed polling cycle and its start time.
 
-        `started` is from the remote clock, and `started_at` is from the local monotonic clock. A list that an
-        audit reads is ignored, because it would hide a jump from the next polling cycle.
+        `started` is from the remote clock, and `started_at` is from the local monotonic clock. An audit or a
+        quick read is ignored, because it would hide a jump from the next polling cycle.
         """
-        if PURPOSE.get() not in ("audit", "verify"):
+        if PURPOSE.get() not in ("audit", "verify", "quick"):
             self._cycle_starts[kind] = (started, started_at)

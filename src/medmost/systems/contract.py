@@ -18,7 +18,7 @@ from typing import Any, Protocol, runtime_checkable
 
 import msgspec
 
-from medmost.domain.errors import MedmostError
+from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.wait_reasons import WaitReason as WaitReason  # noqa: PLC0414  # public re-export
 from medmost.systems.http.context_vars import set_temporarily
@@ -148,6 +148,23 @@ class ComposesRecords(Protocol):
 
     async def read_many(self, kind: str, refs: Sequence[str]) -> list[Observation]:
         """Return the current versions of the records that exist."""
+        ...
+
+
+class CoarseTimeFilter(Transient):
+    """A list has returned records from long before the requested time, as a filter by day does."""
+
+
+@runtime_checkable
+class ListsRecentChanges(Protocol):
+    """A system whose lists can serve quick reads."""
+
+    def recent_changes(self, kind: str, seconds: float) -> AsyncIterator[Page]:
+        """Yield the changes of the last `seconds`, without the overlap, or raise `CoarseTimeFilter`."""
+        ...
+
+    def has_spare_capacity(self) -> bool:
+        """Return whether other work leaves enough of the rate limit for a round of quick reads."""
         ...
 
 

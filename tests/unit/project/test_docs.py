@@ -127,6 +127,7 @@ def error_codes() -> set[str]:
     check += read_text(ROOT / "src/medmost/features/checks/clinic_api.py")
     check += read_text(ROOT / "src/medmost/features/checks/unnoticed_service.py")
     check += read_text(ROOT / "src/medmost/features/checks/time_zones.py")
+    check += read_text(ROOT / "src/medmost/features/checks/quick_reads.py")
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'findings\.(?:add|add_error)\(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'"MM-SYS-[A-Z]+": \(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'code = "([A-Z]+)" if .* else "[A-Z]+"', check)}

@@ -13,6 +13,7 @@ from medmost.config.system_files import systems_of
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.features.checks.findings import FindingsBuilder
+from medmost.features.checks.quick_reads import check_quick_reads
 from medmost.features.checks.schemas import CheckFinding
 from medmost.features.checks.unnoticed_service import check_unnoticed, response_seconds
 from medmost.features.common.search_filters import unknown_placeholder_message, unknown_placeholders
@@ -35,6 +36,7 @@ async def check_clinic_api(app: App) -> list[CheckFinding]:
     if app.context.guesses:
         findings.add("GUESS", "problem", Message.of(unconfirmed_error(app.context.guesses)))
     await _check_cycle(findings, app)
+    await check_quick_reads(findings, app)
     await _check_totals(findings, app)
     _check_searches(findings, app)
     await check_unnoticed(findings, app)

@@ -67,6 +67,7 @@ ADVICE: Final[dict[str, Message]] = {
     "CYCLE": _(
         "records will be late: ask the system's operator for a higher rate limit or a list of changes"
     ),
+    "QUICK": _("increase or remove poll.quick, or agree on a higher per_minute with the system's operator"),
     "TOTAL": _(
         "compare `list.pages` in the system file with the specification; "
         "after a correction, run medmost audit --repair to read the omitted records"

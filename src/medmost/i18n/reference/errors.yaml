@@ -2641,6 +2641,13 @@ check:
       ru:
         - Расчётная длительность цикла опроса списков по пациентам.
         - Если она велика, запросите повышение лимита запросов или список изменений.
+    MM-CHECK-QUICK:
+      en:
+        - The lists that get quick reads and their cost in requests, or the reason why a list gets none.
+        - If they are less frequent than configured, increase `per_minute` or `poll.quick`. If no list gets them, remove `poll.quick`.
+      ru:
+        - Списки с быстрым чтением и число запросов на него либо причина, по которой оно невозможно.
+        - Если оно выполняется реже заданного, увеличьте `per_minute` или `poll.quick`. Если оно невозможно ни для одного списка, удалите `poll.quick`.
     MM-CHECK-GUESS:
       en:
         - Whether a drafted file has unconfirmed guesses.

@@ -15,6 +15,7 @@ medmost_observations_total: Полученные записи по резуль�
 medmost_oldest_due_delivery_seconds: Возраст самой старой доставки, готовой к отправке; для истории — не больше времени с последней записи
 medmost_pairs: Пары по состояниям
 medmost_poll_seconds: Длительность опроса одного типа данных
+medmost_quick_reads_total: Быстрые чтения, срок которых наступил, по результатам
 medmost_role: 1 для каждой роли этого процесса
 medmost_state_bytes: Размер базы данных по таблицам; для SQLite — `all`
 medmost_system_maintenance: 1 во время окна обслуживания

@@ -99,6 +99,9 @@ poll.min:
 poll.max:
   en: The maximum polling interval, in seconds. For a fixed interval, set it to the value of `poll.min`
   ru: Максимальный интервал опроса, в секундах. Если равен `poll.min`, интервал постоянный
+poll.quick:
+  en: The seconds between quick reads of a clinic without webhooks, at least 5, or 0 for none. Set it only if the clinic stores restrictions before or with the result
+  ru: Интервал быстрого чтения клиники без вебхуков, не менее 5 секунд; 0 отключает его. Задавайте, только если клиника сохраняет ограничения доступа не позже результата
 poll.alarm:
   en: A data type is stale, and triggers a notification, if it is unread for 15 minutes (or `poll.max`) plus this number of seconds
   ru: Если тип данных не считывался 15 минут (или `poll.max`) плюс это число секунд, он считается устаревшим и отправляется уведомление

@@ -36,6 +36,7 @@ from medmost.sync.engine.backlog import BacklogReader
 from medmost.sync.engine.housekeeping import ClockMonitor
 from medmost.sync.engine.lists import ListReaders
 from medmost.sync.engine.outages import OutageMonitor, Subscribe
+from medmost.sync.engine.quick_reads import QuickPlan, QuickReads
 from medmost.sync.engine.roles import ALL
 from medmost.sync.engine.schedule import Freshness, PollInterval, PollSchedule
 from medmost.sync.engine.waiting_bookings import check_waiting_bookings
@@ -83,6 +84,7 @@ class Engine:
         stale_grace_seconds: float = 300.0,
         queue: Queue | None = None,
         leaders: Leaders | None = None,
+        quick: QuickPlan | None = None,
     ) -> None:
         self.context = context
         self.database = database
@@ -114,6 +116,9 @@ class Engine:
             context, database, systems, wakeup, self._resume, subscribe=subscribe
         )
         self.reachable = self.outage_monitor.reachable
+        self._quick_reads = QuickReads(
+            self.pollers[Side.EMIAS], self.leaders, quick or QuickPlan(), lambda: self.reachable[Side.EMIAS]
+        )
         self.pending_reads = context.schema_watch.to_read
         self._clock_monitor = ClockMonitor(
             context, database, self.leaders.leader_for("clock"), self.schedule.clock_set_back
@@ -142,6 +147,9 @@ class Engine:
                 for side in BOTH
                 for loop in (self._poll_loop, self._watch_loop)
             ]
+            if self._quick_reads.is_enabled:
+                quick_reads = failures.restarting(partial(self._quick_reads.run, stop), stop)
+                loops.append(cancel_on_stop(quick_reads, stop))
             self.schedule.start()
         if self.relay is not None and "relay" in roles:
             loops.append(self.relay.run(stop))
@@ -302,9 +310,10 @@ class Engine:
             self.context.skews[side] = skew_seconds
         started_at = self.context.clock.now()
         with on_first_error(partial(self.outage_monitor.check_now, side)):
-            result = await self.pollers[side].poll_once(
-                kind, leadership=leadership or SoleProcess(), on_progress=on_page
-            )
+            async with self._quick_reads.excluded(side, kind):
+                result = await self.pollers[side].poll_once(
+                    kind, leadership=leadership or SoleProcess(), on_progress=on_page
+                )
         self.on_poll(side, kind, result, self.context.clock.now() - started_at)
         if result.error is not None:
             log.warning("poll stopped", system=side.value, kind=kind, code=result.error.code)

@@ -33,5 +33,6 @@ Read `poll`, `webhooks` and `ingest` first. `medmost.sync.matching` finds the pa
 - `failed_records` holds a record that causes an unexpected exception, so that the others continue.
 - `new_records` is the fast path for previously unknown records.
 - `ranges` and `linked_patients` serve lists that are read in parts or per patient.
+- `quick_read` reads the last seconds of a list between two polling cycles.
 - `repair` reconciles the differences that an audit found.
 """

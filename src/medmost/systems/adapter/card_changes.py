@@ -19,6 +19,7 @@ from medmost.domain.record import Observation
 from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.contract import Cursor, Page, reading
 from medmost.systems.http.context_vars import set_temporarily
+from medmost.systems.http.limits import is_quick_read
 
 MAX_AGE_SECONDS: Final = 60.0
 """How long a list of changed cards serves reads by ID and pages of older records."""
@@ -66,7 +67,8 @@ class CardChanges:
     async def catch_up(self, client: CardList, *, oldest: float, required: float, max_pages: int) -> bool:
         """List the changes up to the time `required`, and return whether the cache has all of them.
 
-        A list that fails raises no error, because the caller can read its cards by ID instead.
+        A list that fails raises no error, because the caller can read its cards by ID instead. A quick
+        read gets the error, so that its lack of capacity does not make other callers read by ID.
 
         Args:
             oldest: The time at which the oldest usable card was cached.
@@ -82,7 +84,9 @@ class CardChanges:
                 self._unfinished = None
                 try:
                     await self._read(client, cursor, started_at, max_pages)
-                except MedmostError:  # even a denial, because an account may only be allowed to read by ID
+                except MedmostError as error:  # even a denial, because an account may only read by ID
+                    if is_quick_read() and error.code == "MM-SYS-BUSY":
+                        raise
                     self._retry_at = clock.clock.monotonic() + RETRY_SECONDS
             return self.listed_until >= required
 

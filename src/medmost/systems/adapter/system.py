@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 
@@ -27,7 +27,17 @@ from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.record import RecordForm, with_retained_cleared
 from medmost.systems.adapter.references import ReferenceExpander
 from medmost.systems.clock_skew import RemoteClock
-from medmost.systems.contract import Accepted, Cursor, Health, Page, SignedFile, Write, read_options, reading
+from medmost.systems.contract import (
+    Accepted,
+    CoarseTimeFilter,
+    Cursor,
+    Health,
+    Page,
+    SignedFile,
+    Write,
+    read_options,
+    reading,
+)
 from medmost.systems.error_mapping import (
     RemoteError,
     after_write,
@@ -48,6 +58,8 @@ from medmost.translation import gettext as _
 OK = 200
 ACCEPTED = 202
 """A successful status for a delete, because the record is read back afterward."""
+MAX_FILTER_ERROR = timedelta(minutes=2)
+"""A list that returns records from further before the requested time is too coarse for quick reads."""
 _METHODS: dict[bool, language.Method] = {True: "POST", False: "PUT"}
 """The default HTTP methods for a create (True) and an update (False)."""
 
@@ -129,6 +141,28 @@ class DeclarativeSystem:
 
     def position_at(self, at: datetime) -> Cursor:
         return self._pages.position_at(_truncate_to_second(at))
+
+    async def recent_changes(self, kind: str, seconds: float) -> AsyncIterator[Page]:
+        since = self._time_before(seconds)
+        async for page in self._changes_since(kind, since):
+            if any(record.stamp and record.stamp < since - MAX_FILTER_ERROR for record in page.observations):
+                raise CoarseTimeFilter(
+                    "MM-SYS-PAGE", _("the list returns records from before the requested time")
+                )
+            yield page
+
+    def _time_before(self, seconds: float) -> datetime:
+        """Return a time on the system's clock. It is right even if either clock has been set meanwhile."""
+        unix_time = self.remote_clock.unix_time()
+        now = self.remote_clock.now() if unix_time is None else datetime.fromtimestamp(unix_time, UTC)
+        return now - timedelta(seconds=seconds)
+
+    def _changes_since(self, kind: str, since: datetime) -> AsyncIterator[Page]:
+        """List from exactly `since`. Nested lists, such as that of the changed cards, keep their overlap."""
+        return self.changes(kind, self.position_at(since + self._lists.overlap))
+
+    def has_spare_capacity(self) -> bool:
+        return self._http.limits.has_spare_capacity()
 
     async def read(self, kind: str, ref: str, until: float | None = None) -> Observation | None:
         until = until or self._end()

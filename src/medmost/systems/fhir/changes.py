@@ -34,6 +34,7 @@ from medmost.systems.fhir.normalize.owners import REF_PREFIX, keys_of, ref_of
 from medmost.systems.fhir.normalize.standalone import is_laboratory
 from medmost.systems.fhir.reader import PART_TYPES, FhirReader
 from medmost.systems.fhir.versions import microseconds
+from medmost.systems.http.limits import is_quick_read
 
 BY_TIME = {"_lastUpdated": "ge{since}", "_sort": "_lastUpdated", "_count": "{size}"}
 CLOCK_ROUNDING = timedelta(seconds=2)
@@ -89,6 +90,7 @@ class ChangeFeed:
         self._types = types
         self._scanner = ListScanner(client)
         self._last_cycles: dict[str, tuple[Cursor, set[int]]] = {}
+        self._last_quick_reads: dict[str, tuple[Cursor, set[int]]] = {}
 
     def query(self, template: dict[str, Any], since: datetime | None) -> Parameters:
         values = {"since": since and self._lists.form.write(since), "size": self._lists.page_size}
@@ -115,8 +117,11 @@ class ChangeFeed:
         began = self._client.clock.monotonic()
         is_stored = read_options().known is not None
         # The cached versions are valid only for the reader that stored them, and not after a rewind.
-        last_cursor, versions = self._last_cycles.get(kind, (None, set()))
-        earlier = versions if is_stored and cursor == last_cursor else set()
+        # Quick reads have their own, so that a cycle still reads every record that they have omitted.
+        last_reads = self._last_quick_reads if is_quick_read() else self._last_cycles
+        last_cursor, versions = last_reads.get(kind, (None, set()))
+        continues = is_quick_read() or cursor == last_cursor
+        earlier = versions if is_stored and continues else set()
         cycle = _Cycle(kind, self._types[kind], self._start(cursor or {}), earlier, began)
         await self._reader.prepare(PER_REQUEST, force=cycle.type == "Patient")
         await self._finish_rechecks(cursor or {})
@@ -137,7 +142,7 @@ class ChangeFeed:
                 yield pending
                 if is_stored:
                     has_room = len(cycle.earlier) < MAX_CACHED_VERSIONS
-                    self._last_cycles[kind] = (
+                    last_reads[kind] = (
                         pending.cursor,
                         cycle.handled.union(cycle.earlier if has_room else ()),
                     )
@@ -150,7 +155,7 @@ class ChangeFeed:
         finished |= {name: cycle.cursor[name] for name in ("rechecked",) if name in cycle.cursor}
         yield replace(pending, cursor=finished)
         if is_stored:
-            self._last_cycles[kind] = finished, cycle.handled
+            last_reads[kind] = finished, cycle.handled
 
     def _start(self, cursor: Cursor) -> Cursor:
         """Return the position to read from. `deletes` is the cycle's lower bound, unless it reads all."""
@@ -379,7 +384,7 @@ class ChangeFeed:
         """Yield the Observations whose wait ended before the cycle. It has read all reports until then."""
         reader = self._reader
         index = self._reader.index
-        if index is None or cycle.type != REPORT:
+        if index is None or cycle.type != REPORT or is_quick_read():
             return
         if await index.is_catching_up():
             await reader.catch_up(cycle.kind)

@@ -527,6 +527,8 @@ class HttpClient:
         elif response is not None and response.status == 503:
             is_due_to_load = throttle.reject(ticket, now, may_be_outage=True)
             attempts.failure = Failure.OVERLOADED if is_due_to_load else Failure.BRIEF
+            if is_due_to_load:
+                self.limits.spare_capacity.record_rejection(now)
 
     def _check_environment(self, response: HttpResponse) -> None:
         """Raise `Fatal` if the system's environment is not the configured one (rule: same-environment)."""

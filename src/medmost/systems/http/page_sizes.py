@@ -11,6 +11,7 @@ from typing import Final
 from medmost.domain.errors import MedmostError, Transient
 from medmost.systems.clock import Clock
 from medmost.systems.error_mapping import TimedOut
+from medmost.systems.http.limits import is_quick_read
 from medmost.systems.http.repeats import without_repeats
 
 PAGES_BEFORE_GROWTH: Final = 2
@@ -68,6 +69,9 @@ class PageSizes:
         Raises:
             PageTimeout: Instead of `TimedOut`, if the size could be halved.
         """
+        if is_quick_read():  # its pages are nearly empty, so they prove nothing about a size
+            yield
+            return
         try:
             yield
         except TimedOut as error:

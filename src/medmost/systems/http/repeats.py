@@ -15,7 +15,7 @@ from medmost.domain.errors import Transient
 from medmost.domain.traffic.throttle import OVERLOAD_SECONDS
 from medmost.systems.http.calls import Call
 from medmost.systems.http.context_vars import set_temporarily
-from medmost.systems.http.limits import PURPOSE, TASK_DEADLINE
+from medmost.systems.http.limits import PURPOSE, TASK_DEADLINE, is_quick_read
 from medmost.systems.http.pacing import current_caller
 
 FIRST_DELAY_SECONDS: Final = 0.05
@@ -188,6 +188,8 @@ def _is_repeatable(call: Call, failure: Failure) -> bool:
     is_delivery = current_caller().delivery is not None
     if call.operation == "write":
         return is_delivery and failure in _RATE_LIMITED
+    if is_quick_read() and call.operation != "auth":  # it must not add to the system's load
+        return failure is Failure.BRIEF
     if failure is Failure.TIMEOUT:  # a page gets smaller instead
         return not call.is_page
     if failure is Failure.OWN_LIMIT:

@@ -55,6 +55,10 @@ class ThrottleQueue:
         self._numbers = count()
         self._admitted_at = -math.inf
 
+    @property
+    def has_waiters(self) -> bool:
+        return bool(self._waiters)
+
     async def take(self, caller: Caller, position: float, until: float) -> bool:
         """Wait for the request's turn. Return False if it does not come before the monotonic time `until`."""
         wakeup = asyncio.Event()

@@ -8,9 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from medmost.domain.record import FieldKey, Side
-from medmost.domain.states import PairState, Presence
-from medmost.domain.summaries import can_mislead
+from medmost.domain.record import FieldKey
+from medmost.domain.states import PairState
 from medmost.mapping.drift.classify import MIN_RUN
 from medmost.store.controls import drift, hold_scopes
 from medmost.store.controls.hold_scopes import HoldScope
@@ -58,17 +57,12 @@ def count_lacking(work: UnitOfWork, key: FieldKey, records: Collection[tuple[str
 
 
 def _replan_joined(work: UnitOfWork, key: FieldKey, before: HoldScope, after: HoldScope) -> None:
-    """Replan the undelivered changes of the clinics that have joined, and list those that now wait."""
-    kind = work.context.declared_kind(key.kind)
-    is_listed = kind.personal and can_mislead(kind, key.field)
+    """Replan the oldest undelivered changes of the clinics that have joined, which lists those that now wait.
+
+    The other pairs stay behind until their deliveries are claimed, and are replanned then.
+    """
     ids = pairs.ids_in_states(work.tx, [key.kind], [PairState.BEHIND], MAX_REPLANNED_PAIRS)
     for row in work.open_pairs(ids):
-        pair = row.pair
-        clinic = owning_clinic(pair)
-        if before.covers(clinic) or not after.covers(clinic):
-            continue
-        source = pair.emias.current or {}
-        is_edited = source.get(key.field) != (pair.emias.baseline or source).get(key.field)
-        if is_listed and is_edited and pair.side(Side.GOSUSLUGI).presence == Presence.HERE:
-            pair.unread_fields = tuple(sorted({*pair.unread_fields, key.field}))
-        replan(work, row)
+        clinic = owning_clinic(row.pair)
+        if after.covers(clinic) and not before.covers(clinic):
+            replan(work, row)

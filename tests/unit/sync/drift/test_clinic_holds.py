@@ -11,6 +11,7 @@ from medmost.domain.record import FieldKey, Side
 from medmost.features.status.collect import drift_status
 from medmost.store import settings
 from medmost.store.records import clinics as record_clinics
+from medmost.sync.drift import hold_scopes
 from medmost.sync.drift.held_fields import reload_holds
 from medmost.sync.pairs import clinics as clinic_index
 from medmost.sync.rereads import field_samples
@@ -335,6 +336,35 @@ async def test_undelivered_correction_is_listed_when_its_clinic_joins(tmp_path):
         await database.write(lambda tx: settings.pause_system(tx, "gosuslugi", False))
         await ended(city.env)
         assert "иной вывод" in city.conclusions()["wN0"]
+
+
+@pytest.mark.parametrize("renamed", ["aw", "w"], ids=["joins", "starts"])
+async def test_correction_in_a_long_backlog_is_listed_when_a_hold_overtakes_it(
+    tmp_path, monkeypatch, renamed
+):
+    monkeypatch.setattr(hold_scopes, "MAX_REPLANNED_PAIRS", 1)
+    async with city_with(tmp_path, a="NN", w="NNNN") as city:
+        database = city.env.database
+
+        def listed(tx):
+            ids = [id_ for (id_,) in tx.execute("SELECT pair FROM pair_cause WHERE cause = 'unread_change'")]
+            return {row.pair.emias.ref for row in city.env.context.load_pairs(tx, ids).values()}
+
+        await database.write(lambda tx: settings.pause_system(tx, "gosuslugi", True))
+        for name in ("wN0", "wN1"):
+            city.save(name, conclusion="иной вывод")
+        await city.env.synchronize()
+        for clinic in renamed:
+            city.rename(city.of(clinic)[-1])
+            await city.env.synchronize()
+        await database.write(lambda tx: settings.pause_system(tx, "gosuslugi", False))
+        await city.env.synchronize()
+        assert "иной" not in city.conclusions()["wN1"]
+        assert await database.read(listed) >= {"wN0", "wN1"}
+        assert "wN2" not in await database.read(listed)
+        await ended(city.env)
+        assert all("иной вывод" in city.conclusions()[name] for name in ("wN0", "wN1"))
+        assert not await database.read(listed)
 
 
 @pytest.mark.parametrize(("has_clinics", "scope"), [(True, "a"), (False, "")])

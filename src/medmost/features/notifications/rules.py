@@ -1,7 +1,8 @@
 """Pure functions that decide when events produce notifications. They use no clock and send nothing.
 
 An incident opens with its first event and is announced once. It closes when the matching recovery event has
-held for the quiet period. Events in between, including flapping, produce no further notifications.
+held for the quiet period. Events in between, including flapping, produce no further notifications, unless a
+field hold has spread to more clinics.
 """
 
 from __future__ import annotations
@@ -135,6 +136,9 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
             incident = OngoingIncident(event=event)
             if group in _IMMEDIATE_GROUPS or event.kind in ROUTE_EVENTS:
                 return self._announce(group, incident, event.at, new_notifications)
+        elif _has_spread(incident.event, event):
+            wider = msgspec.structs.replace(incident.event, clinics=event.clinics, has_spread=True)
+            return self._announce(group, OngoingIncident(event=wider), event.at, new_notifications)
         elif incident.recovered_at is not None:
             has_relapsed = incident.has_relapsed or event.at - incident.recovered_at >= self.quiet
             incident = msgspec.structs.replace(incident, recovered_at=None, has_relapsed=has_relapsed)
@@ -323,6 +327,11 @@ def acknowledged(state: NotifierState, until: datetime | None = None) -> tuple[N
     outbox = tuple(entry for entry in state.outbox if not entry.waits or entry.notification.incident in newer)
     state = msgspec.structs.replace(state, incidents=incidents, digests=digests, outbox=outbox)
     return state, list(dict.fromkeys([*sorted([*open_incidents, *open_digests]), *canceled]))
+
+
+def _has_spread(announced: Event, event: Event) -> bool:
+    """Return whether a hold now covers a clinic that was not announced. An empty list means all."""
+    return bool(announced.clinics) and not (event.clinics and set(event.clinics) <= set(announced.clinics))
 
 
 def _text_key(group: str, start: Event) -> str:

@@ -101,6 +101,7 @@ class Event(msgspec.Struct, frozen=True, kw_only=True):
     age_seconds: float | None = None  # of a stale list
     last_error: str = ""  # the code of that list's last error
     clinics: tuple[str, ...] = ()  # the names of those to which a field hold is limited
+    has_spread: bool = False  # the hold covers more clinics than when it was first announced
 
 
 class Notification(msgspec.Struct, frozen=True, kw_only=True):

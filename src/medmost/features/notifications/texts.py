@@ -31,6 +31,8 @@ _LINK_CAUSES: Final = {
 _HELD_CLINICS: Final = NotificationText(
     "The hold covers only these clinics: {clinics}. Others join it if their records show the same change."
 )
+_SPREAD_TO_CLINICS: Final = NotificationText("The hold has spread, and now covers these clinics: {clinics}.")
+_SPREAD_TO_ALL: Final = NotificationText("The hold has spread, and now covers all clinics.")
 
 
 def render_test_notification(at: datetime, lang: Lang) -> Notification:
@@ -78,9 +80,11 @@ def render_notification(
     if text == "stale" and event.age_seconds is not None:
         summary, _, advice = body.partition("\n")
         body = f"{summary} {describe_delay(event.age_seconds, mask(event.last_error), lang)}\n{advice}"
-    if text == "drift" and event.clinics:
+    if text == "drift" and (event.clinics or event.has_spread):
+        spread = _SPREAD_TO_CLINICS if event.clinics else _SPREAD_TO_ALL
+        scope = spread if event.has_spread else _HELD_CLINICS
         summary, _, advice = body.partition("\n")
-        body = f"{summary}\n{_HELD_CLINICS.text(lang).format(clinics='; '.join(event.clinics))}\n{advice}"
+        body = f"{summary}\n{scope.text(lang).format(clinics='; '.join(event.clinics))}\n{advice}"
     return Notification(
         code=f"MM-NTF-{text.upper()}", group=group, title=f"medmost: {title}", body=body, at=at
     )

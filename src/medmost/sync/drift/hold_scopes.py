@@ -44,6 +44,7 @@ def extend_scope(work: UnitOfWork, key: FieldKey, clinics: Collection[str]) -> N
     if after.held_clinics != before.held_clinics:
         names = " ".join(after.held_clinics) or "all"
         work.add_journal_note("drift-clinics", f"{key.kind} {key.field} {names}")
+        work.emit_event("drift", key.side.value, key.kind, f"MM-DRIFT-{hold.what.upper()}")
         _replan_joined(work, key, before, after)
 
 

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from contextlib import asynccontextmanager
 from copy import deepcopy
+from unittest.mock import Mock
 
 import pytest
 
 from medmost.domain.record import FieldKey, Side
+from medmost.features.notifications import notifier
+from medmost.features.notifications.forwarding import forward_events
 from medmost.features.status.collect import drift_status
 from medmost.store import settings
 from medmost.store.records import clinics as record_clinics
@@ -15,6 +18,7 @@ from medmost.sync.drift import hold_scopes
 from medmost.sync.drift.held_fields import reload_holds
 from medmost.sync.pairs import clinics as clinic_index
 from medmost.sync.rereads import field_samples
+from support.console.server import app_of
 from support.memory.accidents import LABEL, FileSite
 from support.memory.app import memory_env
 from support.memory.drift import altered_responses, ended, rename_field
@@ -282,6 +286,22 @@ async def test_one_renamed_value_adds_a_clinic_and_the_fourth_adds_all(tmp_path)
         await city.env.synchronize()
         assert await city.scopes() == [""]
         assert "иной" not in city.conclusions()["zN0"]
+
+
+async def test_notification_follows_whenever_a_hold_covers_more_clinics(tmp_path, monkeypatch):
+    post = Mock(wraps=notifier.post)
+    monkeypatch.setattr(notifier, "post", post)
+    async with city_with(tmp_path, **dict.fromkeys("abcde", "NN")) as city:
+        app = app_of(city.env, tmp_path)
+        for name in ("aN0", "aN1", "bN0", "cN0", "dN0", "eN0"):
+            city.rename(name)
+            await city.env.synchronize()
+            await forward_events(app)
+        sent = [call.args[1] for call in post.call_args_list]
+        bodies = [notification.body for notification in sent if notification.code == "MM-NTF-DRIFT"]
+        named = ["".join(clinic for clinic in "abcde" if oid(clinic) in body) for body in bodies]
+        assert named == ["a", "ab", "abc", ""]
+        assert "во всех поликлиниках" in bodies[-1]
 
 
 async def test_hold_of_two_clinics_needs_both_to_return(tmp_path):

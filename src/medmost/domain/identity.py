@@ -239,6 +239,12 @@ def has_other_policy(previous: Person, current: Person) -> bool:
     return is_replaced and not shares_snils_with_consenter(previous, current)
 
 
+def has_same_name(a: Person, b: Person) -> bool:
+    """Return whether the last and first names match. A placeholder, which twins share, does not."""
+    names_agree = all(_compare_names(a, b, name) == "agree" for name in ("last_name", "first_name"))
+    return names_agree and _is_name(a.first_name)
+
+
 def completed(person: Person, source: Person) -> Person:
     """Return `person` with its missing attributes and a placeholder first name taken from `source`."""
     missing = {name: getattr(source, name) for name in ATTRIBUTES if getattr(person, name) is None}

@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from medmost.domain.identity import (
     Person,
     has_other_policy,
+    has_same_name,
     may_be_different_patients,
     name_and_birth,
     name_key,
@@ -288,6 +289,13 @@ def test_only_another_valid_number_without_proof_is_another_policy(
     previous: dict[str, Any], expected: bool
 ) -> None:
     assert has_other_policy(variant(**previous), ALENA) == expected
+
+
+def test_a_shared_placeholder_is_not_the_same_name() -> None:
+    unnamed = variant(first_name="Девочка")
+    assert has_same_name(variant(birth_date="1950-05-05"), ALENA)
+    assert not has_same_name(variant(last_name="Чужая"), ALENA)
+    assert not has_same_name(unnamed, unnamed)
 
 
 def test_person_with_single_name_matches_new_policy() -> None:

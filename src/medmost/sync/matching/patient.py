@@ -12,6 +12,7 @@ from medmost.domain.identity import (
     ATTRIBUTES,
     compare_with_consenter,
     has_other_policy,
+    has_same_name,
     may_be_different_patients,
     person_of,
     same_person,
@@ -71,18 +72,22 @@ def _may_reuse_lost_id(
 
     Both systems are paused for a restore. A correction would move the link before the operator has stated the
     time of the backup, whereas a quarantined card can still be detached. Without a pause, a correction is
-    more likely, unless the last name and the birth date have changed together with the number.
+    more likely, unless it would move a link to another name, or replace the last name and the birth date.
     """
     observation = mapped.observation
     is_renumbered = stored_fields.get("policy_number") != new_fields.get("policy_number")
     if observation.side is not Side.EMIAS or not is_renumbered:
+        return False
+    if Hold.DUPLICATE in row.pair.holds:  # a newborn's card can have the mother's number at first
         return False
     previous, current = person_of(stored_fields), person_of(new_fields)
     is_later = compare_times(row.pair.emias.modified_ms, observation.modified_ms) > 0
     if not (is_later and has_other_policy(previous, current)):
         return False
     is_dissimilar = {"last_name", "birth_date"}.issubset(compare_with_consenter(previous, current).reasons)
-    return is_dissimilar or settings.paused_systems(work.tx).issuperset(side.value for side in BOTH)
+    would_move_link = work.linked(row.patient_index) and not has_same_name(previous, current)
+    is_paused = settings.paused_systems(work.tx).issuperset(side.value for side in BOTH)
+    return is_paused or would_move_link or is_dissimilar
 
 
 def _departs_from_consenter(

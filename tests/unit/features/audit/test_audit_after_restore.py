@@ -266,9 +266,9 @@ def twin(number, first_name="Девочка"):
     return document("policy", EMIAS, policy_number=number, **person)
 
 
-async def register_twin(site, number):
+async def register_twin(site, number, first_name="Девочка"):
     """Link a new patient who has one result, and return the ID of the card."""
-    card = site.clinic.put("policy", twin(number))
+    card = site.clinic.put("policy", twin(number, first_name))
     site.clinic.put("result", result(number, "first"))
     await site.env.synchronize()
     await site.env.link(number)
@@ -301,9 +301,36 @@ async def test_a_link_does_not_follow_a_lost_cards_id_to_a_similar_patient(site,
     assert [task["cause"] for task in (await site.run("tasks.list"))[1]] == reviews
 
 
+@pytest.mark.parametrize(
+    ("first_name", "changes"),
+    [("Девочка", {}), ("Зоя", {"lastName": "Чужая"}), ("Зоя", {"firstName": "Ада"})],
+    ids=["unnamed twin", "other last name", "named twin"],
+)
+async def test_a_link_does_not_follow_a_reused_id_without_a_pause(site, first_name, changes):
+    restore, statement = back_up(site)
+    card = await register_twin(site, FIRST_TWIN, first_name)
+    restore()
+    assert enter(site, "policy", twin(SECOND_TWIN, first_name) | changes) == card
+    site.clinic.put("result", result(SECOND_TWIN, "second"))
+    await site.env.synchronize()
+    assert results(site.env, PORTAL) == [("first", FIRST_TWIN)]
+    assert twins_cards(site, PORTAL) == [FIRST_TWIN]
+    await repair(site, kind="policy", **statement)
+    assert FIRST_TWIN in twins_cards(site, EMIAS)
+
+
+async def test_an_unlinked_newborn_gets_a_name_and_a_number_without_a_task(site):
+    card = site.clinic.put("policy", twin(FIRST_TWIN))
+    await site.env.synchronize()
+    site.clinic.put("policy", twin(SECOND_TWIN, "Зоя"), card)
+    await site.env.synchronize()
+    assert (twins_cards(site, PORTAL), (await site.run("tasks.list"))[1]) == ([SECOND_TWIN], [])
+
+
 async def test_the_same_first_name_does_not_make_a_reused_card_a_correction(site):
     restore, statement = back_up(site)
-    card = await register_twin(site, FIRST_TWIN)
+    card = site.clinic.put("policy", twin(FIRST_TWIN))
+    await site.env.synchronize()
     restore()
     stranger = twin(SECOND_TWIN) | {"lastName": "Чужая", "birthDate": "1950-05-05"}
     assert enter(site, "policy", stranger) == card
@@ -315,9 +342,9 @@ async def test_the_same_first_name_does_not_make_a_reused_card_a_correction(site
 
 @pytest.mark.parametrize(("number", "is_paused"), [(MISTYPED, True), (FIRST_TWIN, False)])
 async def test_a_corrected_number_is_still_applied(site, number, is_paused):
-    card = await register_twin(site, number)
+    card = await register_twin(site, number, "Зоя")
     await site.pause(is_paused)
-    site.clinic.put("policy", twin(SECOND_TWIN), card)
+    site.clinic.put("policy", twin(SECOND_TWIN, "Зоя"), card)
     await site.env.synchronize()
     await site.pause(False)
     assert (twins_cards(site, PORTAL), (await site.run("tasks.list"))[1]) == ([SECOND_TWIN], [])

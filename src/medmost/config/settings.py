@@ -352,9 +352,9 @@ class JournalSettings(_Section, frozen=True, kw_only=True):
 class SafetyStopSettings(_Section, frozen=True, kw_only=True):
     """The number of deletions and changes in one polling cycle that triggers a safety stop.
 
-    Percentages are relative to the known records of the kind. A count up to `*_least` never triggers a stop,
-    and a count above `*_most` always does. A change is a previously synchronized record that was modified in
-    one system.
+    Cycles that start within five minutes count as one. Percentages are relative to the known records of the
+    kind. A count up to `*_least` never triggers a stop, and a count above `*_most` always does. A change is a
+    previously synchronized record that was modified in one system.
     """
 
     deletes_percent: int = 5

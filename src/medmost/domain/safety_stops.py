@@ -55,9 +55,9 @@ class Limit(msgspec.Struct, frozen=True):
 
 
 DELETES = Limit(percent=5, least=20, most=500)
-"""Limit for deletions of one kind on one side in one polling cycle."""
+"""Limit for deletions of one kind on one side in one counting period."""
 CHANGES = Limit(percent=30, least=200)
-"""Limit for changes to known records of a kind on a side in one polling cycle (rule: stops-count-others)."""
+"""Limit for changes to known records of a kind on a side in one period (rule: stops-count-others)."""
 MAX_HELD_CLINICS = 3
 """The number of clinics above which an excess counts as spread, so that a stop holds all clinics."""
 MIN_KNOWN_RECORDS = 20
@@ -73,7 +73,7 @@ MAX_FLIP_HISTORY = 8
 
 # ---------------------------------------------------------------- mass changes
 def deletes(deleted: int, known: int, limit: Limit = DELETES) -> SafetyStopVerdict:
-    """Stop if a polling cycle has `deleted` tombstones and this exceeds the limit for `known` records."""
+    """Stop if a period has `deleted` tombstones and this exceeds the limit for `known` records."""
     allowed = limit.of(known)
     return (
         SafetyStopVerdict("MM-BRAKE-DELETES", f"deletes:{deleted}/{allowed}") if deleted > allowed else PASSED
@@ -81,7 +81,7 @@ def deletes(deleted: int, known: int, limit: Limit = DELETES) -> SafetyStopVerdi
 
 
 def mass_change(changed: int, known: int, limit: Limit = CHANGES) -> SafetyStopVerdict:
-    """Stop if too many known records changed in one polling cycle. New records do not count."""
+    """Stop if too many known records changed in one counting period. New records do not count."""
     allowed = limit.of(known)
     return (
         SafetyStopVerdict("MM-BRAKE-CHANGES", f"changes:{changed}/{allowed}") if changed > allowed else PASSED

@@ -1,4 +1,4 @@
-"""The polling cursor of each system and kind, and the counters of its current polling cycle."""
+"""The polling cursor of each system and kind, and the counters of its current counting period."""
 
 from __future__ import annotations
 
@@ -6,10 +6,13 @@ from typing import Any, NamedTuple
 
 import orjson
 
+from medmost.store import settings
 from medmost.store.transaction import Transaction
 
 RESUME_WINDOW_SECONDS = 3600.0
 """Seconds after its start during which an interrupted polling cycle is resumed with its counters."""
+MIN_PERIOD_SECONDS = 300.0
+"""The shortest counting period of the safety stops. It equals the default polling interval."""
 
 
 def cursor(tx: Transaction, system: str, kind: str) -> dict[str, Any] | None:
@@ -47,7 +50,7 @@ def rewind_kind(tx: Transaction, kind: str) -> None:
 
 
 class CycleCounters(NamedTuple):
-    """Counters for one side and kind since its polling cycle started, including webhooks and single reads."""
+    """Counters for one side and kind in a counting period, including webhooks and single reads."""
 
     deletes: int = 0
     changes: int = 0  # changes to pairs that have been in sync before
@@ -68,7 +71,10 @@ def add_to_counters(tx: Transaction, system: str, kind: str, increment: CycleCou
 
 
 def reset_counters(tx: Transaction, system: str, kind: str) -> None:
-    """Reset the counters. An empty `system` or `kind` matches all systems or kinds."""
+    """Reset the counters, and end their period. An empty `system` or `kind` matches all of them."""
+    query = "SELECT system, kind FROM cursor WHERE ? IN ('', system) AND ? IN ('', kind)"
+    for list_system, list_kind in tx.execute(query, (system, kind)).fetchall():
+        settings.delete(tx, _period_setting(list_system, list_kind))
     tx.execute(
         "UPDATE cursor SET deletes = 0, changes = 0, older = 0 WHERE ? IN ('', system) AND ? IN ('', kind)",
         (system, kind),
@@ -83,11 +89,11 @@ _WHILE_STOPPED = (
 
 
 def start_cycle(tx: Transaction, system: str, kind: str, at: float) -> None:
-    """Start a polling cycle and reset its counters, unless it resumes an interrupted cycle.
+    """Start a polling cycle, and a new counting period if the current one has lasted long enough.
 
-    A cycle that resumes after an error or a crash retains its counters. Otherwise, a mass deletion could
-    arrive in parts that each stay below the limit. After `RESUME_WINDOW_SECONDS` seconds, it counts as a new
-    cycle.
+    A cycle that resumes after an error or a crash retains its counters, and so does one that starts early.
+    Otherwise, a mass deletion could arrive in parts that each stay below the limit. After
+    `RESUME_WINDOW_SECONDS` seconds, a resumed cycle counts as a new one.
     """
     rewind_query = "UPDATE cursor SET again = 2, position = NULL WHERE system = ? AND kind = ? AND again = 1"
     tx.execute(rewind_query, (system, kind))
@@ -101,11 +107,32 @@ def start_cycle(tx: Transaction, system: str, kind: str, at: float) -> None:
         return
     tx.execute(
         "INSERT INTO cursor (system, kind, started_at, deletes, changes, older) VALUES (?,?,?,0,0,0) "
-        "ON CONFLICT (system, kind) "
-        "DO UPDATE SET started_at = excluded.started_at, older = 0, "
-        f"deletes = {_WHILE_STOPPED.format('deletes')}, changes = {_WHILE_STOPPED.format('changes')}",
+        "ON CONFLICT (system, kind) DO UPDATE SET started_at = excluded.started_at",
         (system, kind, at),
     )
+    period = settings.setting(tx, _period_setting(system, kind))
+    is_early = period is not None and 0 <= at - float(period) < MIN_PERIOD_SECONDS
+    if started_at is None or not is_early:
+        _start_period(tx, system, kind, at)
+
+
+def _start_period(tx: Transaction, system: str, kind: str, at: float) -> None:
+    settings.set_setting(tx, _period_setting(system, kind), str(at))
+    tx.execute(
+        f"UPDATE cursor SET older = 0, deletes = {_WHILE_STOPPED.format('deletes')}, "
+        f"changes = {_WHILE_STOPPED.format('changes')} WHERE system = ? AND kind = ?",
+        (system, kind),
+    )
+
+
+def _period_setting(system: str, kind: str) -> str:
+    return f"stop.period.{system}.{kind}"
+
+
+def period_started_at(tx: Transaction, system: str, kind: str) -> float:
+    """Return the start of the counting period. After a reset, the rest of the polling cycle is one."""
+    period = settings.setting(tx, _period_setting(system, kind))
+    return cycle_started_at(tx, system, kind) if period is None else float(period)
 
 
 def finish_cycle(tx: Transaction, system: str, kind: str, at: float) -> bool:

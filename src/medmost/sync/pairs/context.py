@@ -92,7 +92,7 @@ DEFAULT_RETENTION = RetentionPeriods()
 class Limits(msgspec.Struct):
     """Limits that operators can change at runtime. `sync.engine.live_settings` reloads them."""
 
-    deletes: safety_stops.Limit = safety_stops.DELETES  # maximum per polling cycle without operator approval
+    deletes: safety_stops.Limit = safety_stops.DELETES  # maximum per period without operator approval
     changes: safety_stops.Limit = safety_stops.CHANGES
     windows: Mapped[Side, tuple[Window, ...]] = {}  # scheduled maintenance windows
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from collections.abc import Iterator
+from functools import cache, partial
 from typing import Final, NamedTuple
 
 from medmost.domain.record import BOTH, Side
@@ -25,18 +27,40 @@ class Tally(NamedTuple):
     group: Group
 
 
-def _new_findings(work: UnitOfWork) -> dict[Tally, Counter[str]]:
-    """Count by clinic the external deletes and changes that cause a write, and the older versions."""
-    found: defaultdict[Tally, Counter[str]] = defaultdict(Counter)
+class _Finding(NamedTuple):
+    tally: Tally
+    pair: int
+    clinic: str
+
+
+def _findings(work: UnitOfWork) -> Iterator[_Finding]:
+    """Yield the external deletes and changes that cause a write, and the older versions."""
     for pair, side, change_type in work.counted_changes:
         pending = filter(None, (work.delivery(pair, target) for target in BOTH))
         if delivery := next((item for item in pending if change_type.at(side) in item.triggers), None):
-            found[Tally(side, delivery.kind, change_type.value, work.groups.get(pair, "all"))][
-                delivery.clinic
-            ] += 1
+            tally = Tally(side, delivery.kind, change_type.value, work.groups.get(pair, "all"))
+            yield _Finding(tally, pair, delivery.clinic)
     for record in work.older_versions:
-        group = work.groups.get(work.alias(record.kind, record.side, record.ref)[0] or 0, "all")
-        found[Tally(record.side, record.kind, OLDER, group)][""] += 1
+        pair = work.alias(record.kind, record.side, record.ref)[0] or 0
+        yield _Finding(Tally(record.side, record.kind, OLDER, work.groups.get(pair, "all")), pair, "")
+
+
+def _new_findings(work: UnitOfWork) -> dict[Tally, Counter[str]]:
+    """Count the findings by clinic. Except in rereads, a record counts once in a counting period."""
+    period_started_at = cache(partial(cursors.period_started_at, work.tx))
+    found: defaultdict[Tally, Counter[str]] = defaultdict(Counter)
+    for tally, pair, clinic in _findings(work):
+        if work.context.kind(tally.kind).expires:
+            continue  # its records are removed automatically
+        row = work.rows.get(pair)
+        if row is not None and not work.purpose.is_reread:
+            period = period_started_at(tally.side.value, tally.kind)
+            name = f"{tally.side}:{tally.what}"
+            if row.pair.counted_in.get(name) == period:
+                continue
+            row.pair.counted_in[name] = period
+            work.dirty.add(pair)
+        found[tally][clinic] += 1
     return found
 
 
@@ -44,16 +68,14 @@ def add_findings(work: UnitOfWork) -> dict[Tally, int]:
     """Store the findings of a transaction, and return their totals with the earlier ones."""
     totals = {}
     for tally, by_clinic in sorted(_new_findings(work).items()):
-        if work.context.kind(tally.kind).expires:
-            continue  # its records are removed automatically
         totals[tally] = 0
         if not work.purpose.is_reread:
             added = CycleCounters(0, 0, 0)._replace(**{tally.what: by_clinic.total()})
             totals[tally] = getattr(
                 cursors.add_to_counters(work.tx, tally.side.value, tally.kind, added), tally.what
             )
-        starts_cycle = totals[tally] == by_clinic.total()
-        safety_stops.add_clinic_counts(work.tx, _counter(work, tally), by_clinic, restart=starts_cycle)
+        starts_period = totals[tally] == by_clinic.total()
+        safety_stops.add_clinic_counts(work.tx, _counter(work, tally), by_clinic, restart=starts_period)
     if work.purpose.is_reread:
         return {tally: sum(totals_by_clinic(work, tally).values()) for tally in totals}
     return totals

@@ -17,7 +17,6 @@ from medmost.domain.record import Side
 from medmost.domain.safety_stops import Limit
 from medmost.features.status.collect import status
 from medmost.i18n.safety_stops import REASONS
-from medmost.mapping import load_mappings
 from medmost.store.controls import safety_stops
 from medmost.store.controls import stages as kind_stages
 from medmost.store.history import events as event_log
@@ -29,25 +28,7 @@ from medmost.sync.stops import safety_stops as safety_stop_checks
 from medmost.sync.stops.environment import Canary, EnvironmentGuard, verify_environment, verify_rules
 from medmost.systems.contract import Page
 from support.memory.app import MemoryEnv, memory_env
-
-POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
-
-
-async def synced_policies(env: MemoryEnv, count: int) -> list[str]:
-    """Create `count` policies in EMIAS, synchronize them and return their EMIAS IDs."""
-    mapping = env.context.mappings["policy"]
-    refs = []
-    for index in range(count):
-        fields = {**POLICY, "policy_number": f"77564108341{index:05}", "snils": None}
-        refs.append(env.emias.put("policy", mapping.write(Side.EMIAS, fields, None)))
-    await env.synchronize()
-    assert await env.states("policy") == {"level": count}
-    return refs
-
-
-async def active_stops(env: MemoryEnv) -> list[tuple[str, str, str, str]]:
-    stops = await env.database.read(safety_stops.active)
-    return [(stop.code, stop.system, stop.kind, stop.detail) for stop in stops]
+from support.memory.stopped_policies import POLICY, active_stops, synced_policies
 
 
 async def events(env: MemoryEnv) -> list[tuple[str, str, str, str]]:
@@ -133,6 +114,7 @@ async def test_new_polling_cycle_resets_the_counters(tmp_path: Path) -> None:
         assert (await write(lambda tx: count_change(tx, (1000.0, False)))).deletes == 1
         assert (await write(lambda tx: count_change(tx, (1100.0, False)))).deletes == 2
         assert (await write(lambda tx: count_change(tx, (1200.0, True)))).deletes == 3
+        assert (await write(lambda tx: count_change(tx, (1299.0, True)))).deletes == 4
         assert (await write(lambda tx: count_change(tx, (1300.0, False)))).deletes == 1
         assert (
             await write(lambda tx: count_change(tx, (1300.0 + cursors.RESUME_WINDOW_SECONDS + 1, False)))

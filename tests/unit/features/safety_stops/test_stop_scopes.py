@@ -17,6 +17,7 @@ from medmost.features.safety_stops.schemas import ListSafetyStops, ReleaseSafety
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import safety_stops
 from medmost.store.records import deliveries
+from medmost.store.records.cursors import MIN_PERIOD_SECONDS
 from support.console.server import app_of
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.backlog import days_ago
@@ -171,6 +172,7 @@ async def test_deletes_without_a_write_do_not_count(city: City) -> None:
 async def test_earlier_cycles_do_not_make_a_clinic_suspect(city: City) -> None:
     first, second = await city.fill(clinics=2, each=7)
     await city.delete(*first[:ALLOWED])
+    city.env.context.clock.skipped_seconds += MIN_PERIOD_SECONDS
     await city.delete(*second)
     assert (city.booked(), await city.stops()) == (8, [("deletes", [oid(1)])])
 

@@ -27,7 +27,7 @@ from support.memory.fhir_offices import (
     slot_of,
     visit,
 )
-from support.memory.results import differences, withdraw_consent
+from support.memory.results import differences, repair, withdraw_consent
 
 AUDIT = AuditSettings()
 REFERRER = participant("Practitioner/d3", "REF")
@@ -90,6 +90,12 @@ async def verify(clinic: Clinic, app, kind: str) -> int:
         (visit(participant("Practitioner/d1"), ROOM), DOCTORS[1], office(1)),
         (visit(REFERRER, participant("Practitioner/d1"), ROOM), DOCTORS[3], office(1)),
         (visit(REFERRER), DOCTORS[3], office(1)),
+        (visit(participant("Practitioner/d1", "17"), ROOM, slot=None), DOCTORS[1], office(1)),
+        (
+            visit(participant("Practitioner/d2", status="declined"), participant("Practitioner/d1", "SPRF")),
+            DOCTORS[1],
+            office(1),
+        ),
         (visit(participant("PractitionerRole/vacant")), None, office(1)),
         (visit(REFERRER, ROOM, slot=None), DOCTORS[3], (None, None, "211")),
     ],
@@ -175,6 +181,14 @@ async def test_result_gains_the_condition_and_a_document_with_its_next_correctio
         await app.synchronize()
         assert conclusion(app).startswith("Результат исправлен")
         assert WARNING in conclusion(app)
+
+
+async def test_repair_before_the_first_pass_needs_no_signature(tmp_path) -> None:
+    async with upgraded(laboratory(UNFIT), tmp_path) as app:
+        sign_results(app)
+        await repair(app, "r")
+        await app.synchronize()
+        assert (len(app.gosuslugi.written("result")), await differences(app)) == (1, [])
 
 
 @pytest.mark.parametrize("is_signed", [False, True])

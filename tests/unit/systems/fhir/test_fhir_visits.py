@@ -94,6 +94,57 @@ async def test_referrer_does_not_stand_in_for_a_doctor_who_has_declined() -> Non
     assert await clinic.held_for("visit", "a") == ["participant[2].status"]
 
 
+@pytest.mark.parametrize("role", [{"text": "Лечащий врач"}, {"text": "Терапевт"}, coded("17", "urn:local")])
+async def test_doctor_with_a_local_role_is_shown_without_a_schedule(role: dict) -> None:
+    referrer = participant("Practitioner/d3", type=[{"text": "Направивший врач"}])
+    clinic = Clinic(*offices(), *visit(referrer, DOCTOR | {"type": [role]}, ROOM, slot=None))
+    assert actors_of(await clinic.fields("visit", "a")) == office(1)
+
+
+@pytest.mark.parametrize(
+    ("role", "expected"),
+    [
+        ({"text": "Врач"}, 2),
+        (coded("doctor", "urn:local"), 2),
+        ({"text": "Медсестра"}, 1),
+        (coded("SPRF") | {"text": "Врач"}, 1),
+        (coded("REF") | {"text": "Врач"}, 1),
+    ],
+)
+async def test_only_a_doctor_replaces_the_doctor_of_the_schedule(role: dict, expected: int) -> None:
+    clinic = Clinic(*offices(), *visit(participant("Practitioner/d2", type=[role])))
+    assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[expected]
+
+
+@pytest.mark.parametrize("has_snils", [True, False])
+@pytest.mark.parametrize("role", [coded("CON"), {"text": "Врач"}, coded("17", "urn:local")])
+async def test_schedule_does_not_bring_back_a_doctor_who_has_declined(role: dict, has_snils: bool) -> None:
+    nameless = [] if has_snils else [{"resourceType": "Practitioner", "id": "d1"}]
+    clinic = Clinic(*offices(), *nameless, *visit(DOCTOR | {"type": [role], "status": "declined"}))
+    assert await clinic.held_for("visit", "a") == ["participant[1].status"]
+
+
+async def test_second_performer_stands_in_for_a_doctor_who_has_declined() -> None:
+    participants = (DOCTOR | {"status": "declined"}, participant("Practitioner/d2", "SPRF"))
+    clinic = Clinic(*offices(), *visit(*participants))
+    assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[2]
+
+
+async def test_room_of_an_assistant_is_not_the_room_of_the_visit() -> None:
+    assistant = ROLE | {"id": "nurse", "practitioner": ref("Practitioner/d2")}
+    assistant["location"] = [ref("Location/r2")]
+    participants = (participant("PractitionerRole/nurse", "SPRF"), participant("PractitionerRole/role"))
+    clinic = Clinic(*offices(), ROLE, assistant, *visit(*participants, slot=None))
+    assert actors_of(await clinic.fields("visit", "a")) == office(1)
+
+
+async def test_move_to_a_colleague_replaces_a_consultant_who_owns_the_schedule() -> None:
+    clinic = Clinic(*offices(), slot_of(2, "13:00"), *visit(participant("Practitioner/d1", "CON"), ROOM))
+    await clinic.update("visit", "a", **place(2, "13:00"))
+    actors = [entry["actor"]["reference"] for entry in stored(clinic)["participant"]]
+    assert actors == ["Patient/p", "Practitioner/d2", "Location/r2"]
+
+
 async def test_role_without_a_practitioner_does_not_hide_the_doctor_of_a_schedule() -> None:
     actors = ("PractitionerRole/vacant", "Practitioner/d1", "Location/r0", "Location/r1")
     clinic = Clinic(*offices(), VACANCY, BUILDING, schedule(1, *actors), *visit())

@@ -9,23 +9,20 @@ from medmost.domain.appointments.skipped_values import SKIPPED
 from medmost.domain.record import Doc
 from medmost.domain.values import normalize
 from medmost.systems.adapter.record import ADDED
-from medmost.systems.fhir.datatypes import codes, copied, element, elements, string
+from medmost.systems.fhir.datatypes import copied, element, elements, string
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.identifiers import value_of
 from medmost.systems.fhir.normalize.participants import is_vacant_role, name_doctor
 from medmost.systems.fhir.normalize.places import name_room, of_type, workplaces
 from medmost.systems.fhir.normalize.references import identify
-
-_MAIN_ROLES = frozenset({"PPRF", "ATND"})
-_ATTENDING_ROLES = _MAIN_ROLES | {"PRF", "PART"}
-_ASSISTING_ROLES = frozenset({"SPRF", "CON"})
+from medmost.systems.fhir.normalize.visit_roles import Role, is_main, role_of
 
 
 def set_doctor_and_place(record: Normalized, graph: Graph) -> None:
     doc = record.doc
     stated = elements(doc, "participant")
     scheduled = _from_schedule(doc, graph)
-    ranked = sorted(stated, key=lambda entry: (entry.get("status") == "declined", not _is_main(entry)))
+    ranked = sorted(stated, key=lambda entry: (_has_declined(entry), not is_main(entry)))
     practitioners = [entry for entry in ranked if _actor(entry).get("type") == "Practitioner"]
     doctors = _doctors(practitioners, of_type(scheduled, "Practitioner"), doc, graph)
     skipped = [entry for entry in practitioners if entry not in doctors]
@@ -34,7 +31,7 @@ def set_doctor_and_place(record: Normalized, graph: Graph) -> None:
     implied = [] if doctors else of_type(scheduled, "Practitioner")[:1]
     for entry in doctors[:1]:
         name_doctor(_actor(entry), doc, graph)
-    bystanders = [entry for entry in skipped if not _sees_patient(entry, _ATTENDING_ROLES | _ASSISTING_ROLES)]
+    bystanders = [entry for entry in skipped if role_of(entry) is not Role.ATTENDING]
     actors = [_actor(entry) for entry in ranked if entry not in bystanders]
     employers = [] if of_type(actors, "Location") else workplaces([*map(_actor, bystanders)], doc, graph)
     # A referrer's employer is used only if nothing else names a clinic, and the referrer's room never.
@@ -57,27 +54,32 @@ def _identifier(actor: Doc) -> str:
     return value_of(element(actor, "identifier"))
 
 
-def _roles(participant: Doc) -> set[str]:
-    return {code for role in elements(participant, "type") for _, code in codes(role)}
+def _has_declined(participant: Doc) -> bool:
+    return participant.get("status") == "declined"
 
 
-def _is_main(participant: Doc) -> bool:
-    return not _MAIN_ROLES.isdisjoint(_roles(participant))
-
-
-def _sees_patient(participant: Doc, roles: frozenset[str]) -> bool:
-    """Return whether a participant takes part in the visit, in one of these roles or in no stated one."""
-    has_role = not elements(participant, "type") or not roles.isdisjoint(_roles(participant))
-    return has_role and participant.get("required") != "information-only"
+def _is_same_person(actor: Doc, other: Doc) -> bool:
+    keys = ((_identifier(actor), _identifier(other)), (actor.get("reference"), other.get("reference")))
+    return any(key and key == other_key for key, other_key in keys)
 
 
 def _doctors(practitioners: list[Doc], scheduled: list[Doc], doc: Doc, graph: Graph) -> list[Doc]:
-    """Return the participants who can be the visit's doctor. The Schedule's doctor precedes an assistant."""
-    people = [entry for entry in practitioners if not is_vacant_role(_actor(entry), doc, graph)]
-    attending = [entry for entry in people if _sees_patient(entry, _ATTENDING_ROLES)]
-    if attending or scheduled:
-        return attending
-    return [entry for entry in people if _sees_patient(entry, _ASSISTING_ROLES)]
+    """Return the participants who can be the visit's doctor.
+
+    A participant in a secondary role counts if the Schedule names that person or no doctor at all, or if
+    the visit's own doctors have declined.
+    """
+    people = [
+        entry
+        for entry in practitioners
+        if role_of(entry) is not Role.BYSTANDER and not is_vacant_role(_actor(entry), doc, graph)
+    ]
+    own = [entry for entry in people if role_of(entry) is Role.ATTENDING] or [
+        entry for entry in people if any(_is_same_person(_actor(entry), doctor) for doctor in scheduled)
+    ]
+    if not own:
+        return [] if scheduled else people
+    return people if all(map(_has_declined, own)) else own
 
 
 def _problems(doc: Doc, participants: list[Doc], skipped: list[Doc]) -> list[str]:

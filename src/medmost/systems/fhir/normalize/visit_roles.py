@@ -1,0 +1,54 @@
+"""Classify the role in which a Practitioner takes part in an Appointment."""
+
+from __future__ import annotations
+
+import re
+from enum import Enum, auto
+
+from medmost.domain.record import Doc
+from medmost.systems.fhir.datatypes import codes, elements, label
+
+_MAIN_CODES = frozenset({"PPRF", "ATND"})
+_ATTENDING_CODES = _MAIN_CODES | {"PRF", "PART"}
+_ASSISTING_CODES = frozenset({"SPRF", "CON"})
+_BYSTANDER_CODES = frozenset(
+    {"REF", "REFB", "ADM", "DIS", "CALLBCK", "ESC", "AUT", "ENT", "INF", "translator", "emergency"}
+)
+_BYSTANDER_WORDS = re.compile(
+    r"направ|сопровожд|перевод|регистратор|\b(referr|escort|translat|interpreter)", re.IGNORECASE
+)
+_DOCTOR_TITLE = re.compile(
+    r"((лечащий|принимающий|основной|attending|primary) )?"
+    r"(врач|доктор|специалист|исполнитель|doctor|physician|practitioner|performer|provider)",
+    re.IGNORECASE,
+)
+
+
+class Role(Enum):
+    ATTENDING = auto()
+    SECONDARY = auto()  # an assistant, a consultant or a role that medmost does not know
+    BYSTANDER = auto()  # the participant does not see the patient
+
+
+def role_of(participant: Doc) -> Role:
+    """Return a participant's role by its standard code or, without one, by its wording."""
+    concepts = elements(participant, "type")
+    stated = _codes(participant)
+    if participant.get("required") == "information-only":
+        return Role.BYSTANDER
+    if not concepts or stated & _ATTENDING_CODES:
+        return Role.ATTENDING
+    if stated & _ASSISTING_CODES:
+        return Role.SECONDARY
+    wordings = [*map(label, concepts), *stated]
+    if stated & _BYSTANDER_CODES or any(map(_BYSTANDER_WORDS.search, wordings)):
+        return Role.BYSTANDER
+    return Role.ATTENDING if any(map(_DOCTOR_TITLE.fullmatch, wordings)) else Role.SECONDARY
+
+
+def is_main(participant: Doc) -> bool:
+    return not _MAIN_CODES.isdisjoint(_codes(participant))
+
+
+def _codes(participant: Doc) -> set[str]:
+    return {code for role in elements(participant, "type") for _, code in codes(role)}

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from medmost.domain.appointments.skipped_values import CORRECTED_FIELDS
 from medmost.domain.merge import merge
 from medmost.domain.pairing import reset_side, undelivered_edits
 from medmost.domain.record import BOTH, Pair, Side, SideState
@@ -25,7 +26,7 @@ from medmost.sync.matching.restored_records import detach, entered_again
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.rewording import has_other_findings
+from medmost.sync.pairs.rewording import corrects_participants, has_other_findings
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -72,7 +73,10 @@ def reset_if_content_changed(context: Context, pair: Pair, mapped: MappedObserva
     changed_fields = [name for name, value in fields.items() if value != state.current.get(name)]
     if not (changed_fields or reading.problems or has_other_findings(context, pair, mapped)):
         return
-    discard_baseline(pair, [name for name in changed_fields if state.current.get(name) is not None])
+    # Without a baseline, a referrer whom an earlier release took for the doctor would be sent to the clinic.
+    corrected = CORRECTED_FIELDS if corrects_participants(pair, mapped) else frozenset()
+    replaced = [name for name in changed_fields if state.current.get(name) is not None]
+    discard_baseline(pair, [name for name in replaced if name not in corrected])
     state.doc = None
 
 

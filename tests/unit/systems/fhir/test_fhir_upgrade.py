@@ -14,7 +14,7 @@ from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification
 from medmost.systems.fhir import normalize
 from medmost.systems.fhir.normalize import context, references, visit_actors
-from support.memory.fhir_clinic import FILE, Clinic, observation, patient, ref, report
+from support.memory.fhir_clinic import FILE, POLICY, Clinic, observation, patient, ref, report
 from support.memory.fhir_offices import (
     DOCTORS,
     actors_of,
@@ -109,6 +109,29 @@ async def test_visit_gains_its_doctor_and_room(tmp_path, resources, before, afte
         assert [(actors_of(shown), shown["status"]) for shown in shown_visits(app)] == [(after, "booked")]
         assert (app.gosuslugi.refs("visit"), clinic.server.written) == (copies, [])
         assert await app.states("visit") == {"level": 1}
+
+
+@pytest.mark.parametrize(
+    "skipped", [REFERRER, REFERRER | {"actor": ref("Practitioner/d3") | {"display": "Н."}}]
+)
+async def test_repair_does_not_make_the_referrer_the_doctor(tmp_path, skipped) -> None:
+    clinic = Clinic(*offices(), *visit(skipped, ROOM, slot=None))
+    async with upgraded(clinic, tmp_path) as app:
+        await repair(app, "a", "visit")
+        await app.synchronize()
+        assert ([*map(actors_of, shown_visits(app))], clinic.server.written) == ([(None, None, "211")], [])
+
+
+@pytest.mark.parametrize(("year", "status"), [("2020", "fulfilled"), ("2030", "booked")])
+async def test_new_link_does_not_make_the_referrer_the_doctor(tmp_path, year, status) -> None:
+    times = {"start": f"{year}-03-04T09:00:00+03:00", "end": f"{year}-03-04T09:15:00+03:00"}
+    clinic = Clinic(*offices(), *visit(REFERRER, ROOM, slot=None, status=status, **times))
+    async with upgraded(clinic, tmp_path) as app:
+        await withdraw_consent(app)
+        await app.synchronize()
+        await app.link(POLICY)
+        await app.synchronize()
+        assert ([*map(actors_of, shown_visits(app))], clinic.server.written) == ([(None, None, "211")], [])
 
 
 async def test_new_doctor_of_a_schedule_still_counts_as_a_change(tmp_path) -> None:

@@ -210,6 +210,20 @@ async def test_booking_moves_to_a_colleague_at_the_same_time(names_schedule: boo
     assert busy_slots(clinic) == ["s2-0900"]
 
 
+async def test_move_to_a_colleague_retains_the_home_of_the_patient() -> None:
+    home = participant("Location/home")
+    resources = ({"resourceType": "Location", "id": "home"}, slot_of(2, "13:00"), *visit(DOCTOR, ROOM, home))
+    clinic = Clinic(*offices(), *resources)
+    await clinic.update("visit", "a", **place(2, "13:00"))
+    assert stored(clinic)["participant"][2:] == [participant("Location/r2"), home]
+
+
+async def test_visit_fits_a_slot_that_ends_a_second_early() -> None:
+    clinic = Clinic(*offices(), slot_of(1, "13:00") | {"end": at("13:14:59")}, *visit(DOCTOR, ROOM))
+    await clinic.update("visit", "a", **place(1, "13:00"))
+    assert busy_slots(clinic) == ["s1-1300"]
+
+
 async def test_previous_doctor_without_a_snils_is_replaced() -> None:
     nameless = {"resourceType": "Practitioner", "id": "d1"}
     clinic = Clinic(*offices(), nameless, slot_of(2, "13:00"), *visit(DOCTOR, ROOM))

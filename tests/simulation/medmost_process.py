@@ -31,6 +31,7 @@ from standardwebhooks import webhooks
 
 from medmost.app import TokenStore
 from medmost.bootstrap import LEASE_IN_DEADLINES
+from medmost.config.quick_lists import candidate_kinds
 from medmost.crypto.cipher import Cipher
 from medmost.crypto.patient_key_file import PatientKeyFile
 from medmost.domain.appointments.table import UnlinkedBookings
@@ -59,6 +60,7 @@ from medmost.store.records import deliveries, links, pairs
 from medmost.store.schema import upgrade
 from medmost.sync.drift.held_fields import restore_holds
 from medmost.sync.engine.engine import Engine, PollInterval
+from medmost.sync.engine.quick_reads import QuickPlan
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.matching.link_extension import compare_linked, record_holder_decision
 from medmost.sync.pairs.context import Context
@@ -229,6 +231,11 @@ class Process:
                 PollInterval(*simulation.poll_interval),
                 in_flight=simulation.in_flight,
                 subscribe=self._subscribe,
+                quick=QuickPlan(
+                    simulation.plan.quick_seconds,
+                    candidate_kinds(self.context.mappings),
+                    lambda _, outcome: simulation.quick_reads.update([outcome]),
+                ),
             )
             self.receivers = {
                 side.value: Receiver(self.context, self.database, systems[side], self.wakeup, SECRET)

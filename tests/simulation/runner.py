@@ -97,6 +97,7 @@ class Plan:
     convergence_timeout: float = CONVERGENCE_TIMEOUT
     reopens: bool = False  # staff take back cancellations and attendances
     forwards: bool = False  # `legal.unlinked_bookings` is `forward` instead of `decline`
+    quick_seconds: float = 0.0  # `poll.quick`
 
 
 COLLECTION_SETS = (
@@ -144,6 +145,7 @@ def campaign_plan(seed: int) -> Plan:
         initial_age=900.0,
         in_sync_share=0.3,
         forced_faults=("new policy",) if seed % 3 == 0 else (),
+        quick_seconds=5.0 if seed % 7 == 6 else 0.0,
     )
     if seed % 20 in (2, 12):
         return replace(plan, forced_faults=(SHORT_FAULTS if seed % 20 == 2 else LONG_FAULTS,))
@@ -182,6 +184,7 @@ class RunResult:
     digest: str
     lags: list[float]
     points: int = 0
+    quick_reads: int = 0  # those that have succeeded
 
     @property
     def category(self) -> str:
@@ -248,6 +251,7 @@ class Simulation:
         self.outages: dict[tuple[str, str], float] = {}  # (system, scope) -> end time
         self.kill_at = kill_at or {}
         self.points: Counter[str] = Counter()
+        self.quick_reads: Counter[str] = Counter()  # by outcome
         self.kills: list[str] = []
         self.pending_kill: str | None = None
         self.pending_webhooks = 0
@@ -342,6 +346,7 @@ class Simulation:
             writes,
             self.trace.hexdigest(),
             self.log.lags,
+            quick_reads=self.quick_reads["done"],
         )
 
     def _create_initial_records(self) -> None:

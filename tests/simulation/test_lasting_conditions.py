@@ -1,6 +1,7 @@
 """Every job completes while a server stays slow, throttled or unreliable.
 
 By default, each condition is tried on one connector. `MEDMOST_FULL=1` tries every combination.
+`make test-release` tries every condition with quick reads, of which CI tries two.
 """
 
 from __future__ import annotations
@@ -8,11 +9,13 @@ from __future__ import annotations
 import asyncio
 import os
 from collections import Counter
+from itertools import product
 
 import pytest
 
 from simulation.lasting_gateway import Condition
 from simulation.lasting_installation import installation
+from support.seeds import seeds
 
 CONNECTORS = ("emias", "file", "fhir", "gosuslugi")
 CONDITIONS = {
@@ -36,6 +39,11 @@ CASES = [
     for connector in CONNECTORS
     if connector == selected or os.environ.get("MEDMOST_FULL")
 ]
+QUICK_IN_CI = [("60 a minute", "file"), ("20% of 502", "fhir")]
+QUICK_CASES = [
+    *QUICK_IN_CI,
+    *(case for case in product(CONDITIONS, ("file", "fhir")) if case not in QUICK_IN_CI),
+]
 
 
 def backlog(site):
@@ -44,8 +52,18 @@ def backlog(site):
 
 @pytest.mark.parametrize(("condition", "connector"), CASES)
 def test_every_job_completes(tmp_path, condition, connector):
+    run_every_job(tmp_path, condition, connector)
+
+
+@pytest.mark.parametrize("case", seeds(QUICK_CASES, quick=len(QUICK_IN_CI)), ids="-".join)
+def test_every_job_completes_with_quick_reads(tmp_path, case):
+    run_every_job(tmp_path, *case, quick_seconds=5)
+
+
+def run_every_job(tmp_path, condition, connector, quick_seconds=0):
     is_portal = connector == "gosuslugi"
     with installation(tmp_path, "emias" if is_portal else connector) as site:
+        site.use_quick_reads(quick_seconds)
         site.gateways["gosuslugi" if is_portal else "emias"].apply(CONDITIONS[condition][0])
         names = backlog(site)
         code, migration = site.command("migrate")

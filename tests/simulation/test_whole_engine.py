@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 
 from simulation.database import memory_directory
-from simulation.runner import RunResult, random_plan, run_plan
+from simulation.faults import CARD_EVENTS, IDENTITY_EVENTS, RESTORE_EVENTS
+from simulation.runner import RunResult, random_plan, run_plan, silent_plan
 from support.seeds import seeds
 
 REGRESSIONS = (5, 11, 13, 1013)
@@ -25,6 +26,13 @@ REGRESSIONS = (5, 11, 13, 1013)
 - A field was renamed before medmost created the record.
 """
 CORRECTION_SEEDS = (3, 4, 5)
+QUICK_READ_PLANS = {
+    "faults": random_plan(20, 150),
+    "restores": replace(random_plan(21), forced_faults=RESTORE_EVENTS),
+    "identities": replace(random_plan(22), forced_faults=IDENTITY_EVENTS + CARD_EVENTS),
+    "short silent faults": silent_plan(0),
+    "long silent faults": silent_plan(1),
+}
 
 
 @pytest.fixture(scope="module")
@@ -42,6 +50,13 @@ def test_fault_free_run_converges(directory: Path) -> None:
 @pytest.mark.parametrize("seed", seeds(REGRESSIONS))
 def test_regression_seed_passes(seed: int, directory: Path) -> None:
     assert not run_plan(random_plan(seed), directory).problems
+
+
+@pytest.mark.parametrize("name", seeds(QUICK_READ_PLANS))
+def test_invariants_hold_with_quick_reads(name: str, directory: Path) -> None:
+    result = run_plan(replace(QUICK_READ_PLANS[name], quick_seconds=5.0), directory)
+    assert not result.problems
+    assert result.quick_reads > 20
 
 
 @pytest.fixture(scope="module")

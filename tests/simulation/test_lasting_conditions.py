@@ -39,7 +39,7 @@ CASES = [
     for connector in CONNECTORS
     if connector == selected or os.environ.get("MEDMOST_FULL")
 ]
-QUICK_IN_CI = [("60 a minute", "file"), ("20% of 502", "fhir")]
+QUICK_IN_CI = [("60 a minute", "file"), ("20% of 503", "fhir")]
 QUICK_CASES = [
     *QUICK_IN_CI,
     *(case for case in product(CONDITIONS, ("file", "fhir")) if case not in QUICK_IN_CI),

@@ -163,6 +163,7 @@ class System:
                 web.post(records, self._write),
                 web.get(records + r"/r{id:\d+}", self._read),
                 web.put(records + r"/r{id:\d+}", self._write),
+                web.delete(records + r"/r{id:\d+}", self._delete),
             ]
         )
         return application
@@ -210,6 +211,13 @@ class System:
         ref = request.match_info.get("id")
         doc = self._put(self._collection(request), orjson.loads(await request.read()), ref)
         return _json(doc, 200 if ref else 201)
+
+    async def _delete(self, request: web.Request) -> web.Response:
+        """Mark a record as deleted in Gosuslugi's format. No benchmark deletes a record in EMIAS."""
+        collection = self._collection(request)
+        ref = request.match_info["id"]
+        (row,) = collection.where("id", int(ref))
+        return _json(self._put(collection, orjson.loads(orjson.dumps(row)) | {"удалено": True}, ref))
 
     async def _write_batch(self, request: web.Request) -> web.Response:
         collection = self._collection(request)

@@ -26,7 +26,7 @@ SYSTEMS = "http://terminology.hl7.org/CodeSystem/"
 
 
 @dataclass(frozen=True)
-class _Patients(Population):
+class Patients(Population):
     linked: int = 0
 
     def count(self, kind: str) -> int:
@@ -36,12 +36,12 @@ class _Patients(Population):
         return person < self.linked
 
 
-def _report(patient: str) -> list[Doc]:
-    """Return a report with its own order, specimen and values."""
+def report_resources(patient: str, prefix: str) -> list[Doc]:
+    """Return the order, specimen and values of a report, and then the report. IDs start with `prefix`."""
     resources: list[Doc] = []
 
     def add(type_: str, name: str, **members: object) -> Doc:
-        id_ = f"{patient}-{name}"
+        id_ = f"{prefix}-{name}"
         subject = {"reference": f"Patient/{patient}"}
         resources.append({"resourceType": type_, "id": id_, "subject": subject} | members)
         return {"reference": f"{type_}/{id_}"}
@@ -97,7 +97,7 @@ async def _measure_pass(city: Installation, source: FhirSource, latency: float) 
 
 
 async def measure(folder: Path, options: argparse.Namespace) -> None:
-    patients = _Patients(options.reports, int(time.time()) // DAY * DAY, linked=options.linked)
+    patients = Patients(options.reports, int(time.time()) // DAY * DAY, linked=options.linked)
     async with installed(folder, patients, f"sqlite:///{folder}/state.db", options.url) as city:
         city.programs = options.programs
         source = city.systems[Side.EMIAS]
@@ -107,7 +107,7 @@ async def measure(folder: Path, options: argparse.Namespace) -> None:
                 async with session.get(f"{options.url}/DiagnosticReport/{patient['id']}-report") as response:
                     await response.read()
                 if not response.ok:
-                    await put_all(session, options.url, _report(patient["id"]))
+                    await put_all(session, options.url, report_resources(patient["id"], patient["id"]))
         with city.configured(SYSTEMS__EMIAS__OVERLAP=1, STAGES__POLICY="observe"):
             await city.command("sync", "--kind", "policy")
             await city.link_patients()

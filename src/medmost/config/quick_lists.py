@@ -28,6 +28,15 @@ def quick_kinds(system: SystemFile, mappings: Mapping[str, KindMapping]) -> list
 
 def obstacle(system: SystemFile, kind: str) -> Message | None:
     """Return the reason why a kind gets no quick reads, or None if it gets them."""
+    return _list_obstacle(system, kind) or (_list_obstacle(system, POLICY) and needs_policies())
+
+
+def needs_policies() -> Message:
+    """Return the reason why no list may overtake the policies, whose numbers can pass to other people."""
+    return _("the policies, which must be read first, get none")
+
+
+def _list_obstacle(system: SystemFile, kind: str) -> Message | None:
     definition = system.for_kind(kind)
     tombstones = None if system.fhir else definition.tombstones
     if system.python:

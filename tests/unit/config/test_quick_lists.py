@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from medmost.config import load_config
 from medmost.config.quick_lists import obstacle, quick_kinds, requests_per_read
 from medmost.domain.errors import Fatal
-from medmost.systems.adapter.definition.language import Tombstones
+from medmost.systems.adapter.definition.language import KindSettings, Tombstones
 from medmost.systems.adapter.definition.load import shipped
 from support.config_files import ENVIRON, write_config
 from support.memory import fhir_clinic
@@ -48,3 +48,9 @@ def test_policies_and_personal_records_get_quick_reads():
 )
 def test_unsuitable_list_is_excluded_with_a_reason(changes, reason):
     assert reason in obstacle(replace(FILE, **changes), "result").en
+
+
+def test_no_list_gets_quick_reads_unless_the_policies_do():
+    file = replace(FILE, kinds={"policy": KindSettings(tombstones=DELETIONS)})
+    assert quick_kinds(file, fhir_clinic.MAPPINGS) == []
+    assert "must be read first" in obstacle(file, "result").en

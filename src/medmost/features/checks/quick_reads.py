@@ -6,10 +6,10 @@ import math
 from contextlib import suppress
 
 from medmost.app import App
-from medmost.config.quick_lists import candidate_kinds, obstacle, requests_per_read
+from medmost.config.quick_lists import candidate_kinds, needs_policies, obstacle, requests_per_read
 from medmost.config.system_files import systems_of
 from medmost.domain.errors import MedmostError
-from medmost.domain.record import Side
+from medmost.domain.record import POLICY, Side
 from medmost.domain.traffic.spare_capacity import OWN_SHARE
 from medmost.features.checks.findings import FindingsBuilder
 from medmost.i18n.names import kind_label
@@ -26,8 +26,14 @@ async def check_quick_reads(findings: FindingsBuilder, app: App) -> None:
         return
     file = systems_of(app.config)[Side.EMIAS]
     by_obstacle: dict[Message | None, list[str]] = {}
+    of_policies = obstacle(file, POLICY) or await _filter_obstacle(app, POLICY)
     for kind in candidate_kinds(app.context.mappings):
-        reason = obstacle(file, kind) or await _filter_obstacle(app, kind)
+        if kind == POLICY:
+            reason = of_policies
+        elif of_policies is not None:
+            reason = obstacle(file, kind) or needs_policies()
+        else:
+            reason = obstacle(file, kind) or await _filter_obstacle(app, kind)
         by_obstacle.setdefault(reason, []).append(kind)
     for reason, kinds in by_obstacle.items():
         names = join(", ", map(kind_label, kinds))

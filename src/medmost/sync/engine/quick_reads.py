@@ -119,7 +119,7 @@ class QuickReads:
                 continue
             outcome = obstacle or await self._take_turn(source, kind, term)
             self._plan.on_outcome(kind, outcome)
-            lacks_policies = kind == POLICY and outcome not in (QuickOutcome.DONE, QuickOutcome.COARSE_FILTER)
+            lacks_policies = kind == POLICY and outcome is not QuickOutcome.DONE
             if outcome is QuickOutcome.NO_CAPACITY:
                 obstacle = outcome
             elif lacks_policies:

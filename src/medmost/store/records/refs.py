@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import orjson
 
-from medmost.domain.record import ListedVersions
+from medmost.domain.record import ListedVersions, StoredVersion
 from medmost.store.transaction import (
     Deferred,
     Transaction,
@@ -81,6 +81,20 @@ def ref_states(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> di
     return {
         ref: RefState((pair, gone_version), in_sync, tracked=bool(followed))
         for ref, pair, gone_version, in_sync, followed in query_in(tx, query, (kind, side), refs)
+    }
+
+
+def stored_versions(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[str, StoredVersion]:
+    """Return the version of each ref that is the latest record of a pair, even of a closed one."""
+    at = side[0]
+    query = (
+        f"SELECT alias.ref, pair.{at}_version, pair.{at}_modified, pair.{at}_presence "
+        f"FROM alias JOIN pair ON pair.id = alias.pair WHERE pair.{at}_ref = alias.ref "
+        "AND alias.kind = ? AND alias.side = ? AND alias.ref IN (?…)"
+    )
+    return {
+        ref: StoredVersion(version, modified_ms, exists=presence == "here")
+        for ref, version, modified_ms, presence in query_in(tx, query, (kind, side), refs)
     }
 
 

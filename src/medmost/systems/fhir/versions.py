@@ -11,7 +11,10 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
-from medmost.domain.record import Doc
+from msgspec.structs import replace
+
+from medmost.domain.record import Doc, Observation, StoredVersion
+from medmost.domain.restores import compare_times
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.datatypes import instant
@@ -47,3 +50,25 @@ def version_of(resource: Doc, parts: Sequence[Doc] = (), *, by_time: bool = Fals
 def version_of_deletion(deleted_at: datetime) -> int:
     """Return a version that is later than any change up to that time, at the precision of the timestamp."""
     return microseconds(deleted_at) + (MAX_TIE_BREAK if deleted_at.microsecond else 999_999)
+
+
+def after_stored(record: Observation, stored: StoredVersion | None) -> Observation:
+    """Raise the version of a tombstone above the stored one, if it is later than that resource itself."""
+    if stored is None or not (stored.exists and record.gone) or record.superseded:
+        return record
+    is_later = compare_times(stored.modified_ms, record.modified_ms or _deletion_ms(record.version)) > 0
+    return replace(record, version=max(record.version, stored.version + 1)) if is_later else record
+
+
+def has_outdated_resource(record: Observation, stored: StoredVersion | None) -> bool:
+    """Return whether a record's own resource precedes the stored resource or its tombstone."""
+    if stored is None or record.gone:
+        return False
+    stored_ms = stored.modified_ms if stored.exists else _deletion_ms(stored.version)
+    return compare_times(stored_ms, record.modified_ms) < 0
+
+
+def _deletion_ms(version: int) -> int:
+    """Return the time from which `version_of_deletion` has derived a version."""
+    seconds, fraction = divmod(version, 1_000_000)
+    return seconds * 1000 if fraction == 999_999 else version // 1000

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 
 from medmost.domain.reasons import Reason, reasons_of
-from medmost.domain.record import Doc, Observation, Side
+from medmost.domain.record import Doc, Observation, Side, StoredVersion
 from medmost.domain.states import PairState, Presence
 from medmost.features.documents.dictionaries.loader import DictionaryCache
 from medmost.features.documents.dictionaries.model import Dictionary
@@ -38,6 +38,10 @@ class FhirState:
 
     async def paired_refs(self, kind: str, refs: Sequence[str]) -> Collection[str]:
         return await self._database.read(lambda tx: record_refs.pair_ids(tx, kind, Side.EMIAS.value, refs))
+
+    async def stored_versions(self, kind: str, refs: Sequence[str]) -> dict[str, StoredVersion]:
+        side = Side.EMIAS.value
+        return await self._database.read(lambda tx: record_refs.stored_versions(tx, kind, side, refs))
 
     async def withheld_versions(self, kind: str, refs: Sequence[str]) -> dict[str, int]:
         def read(tx: Transaction) -> dict[str, int]:

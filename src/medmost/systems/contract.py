@@ -163,8 +163,8 @@ class ListsRecentChanges(Protocol):
         """Yield the changes of the last `seconds`, without the overlap, or raise `CoarseTimeFilter`."""
         ...
 
-    def has_spare_capacity(self) -> bool:
-        """Return whether other work leaves enough of the rate limit for a round of quick reads."""
+    def has_spare_capacity(self, *, has_changes: bool) -> bool:
+        """Return whether a round of quick reads may start. It may use more if the last one `has_changes`."""
         ...
 
 

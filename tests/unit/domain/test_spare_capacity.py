@@ -39,6 +39,15 @@ def test_quick_reads_use_only_spare_calls(calls, may_start, may_continue):
     assert budget.may_start(62)
 
 
+def test_reads_that_find_changes_may_use_half_of_the_limit():
+    window = SharedWindow(600)
+    budget = SpareCapacity(window)
+    use(window, 0, quick=299)
+    assert budget.may_start(1, has_changes=True)
+    use(window, 0, quick=1)
+    assert not budget.may_start(1, has_changes=True)
+
+
 @pytest.mark.parametrize("limit", [10, 60, 600])
 def test_quick_reads_leave_room_for_every_other_purpose(limit):
     window = SharedWindow(limit)

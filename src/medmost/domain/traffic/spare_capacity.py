@@ -37,10 +37,10 @@ class SpareCapacity:
         self._estimate = math.inf
         self._estimated_at = -math.inf
 
-    def may_start(self, now: float) -> bool:
-        """Return whether a round of quick reads may start."""
+    def may_start(self, now: float, *, has_changes: bool = False) -> bool:
+        """Return whether a round may start. Their own share does not limit reads that find changes."""
         limit = self._limit(now)
-        is_within_share = self._calls.calls(now, "quick") < OWN_SHARE * limit
+        is_within_share = has_changes or self._calls.calls(now, "quick") < OWN_SHARE * limit
         is_busy = self._calls.calls(now) >= BUSY_SHARE * limit
         return is_within_share and not is_busy and self.may_continue(now)
 

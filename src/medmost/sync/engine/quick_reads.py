@@ -62,6 +62,7 @@ class _List:
     read_until: float = -math.inf
     paused_until: float = -math.inf
     has_coarse_filter: bool = False
+    has_changes: bool = False  # the last read has found any
     running_cycles: int = 0
     read: asyncio.Task[PollResult] | None = None
 
@@ -113,7 +114,8 @@ class QuickReads:
         if not terms:
             return
         stages = await self._poller.database.read(kind_stages.stages)
-        obstacle = None if source.has_spare_capacity() else QuickOutcome.NO_CAPACITY
+        has_changes = any(self._lists[kind].has_changes for kind in terms)
+        obstacle = None if source.has_spare_capacity(has_changes=has_changes) else QuickOutcome.NO_CAPACITY
         for kind, term in terms.items():
             if stages[kind].stage == Stage.STOPPED:
                 continue
@@ -135,6 +137,7 @@ class QuickReads:
             cycle_age = max(0.0, self._context.clock.now() - cycle_started_at)
             state.cycle_started_at = cycle_started_at
             state.read_until = max(state.read_until, _now() - cycle_age)
+            state.has_changes = False
             state.has_coarse_filter = False  # one record with a wrong time must not end the quick reads
         if state.has_coarse_filter:
             return QuickOutcome.COARSE_FILTER
@@ -161,6 +164,7 @@ class QuickReads:
             task.cancel()
         if task.cancelled() or task.result().lease_lost:
             return QuickOutcome.SKIPPED
+        state.has_changes = task.result().new > 0
         if (error := task.result().error) is None:
             state.read_until = started_at
             return QuickOutcome.DONE

@@ -161,8 +161,8 @@ class DeclarativeSystem:
         """List from exactly `since`. Nested lists, such as that of the changed cards, keep their overlap."""
         return self.changes(kind, self.position_at(since + self._lists.overlap))
 
-    def has_spare_capacity(self) -> bool:
-        return self._http.limits.has_spare_capacity()
+    def has_spare_capacity(self, *, has_changes: bool) -> bool:
+        return self._http.limits.has_spare_capacity(has_changes=has_changes)
 
     async def read(self, kind: str, ref: str, until: float | None = None) -> Observation | None:
         until = until or self._end()

@@ -24,7 +24,6 @@ from medmost.domain.record import Doc, Side
 from medmost_demo.fhir_clinic import put_all
 
 QUICK_SECONDS = 5
-DEFAULT_PER_MINUTE = 600
 WAIT_SECONDS = 400.0
 BURST_BATCH = 10
 """The number of reports in each transaction of a burst."""
@@ -33,7 +32,8 @@ BURST_BATCH = 10
 class Laboratory:
     """A source of reports with unique titles, which measures when each change reaches Gosuslugi."""
 
-    def __init__(self, city: Installation, session: aiohttp.ClientSession, url: str) -> None:
+    def __init__(self, city: Installation, session: aiohttp.ClientSession, url: str, values: int) -> None:
+        self._value_count = values
         self._session = session
         self._url = url
         self._patients = [patient["id"] for patient in city.systems[Side.EMIAS].collections["policy"]]
@@ -49,7 +49,7 @@ class Laboratory:
     def _resources(self, number: int) -> list[Doc]:
         """Return the resources of a report, which comes last."""
         patient = self._patients[number % len(self._patients)]
-        *parts, report = report_resources(patient, f"{patient}-{number}")
+        *parts, report = report_resources(patient, f"{patient}-{number}", self._value_count)
         return [*parts, report | {"code": {"text": f"Анализ {number}"}}]
 
     async def _delays(self, titles: Sequence[str], change: Awaitable[object]) -> Awaitable[list[float]]:
@@ -128,14 +128,16 @@ async def measure(folder: Path, options: argparse.Namespace) -> None:
         await city.link_patients()
         await city.command("sync")
         calls = city.systems[Side.EMIAS].calls
-        with city.configured(POLL__QUICK=QUICK_SECONDS, SYSTEMS__EMIAS__PER_MINUTE=DEFAULT_PER_MINUTE):
+        with city.configured(POLL__QUICK=QUICK_SECONDS, SYSTEMS__EMIAS__PER_MINUTE=options.per_minute):
             async with running(city):
                 await asyncio.sleep(6 * QUICK_SECONDS)  # the first cycles and verification passes
                 before = calls["fhir"]
                 await asyncio.sleep(options.idle_seconds)
                 per_minute = (calls["fhir"] - before) * 60 / options.idle_seconds
                 print(f"idle: {per_minute:.0f} requests per minute", flush=True)
-                await _measure_changes(Laboratory(city, session, options.url), options.changes, options.burst)
+                await _measure_changes(
+                    Laboratory(city, session, options.url, options.values), options.changes, options.burst
+                )
 
 
 def main() -> None:
@@ -143,6 +145,8 @@ def main() -> None:
     parser.add_argument("url", help="the base URL of a disposable FHIR server")
     parser.add_argument("--patients", type=int, default=50, help="the number of linked patients")
     parser.add_argument("--changes", type=int, default=10, help="the number of single changes of each type")
+    parser.add_argument("--values", type=int, default=5, help="the number of Observations in each report")
+    parser.add_argument("--per-minute", type=int, default=600, help="the rate limit of the server")
     parser.add_argument("--burst", type=int, default=300, help="the number of reports in the burst")
     parser.add_argument("--idle-seconds", type=float, default=330, help="by default, it includes one poll")
     with tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder:

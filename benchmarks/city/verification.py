@@ -36,7 +36,7 @@ class Patients(Population):
         return person < self.linked
 
 
-def report_resources(patient: str, prefix: str) -> list[Doc]:
+def report_resources(patient: str, prefix: str, value_count: int = VALUES) -> list[Doc]:
     """Return the order, specimen and values of a report, and then the report. IDs start with `prefix`."""
     resources: list[Doc] = []
 
@@ -56,7 +56,7 @@ def report_resources(patient: str, prefix: str) -> list[Doc]:
             code={"text": f"Тест {n}"},
             valueInteger=n,
         )
-        for n in range(VALUES)
+        for n in range(value_count)
     ]
     add(
         "DiagnosticReport",

@@ -6,6 +6,7 @@ The engine's per-second loops run once a minute, and the hours in which the clin
 from __future__ import annotations
 
 import os
+from collections import Counter
 from dataclasses import replace
 from pathlib import Path
 
@@ -112,9 +113,13 @@ class OrdinaryMonth(SilentSimulation):
         if step == 1:
             self.restricted += [self._enter_restricted_result() for _ in range(4)]
         if step == OPEN_STEPS // 3:  # a doctor has spoken to three patients
-            save = self.clinic.user_update if len(self.restricted) % 2 else self.clinic.update_silently
-            for ref in [self.restricted.pop() for _ in range(3)]:
-                save("results", ref, self.clinic.doc("results", ref) | {"confidentialityCode": None})
+            is_silent = len(self.restricted) % 2 == 0
+            self._release([self.restricted.pop() for _ in range(3)], is_silent=is_silent)
+
+    def _release(self, refs, *, is_silent):
+        save = self.clinic.update_silently if is_silent else self.clinic.user_update
+        for ref in refs:
+            save("results", ref, self.clinic.doc("results", ref) | {"confidentialityCode": None})
 
     def _enter_restricted_result(self):
         ref = self._enter_result()
@@ -231,6 +236,19 @@ class MonthOfTwentyClinics(OrdinaryMonth):
     def _new_visit(self, side, doctor):
         member = "OID организации" if side == "gosuslugi" else "lpuOid"
         return super()._new_visit(side, doctor) | {member: self._clinic()}
+
+    def _release(self, refs, *, is_silent):
+        """Leave one label at a clinic that would lose all of its labels: two silently, or three.
+
+        That looks exactly like a lost field, and starts a hold at a single clinic too.
+        """
+        docs = {ref: self.clinic.doc("results", ref) for ref in self.clinic.live_refs("results")}
+        labeled = {ref: doc["lpuOid"] for ref, doc in docs.items() if doc.get("confidentialityCode")}
+        clinic, count = Counter(labeled[ref] for ref in refs).most_common(1)[0]
+        is_total_loss = count == Counter(labeled.values())[clinic] >= (2 if is_silent else 3)
+        if is_total_loss:
+            refs.remove(next(ref for ref in refs if labeled[ref] == clinic))
+        super()._release(refs, is_silent=is_silent)
 
 
 @pytest.mark.timeout(900 * DAYS)

@@ -233,6 +233,16 @@ async def test_small_clinic_is_judged_as_if_it_were_alone(tmp_path, own, scopes,
         assert sum("вывод" not in text for text in city.conclusions().values()) == erased
 
 
+@pytest.mark.parametrize(("released", "scopes"), [(["aV0", "aV1"], ["a"]), (["aV0", "bV0", "cV0"], [])])
+async def test_silent_releases_are_held_only_if_a_clinic_loses_its_last_two_labels(
+    tmp_path, released, scopes
+):
+    async with city_with(tmp_path, a="VV", b="V", c="V") as city:
+        city.lose("label", names=released)
+        await city.verify()
+        assert (await city.scopes(), city.names()) == (scopes, set() if scopes else set(released))
+
+
 async def test_small_clinic_erases_nothing_if_the_others_have_lost_the_field_too(tmp_path):
     async with city_with(tmp_path, **HEALTHY, a="N") as city:
         before = city.shown()

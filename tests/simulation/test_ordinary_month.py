@@ -240,14 +240,16 @@ class MonthOfTwentyClinics(OrdinaryMonth):
     def _release(self, refs, *, is_silent):
         """Leave one label at a clinic that would lose all of its labels: two silently, or three.
 
-        That looks exactly like a lost field, and starts a hold at a single clinic too.
+        That looks exactly like a lost field, and starts a hold at a single clinic too. medmost does not know
+        the labels of unlinked patients.
         """
         docs = {ref: self.clinic.doc("results", ref) for ref in self.clinic.live_refs("results")}
-        labeled = {ref: doc["lpuOid"] for ref, doc in docs.items() if doc.get("confidentialityCode")}
-        clinic, count = Counter(labeled[ref] for ref in refs).most_common(1)[0]
-        is_total_loss = count == Counter(labeled.values())[clinic] >= (2 if is_silent else 3)
-        if is_total_loss:
-            refs.remove(next(ref for ref in refs if labeled[ref] == clinic))
+        linked = {ref: doc for ref, doc in docs.items() if doc["policyNumber"] in self.linked}
+        clinics = {ref: doc["lpuOid"] for ref, doc in linked.items() if doc.get("confidentialityCode")}
+        label_counts = Counter(clinics.values())
+        for clinic, count in Counter(clinics[ref] for ref in refs if ref in clinics).items():
+            if count == label_counts[clinic] >= (2 if is_silent else 3):
+                refs.remove(next(ref for ref in refs if clinics.get(ref) == clinic))
         super()._release(refs, is_silent=is_silent)
 
 

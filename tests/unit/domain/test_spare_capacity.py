@@ -48,6 +48,15 @@ def test_reads_that_find_changes_may_use_half_of_the_limit():
     assert not budget.may_start(1, has_changes=True)
 
 
+@pytest.mark.parametrize("limit", [30, 60])
+def test_a_low_limit_allows_one_round_in_a_minute(limit):
+    window = SharedWindow(limit)
+    budget = SpareCapacity(window)
+    assert budget.may_start(0)
+    use(window, 0, quick=12)
+    assert [budget.may_start(now, has_changes=True) for now in (5, 62)] == [False, True]
+
+
 @pytest.mark.parametrize("limit", [10, 60, 600])
 def test_quick_reads_leave_room_for_every_other_purpose(limit):
     window = SharedWindow(limit)

@@ -12,6 +12,8 @@ MIN_QUICK_SECONDS: Final = 5
 OWN_SHARE: Final = 0.3
 BUSY_SHARE: Final = 0.5
 """No round starts if quick reads, or all requests, have used these shares of the last minute's limit."""
+RESERVED_CALLS: Final = 55
+"""Room for one more round and five bookings. Under a lower limit, at most one round runs in a minute."""
 MAX_SHARE: Final = 2 / 3
 """A round ends if all requests have used this share. It is below the one at which verification waits."""
 PAUSE_SECONDS: Final = 60.0
@@ -40,9 +42,11 @@ class SpareCapacity:
     def may_start(self, now: float, *, has_changes: bool = False) -> bool:
         """Return whether a round may start. Their own share does not limit reads that find changes."""
         limit = self._limit(now)
-        is_within_share = has_changes or self._calls.calls(now, "quick") < OWN_SHARE * limit
+        own_calls = self._calls.calls(now, "quick")
+        is_within_share = has_changes or own_calls < OWN_SHARE * limit
+        leaves_room = own_calls <= max(0, self._calls.limit - RESERVED_CALLS)
         is_busy = self._calls.calls(now) >= BUSY_SHARE * limit
-        return is_within_share and not is_busy and self.may_continue(now)
+        return is_within_share and leaves_room and not is_busy and self.may_continue(now)
 
     def may_continue(self, now: float) -> bool:
         """Return whether a round that has started may send another request."""

@@ -70,6 +70,10 @@ GROWTH = {
 DATABASES = {"sqlite": "SQLite", "postgresql": "PostgreSQL"}
 PROGRAMS = {
     "medmost": ("medmost, один вызов на запись", "medmost, one call per record"),
+    "medmost equal": (
+        "medmost, один вызов на запись, `in_flight = 40`",
+        "medmost, one call per record, `in_flight = 40`",
+    ),
     "medmost bulk": ("medmost, пакетный API (по умолчанию)", "medmost, bulk API (the default)"),
     "bare calls": ("Только HTTP-вызовы", "HTTP calls only"),
     "medmost sync": ("`medmost sync`", "`medmost sync`"),

@@ -31,6 +31,8 @@ STATUS = {"FREE": "Свободно", "BUSY": "Занято", "CLOSED": "Зак�
 SYSTEM_FILE = "systems/gosuslugi.yaml"
 IN_FLIGHT = 32
 """The number of concurrent requests that every program may send, which is medmost's default."""
+EQUAL_IN_FLIGHT = 40
+"""The setting with which medmost sends `IN_FLIGHT` writes, because it reserves a fifth for other work."""
 TIMEOUT_SECONDS = 600.0
 """The time after which a program is considered to hang."""
 
@@ -194,6 +196,12 @@ async def medmost(setup: CopyEnv, _: Peers) -> None:
     run_medmost(setup.stand, "sync", "--kind", "slot")
 
 
+async def medmost_equal(setup: CopyEnv, _: Peers) -> None:
+    """Do the same with as many concurrent writes as the other programs."""
+    settings = {"MEDMOST_SYSTEMS__GOSUSLUGI__IN_FLIGHT": str(EQUAL_IN_FLIGHT)}
+    run_medmost(setup.stand, "sync", "--kind", "slot", **settings)
+
+
 async def medmost_bulk(setup: CopyEnv, _: Peers) -> None:
     """Copy the slots with the built-in system definition, which uses the bulk API."""
     (setup.folder / SYSTEM_FILE).unlink()
@@ -270,6 +278,7 @@ def run_medmost(simulator: Simulator, *arguments: str, **settings: str) -> None:
 
 PROGRAMS: dict[str, Program] = {
     "medmost": medmost,
+    "medmost equal": medmost_equal,
     "medmost bulk": medmost_bulk,
     "dlt": dlt,
     "Singer SDK": singer,

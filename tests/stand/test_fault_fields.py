@@ -167,14 +167,15 @@ async def test_unknown_code_written_back_changes_nothing(client: Client) -> None
 
 
 async def test_fault_affects_the_same_records_on_every_read(client: Client) -> None:
-    for number in range(40):
+    for number in range(90):  # their IDs are random, so a smaller sample can miss the bounds below
         await client.as_user("POST", "policies", POLICY[client.name](f"79000000000000{number:02d}"))
+    assert len(await rows(client)) >= 90
     await client.faults(rule("field-missing", field=PHONE[client.name], records=0.3, seed=5))
     affected = [
         {ref for ref, row in (await rows(client)).items() if PHONE[client.name] not in row} for _ in range(3)
     ]
     assert affected[0] == affected[1] == affected[2]
-    assert 3 < len(affected[0]) < 30
+    assert 3 < len(affected[0]) < 60
 
 
 async def test_responses_without_the_field_do_not_count(client: Client) -> None:

@@ -57,39 +57,53 @@ async def clinic(
     """
     options: dict[str, Any] = {"channels": CHANNELS, "clock": clock or ManualClock(), "patient_keys": True}
     async with memory_env(folder, systems=systems, **options) as env:
-        drafts = DraftBuilder(env.context, EDITIONS, editions)
-        DRAFTS[env.engine] = drafts
-        signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
-        registration = (
-            Registration(env.context, env.database, drafts.dictionary_cache, remd, apply_result)
-            if remd
-            else None
-        )
-        channel = RemdChannel(
-            env.context,
-            env.database,
-            drafts,
-            signer,
-            doctor_command=command,
-            registration=registration,
-            emias=emias,
-        )
-        router = ChannelRouter(env.gosuslugi, dict.fromkeys(CHANNELS, channel))
-        env.engine.deliverers[Side.GOSUSLUGI].system = env.engine.pollers[Side.GOSUSLUGI].system = router
+        send_documents(env, folder, *command, remd=remd, emias=emias, editions=editions)
         if systems is not None:
             await env.database.write(deliveries.release_in_flight)
             yield env
             return
-        for dictionary in samples().values():
-            await env.database.write(
-                lambda tx, dictionary=dictionary: import_dictionary(tx, env.context, dictionary, "anna")
-            )
+        await load_dictionaries(env)
         organization = mappings()["organization"]
         clinic = {field.name: field.example for field in organization.rule.fields}
         clinic |= {"oid": "1.2.643.5.1.13.13.12.2.77.10425", "parent_oid": None}
         env.emias.put("organization", organization.write(Side.EMIAS, clinic, None))
         await register_anna(env)
         yield env
+
+
+def send_documents(
+    env: MemoryEnv,
+    folder: Path,
+    *command: str,
+    remd: RemdClient | None = None,
+    emias: HandsOverDocuments | None = None,
+    editions: Mapping[str, Sequence[str]] = NEWEST,
+) -> None:
+    """Route the writes of an environment that was created with `CHANNELS` to the channel of documents."""
+    drafts = DraftBuilder(env.context, EDITIONS, editions)
+    DRAFTS[env.engine] = drafts
+    signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
+    registration = (
+        Registration(env.context, env.database, drafts.dictionary_cache, remd, apply_result) if remd else None
+    )
+    channel = RemdChannel(
+        env.context,
+        env.database,
+        drafts,
+        signer,
+        doctor_command=command,
+        registration=registration,
+        emias=emias,
+    )
+    router = ChannelRouter(env.gosuslugi, dict.fromkeys(CHANNELS, channel))
+    env.engine.deliverers[Side.GOSUSLUGI].system = env.engine.pollers[Side.GOSUSLUGI].system = router
+
+
+async def load_dictionaries(env: MemoryEnv) -> None:
+    for dictionary in samples().values():
+        await env.database.write(
+            lambda tx, dictionary=dictionary: import_dictionary(tx, env.context, dictionary, "anna")
+        )
 
 
 def record(kind: str, **overrides: Any) -> dict[str, Any]:

@@ -174,8 +174,8 @@ class Clinic:
         return {name: value for name, value in self.server.written[-1].items() if name != "meta"}
 
     @asynccontextmanager
-    async def synchronized(self, folder: Path, **options: Any) -> AsyncIterator[MemoryEnv]:
-        """Run a complete medmost between this server and an in-memory Gosuslugi."""
+    async def synchronized(self, folder: Path, prepare=None, **options: Any) -> AsyncIterator[MemoryEnv]:
+        """Run a complete medmost between this server and an in-memory Gosuslugi, after `prepare(app)`."""
         portal = MemorySystem(Side.GOSUSLUGI)
         write_to_portal = portal.write
 
@@ -188,6 +188,8 @@ class Clinic:
         options["normalized_kinds"] = frozenset({"result", "vaccination"})
         async with memory_env(folder, compiled=MAPPINGS, systems=systems, **options) as app:
             self.system.use_state(FhirState(app.database, app.context, DictionaryCache(), samples=True))
+            if prepare is not None:
+                await prepare(app)
             await app.link(POLICY)
             await app.synchronize()
             yield app

@@ -162,6 +162,12 @@ def registered_edition(tx: Transaction, pair: int) -> str | None:
     return None if row is None else str(row[0])
 
 
+def awaits_registration(tx: Transaction, pair: int, made_from: int) -> bool:
+    """Return whether a version of a record has a signed document that is neither registered nor rejected."""
+    query = "SELECT 1 FROM document WHERE pair = ? AND made_from = ? AND state IN ('signed', 'sent') LIMIT 1"
+    return tx.execute(query, (pair, made_from)).fetchone() is not None
+
+
 def of_pair(tx: Transaction, cipher: Cipher, pair: int) -> list[StoredDocument]:
     """Return all documents of a record, oldest first."""
     return _read(tx, cipher, "WHERE pair = ? ORDER BY version, id", (pair,))

@@ -6,14 +6,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from medmost.config.settings import AuditSettings
-from medmost.domain.findings import STATED
 from medmost.domain.record import Side
-from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.promises import stated_times
-from medmost.sync.rereads.verification import Verification
-from medmost.systems.fhir import normalize
-from medmost.systems.fhir.normalize import context, references, visit_actors
 from support.memory.fhir_clinic import FILE, POLICY, Clinic, observation, patient, ref, report
 from support.memory.fhir_offices import (
     DOCTORS,
@@ -27,35 +21,14 @@ from support.memory.fhir_offices import (
     slot_of,
     visit,
 )
+from support.memory.fhir_upgrade import AUDIT, read_as_released, verify
 from support.memory.results import differences, repair, withdraw_consent
 
-AUDIT = AuditSettings()
 REFERRER = participant("Practitioner/d3", "REF")
 ROOM = participant("Location/r1")
 SERUM = {"resourceType": "Specimen", "id": "u", "type": {"text": "Сыворотка"}}
 UNFIT = SERUM | {"status": "unsatisfactory", "condition": [{"text": "Гемолиз"}]}
 WARNING = "Состояние биоматериала: признан непригодным; Гемолиз"
-
-
-def read_as_released(patch: pytest.MonkeyPatch) -> None:
-    """Take the first Practitioner for the doctor, and derive no names or conditions."""
-    diagnostic_report = normalize._NORMALIZERS["DiagnosticReport"]
-    appointment = normalize._NORMALIZERS["Appointment"]
-
-    def without_conditions(record, graph):
-        diagnostic_report(record, graph)
-        record.doc.get("medmost", {}).get(STATED, {}).pop("conditions", None)
-
-    def without_skipped(record, graph):
-        appointment(record, graph)
-        record.doc.pop("medmost", None)
-
-    patch.setitem(normalize._NORMALIZERS, "DiagnosticReport", without_conditions)
-    patch.setitem(normalize._NORMALIZERS, "Appointment", without_skipped)
-    patch.setattr(context, "warnings_of", lambda *_: ())
-    patch.setattr(references, "room_name", lambda _: "")
-    patch.setattr(visit_actors, "name_doctor", lambda *_: None)
-    patch.setattr(visit_actors, "_doctors", lambda practitioners, *_: practitioners)
 
 
 @asynccontextmanager
@@ -67,21 +40,6 @@ async def upgraded(clinic: Clinic, folder):
         async with clinic.synchronized(folder, stated_times=times) as app:
             patch.undo()
             yield app
-
-
-async def verify(clinic: Clinic, app, kind: str) -> int:
-    """Run a verification pass, and return the number of changes that count toward a safety stop."""
-    app.context.clock.skipped_seconds += 1
-    await app.engine.poll_once()  # a record counts once per cycle
-    verification = Verification(app.engine.pollers[Side.EMIAS], FILE, clinic.system._settings, AUDIT)
-    promise = next(promise for promise in verification.promises[kind] if promise.group == "all")
-    counted = []
-    with pytest.MonkeyPatch.context() as patch:
-        for name in ("count_change", "count_delete"):
-            patch.setattr(UnitOfWork, name, lambda *arguments: counted.append(arguments))
-        assert await verification._run_pass(promise) is None
-    await app.synchronize()
-    return len(counted)
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,52 @@
+"""Read FHIR resources as release 0.8.0 did, and verify them after the upgrade."""
+
+from __future__ import annotations
+
+import pytest
+
+from medmost.config.settings import AuditSettings
+from medmost.domain.findings import STATED
+from medmost.domain.record import Side
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.rereads.verification import Verification
+from medmost.systems.fhir import normalize
+from medmost.systems.fhir.normalize import context, references, visit_actors
+from support.memory.fhir_clinic import FILE, Clinic
+
+AUDIT = AuditSettings()
+
+
+def read_as_released(patch: pytest.MonkeyPatch) -> None:
+    """Take the first Practitioner for the doctor, and derive no names or conditions."""
+    diagnostic_report = normalize._NORMALIZERS["DiagnosticReport"]
+    appointment = normalize._NORMALIZERS["Appointment"]
+
+    def without_conditions(record, graph):
+        diagnostic_report(record, graph)
+        record.doc.get("medmost", {}).get(STATED, {}).pop("conditions", None)
+
+    def without_skipped(record, graph):
+        appointment(record, graph)
+        record.doc.pop("medmost", None)
+
+    patch.setitem(normalize._NORMALIZERS, "DiagnosticReport", without_conditions)
+    patch.setitem(normalize._NORMALIZERS, "Appointment", without_skipped)
+    patch.setattr(context, "warnings_of", lambda *_: ())
+    patch.setattr(references, "room_name", lambda _: "")
+    patch.setattr(visit_actors, "name_doctor", lambda *_: None)
+    patch.setattr(visit_actors, "_doctors", lambda practitioners, *_: practitioners)
+
+
+async def verify(clinic: Clinic, app, kind: str) -> int:
+    """Run a verification pass, and return the number of changes that count toward a safety stop."""
+    app.context.clock.skipped_seconds += 1
+    await app.engine.poll_once()  # a record counts once per cycle
+    verification = Verification(app.engine.pollers[Side.EMIAS], FILE, clinic.system._settings, AUDIT)
+    promise = next(promise for promise in verification.promises[kind] if promise.group == "all")
+    counted = []
+    with pytest.MonkeyPatch.context() as patch:
+        for name in ("count_change", "count_delete"):
+            patch.setattr(UnitOfWork, name, lambda *arguments: counted.append(arguments))
+        assert await verification._run_pass(promise) is None
+    await app.synchronize()
+    return len(counted)

@@ -1,0 +1,117 @@
+"""A document that a doctor has signed before the upgrade is registered without another signature."""
+
+from __future__ import annotations
+
+import pytest
+
+from medmost.domain.states import DocumentState
+from medmost.store.channels import documents
+from medmost.sync.rereads.promises import stated_times
+from medmost.systems.fhir.identifiers import SNILS
+from support.documents.clinic import (
+    CHANNELS,
+    deliver,
+    load_dictionaries,
+    send_documents,
+    sign,
+    sign_all,
+    signature,
+    waiting,
+)
+from support.fakes.remd import Register
+from support.memory.fhir_clinic import (
+    FILE,
+    Clinic,
+    coded,
+    directory,
+    observation,
+    patient,
+    policy,
+    ref,
+    report,
+)
+from support.memory.fhir_upgrade import AUDIT, read_as_released, verify
+
+NSI = "urn:oid:1.2.643.5.1.13.13."
+BLOOD = {"resourceType": "Specimen", "id": "u", "type": {"text": "Кровь венозная"}}
+UNFIT = BLOOD | {"status": "unsatisfactory", "condition": [{"text": "Гемолиз"}]}
+
+
+def hemoglobin(value: int) -> dict:
+    return observation(
+        code=coded("1017128", NSI + "11.1080") | {"text": "Гемоглобин"},
+        valueQuantity={"value": value, "unit": "г/л"},
+        referenceRange=[{"low": {"value": 120}, "high": {"value": 160}}],
+        interpretation=[coded("N", NSI + "99.2.257")],
+        device={"display": "XN-1000"},
+    )
+
+
+def laboratory(specimen: dict) -> Clinic:
+    """Return a clinic with one result that has everything that a document requires."""
+    organization, doctor, *_ = directory()
+    organization["identifier"].append(
+        {"system": "https://fhir.ru/ig/core/systems/ogrn", "value": "1027700132195"}
+    )
+    organization["address"] = [{"text": "г. Москва, ул. Пробная, д. 1"}]
+    organization["telecom"] = [{"system": "phone", "value": "+74956120000"}]
+    role = {
+        "resourceType": "PractitionerRole",
+        "id": "role",
+        "practitioner": ref("Practitioner/doctor"),
+        "organization": ref("Organization/clinic"),
+        "code": [coded("35", NSI + "11.1002")],
+    }
+    result = report(
+        "Observation/o",
+        code=coded("B03.016.002", NSI + "11.1070") | {"text": "Общий анализ крови"},
+        effectiveDateTime="2026-09-01T08:10:00+03:00",
+        issued="2026-09-01T14:30:00+03:00",
+        performer=[ref("Organization/clinic")],
+        resultsInterpreter=[ref("PractitionerRole/role")],
+        specimen=[ref("Specimen/u")],
+    )
+    card = patient(identifier=[policy(), {"system": SNILS, "value": "11223344595"}])
+    return Clinic(organization, doctor, role, card, specimen, hemoglobin(141), result)
+
+
+@pytest.mark.parametrize("state", [DocumentState.SIGNED, DocumentState.SENT])
+@pytest.mark.parametrize("is_upgrade", [True, False])
+async def test_only_a_new_warning_replaces_a_signed_document(tmp_path, state, is_upgrade) -> None:
+    clinic = laboratory(UNFIT if is_upgrade else BLOOD)
+    register = Register()
+
+    async def prepare(app) -> None:
+        send_documents(app, tmp_path, remd=register.at(tmp_path))
+        register.connect(app)
+        await load_dictionaries(app)
+
+    options = {"channels": CHANNELS, "stated_times": stated_times(FILE.collections, FILE, AUDIT)}
+    with pytest.MonkeyPatch.context() as patch:
+        if is_upgrade:
+            read_as_released(patch)
+        async with clinic.synchronized(tmp_path, prepare, **options) as app:
+            (document,) = await waiting(app)
+            await sign(app, document, await signature(tmp_path, document.contents.file))
+            if state is DocumentState.SENT:
+                await deliver(app)
+            assert await app.database.read(documents.count) == {state: 1}
+            patch.undo()
+            if not is_upgrade:
+                clinic.put(UNFIT)
+            for _ in range(2):  # before and after the registration
+                await verify(clinic, app, "result")
+                await register.work()
+                await deliver(app)
+            assert len(await waiting(app)) == (0 if is_upgrade else 1)
+            if is_upgrade:
+                assert ([*register.latest().values()], await app.states("result")) == (
+                    [document.contents.file],
+                    {"level": 1},
+                )
+                clinic.put(hemoglobin(150))
+                await deliver(app)
+            await sign_all(app, tmp_path)
+            await register.work()
+            (file,) = register.latest().values()
+            assert "Гемолиз" in file.decode()

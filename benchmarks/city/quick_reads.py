@@ -18,7 +18,7 @@ import aiohttp
 
 from benchmarks.city.installation import Installation, installed
 from benchmarks.city.population import DAY, mappings
-from benchmarks.city.verification import Patients, report_resources
+from benchmarks.city.verification import VALUES, Patients, report_resources
 from benchmarks.service import running
 from medmost.domain.record import Doc, Side
 from medmost_demo.fhir_clinic import put_all
@@ -145,7 +145,9 @@ def main() -> None:
     parser.add_argument("url", help="the base URL of a disposable FHIR server")
     parser.add_argument("--patients", type=int, default=50, help="the number of linked patients")
     parser.add_argument("--changes", type=int, default=10, help="the number of single changes of each type")
-    parser.add_argument("--values", type=int, default=5, help="the number of Observations in each report")
+    parser.add_argument(
+        "--values", type=int, default=VALUES, help="the number of Observations in each report"
+    )
     parser.add_argument("--per-minute", type=int, default=600, help="the rate limit of the server")
     parser.add_argument("--burst", type=int, default=300, help="the number of reports in the burst")
     parser.add_argument("--idle-seconds", type=float, default=330, help="by default, it includes one poll")

@@ -147,6 +147,30 @@ def test_reports_that_precede_their_observations_notify_nobody(tmp_path):
         assert not site.notifications
 
 
+def test_burst_of_values_delays_no_report_and_the_cycle_finds_an_omitted_value(tmp_path):
+    with quick_site(tmp_path) as site:
+
+        def shows(value):
+            return any(
+                value in str(site.portal.doc("results", ref)) for ref in site.portal.live_refs("results")
+            )
+
+        async def scenario():
+            earlier = site.add_result()
+            await site.until_copied([earlier], 7)
+            site.clinic._put(fhir_clinic.observation(f"{earlier}-0", subject=SUBJECT, valueString="5,25"))
+            await site.until(lambda: shows("5,25"), 7)
+            names = [site.add_result() for _ in range(150)]
+            site.clinic._put(fhir_clinic.observation(f"{earlier}-0", subject=SUBJECT, valueString="6,75"))
+            urls = await site.traffic.during(30)
+            assert site.copies().keys() >= set(names)
+            assert sum("/Observation?_lastUpdated" in url for url in urls) <= 24
+            await site.until(lambda: shows("6,75"), 330)
+
+        serve(site, scenario)
+        assert not site.notifications
+
+
 def test_gradual_mass_deletion_is_stopped(tmp_path):
     with quick_site(tmp_path) as site:
         names = [site.add_result() for _ in range(60)]

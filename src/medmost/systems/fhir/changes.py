@@ -9,7 +9,7 @@ cycle resumes all of them. The lower bound advances only after every list has be
 from __future__ import annotations
 
 import secrets
-from collections.abc import AsyncIterator, Collection, Hashable, Iterable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Hashable, Iterable, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -39,6 +39,8 @@ from medmost.systems.http.limits import is_quick_read
 BY_TIME = {"_lastUpdated": "ge{since}", "_sort": "_lastUpdated", "_count": "{size}"}
 CLOCK_ROUNDING = timedelta(seconds=2)
 MAX_CACHED_VERSIONS = 500_000
+MAX_QUICK_VALUE_PAGES = 3
+"""A quick read leaves further pages of Observations to the next cycle, so that new reports do not wait."""
 _LOADED = "loaded"
 """Marks the version of a part whose indexed owners have been read with it."""
 
@@ -76,6 +78,13 @@ def _version(resource: Doc) -> Hashable:
 
 def _is_empty(page: Page) -> bool:
     return not (page.observations or page.unchanged or page.scanned or page.skipped)
+
+
+async def _first_pages(pages: AsyncGenerator[Page]) -> AsyncIterator[Page]:
+    async with aclosing(pages):
+        for __ in range(MAX_QUICK_VALUE_PAGES):
+            if (page := await anext(pages, None)) is not None:
+                yield page
 
 
 class ChangeFeed:
@@ -183,10 +192,10 @@ class ChangeFeed:
             async for page in self._all_standalone(cycle):
                 yield page
         elif has_parts:
-            async for page in self._with_changed_parts(cycle, instant(cycle.cursor.get("parts")) or since):
-                yield page
-            async for page in self._deleted(cycle, PART_TYPES[cycle.type], since):
-                yield page
+            changed = self._with_changed_parts(cycle, instant(cycle.cursor.get("parts")) or since)
+            for pages in (changed, self._deleted(cycle, PART_TYPES[cycle.type], since)):
+                async for page in _first_pages(pages) if is_quick_read() and cycle.type == REPORT else pages:
+                    yield page
         async for page in self._deleted(cycle, cycle.type, since):
             yield page
         async for page in self._rechecked(cycle):
@@ -290,7 +299,7 @@ class ChangeFeed:
             return [part for part in parts if part is not loaded.get(part["id"])]
         return parts
 
-    async def _with_changed_parts(self, cycle: _Cycle, since: datetime) -> AsyncIterator[Page]:
+    async def _with_changed_parts(self, cycle: _Cycle, since: datetime) -> AsyncGenerator[Page]:
         async for batch in self.scan(PART_TYPES[cycle.type], BY_TIME, since):
             unseen = [part for part in batch.resources if not cycle.is_handled(_version(part))]
             changed = await self._without_loaded(cycle, unseen)
@@ -410,7 +419,7 @@ class ChangeFeed:
         if index is not None and finished is not None and "rechecked" in cursor:
             await index.store.finish(finished.timestamp(), cursor["rechecked"])
 
-    async def _deleted(self, cycle: _Cycle, type_: str, since: datetime) -> AsyncIterator[Page]:
+    async def _deleted(self, cycle: _Cycle, type_: str, since: datetime) -> AsyncGenerator[Page]:
         """Yield the records that were deleted or, if `type_` is the type of their parts, that lost one."""
         reader = self._reader
         position = f"{type_}/_history"

@@ -881,7 +881,10 @@ class Simulation:
             "event": "deleted" if effect.op == "delete" else "changed",
         }
         if not system.rules.id_only_webhooks and self.rng.random() < 0.8:
+            was_served = effect.ref in system.first_served
             payload["record"] = system.serialize(effect.collection, stored)
+            if not was_served:  # the webhook may be late, so it counts only when it is accepted
+                system.first_served.pop(effect.ref, None)
         return orjson.dumps(payload)
 
     def _send_invalid_webhook(self, name: str, side: str, id_: str, body: bytes) -> None:
@@ -942,6 +945,8 @@ class Simulation:
                     self.log.problems.append(f"invalid-webhook: a {tampering} webhook was {result}")
             elif result in ("accepted", "duplicate"):
                 self.pending_webhooks -= 1
+                if (payload := orjson.loads(body)).get("record"):
+                    self.systems[side].first_served.setdefault(payload["id"], self.loop.now)
             else:
                 self._retry_webhook(side, id_, body, retries, tampering)
 

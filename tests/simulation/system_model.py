@@ -111,7 +111,7 @@ class SystemModel:
         self.natural_key = natural_key
         self.records: dict[str, dict[str, StoredRecord]] = {}
         self._order: dict[str, list[tuple[float, str]]] = {}
-        self.first_served: dict[str, float] = {}  # when EMIAS first put a record in a response or a webhook
+        self.first_served: dict[str, float] = {}  # the first response or accepted webhook with a record
         self.effects: list[Effect] = []
         self.on_effect: Callable[[SystemModel, Effect, StoredRecord], None] = lambda *_: None
         self.defer: Callable[[Callable[[], object]], object] = lambda call: call()

@@ -39,11 +39,17 @@ def content_of(collection: str, side: str, doc: Doc) -> tuple[Any, ...]:
     )
 
 
-def check_copies(systems: dict[str, SystemModel], *, destroyed: Container[str] = ()) -> Iterator[str]:
+def check_copies(
+    systems: dict[str, SystemModel],
+    *,
+    destroyed: Container[str] = (),
+    lost_corrections: Container[tuple[str, tuple[Any, ...]]] = (),
+) -> Iterator[str]:
     """Report results and bookings that the portal shows although the clinic does not have them.
 
     Args:
         destroyed: The labels of results that a restore of EMIAS removed. The clinic has not retracted them.
+        lost_corrections: The label and content of corrections that such a restore undid, and that may stay.
     """
     portal = systems["gosuslugi"]
     for collection, names in LABEL.items():
@@ -54,7 +60,7 @@ def check_copies(systems: dict[str, SystemModel], *, destroyed: Container[str] =
             shown = content_of(collection, "gosuslugi", doc)
             if any(shown == content_of(collection, "emias", source) for source in records[label]["emias"]):
                 continue
-            if collection == "results" and label not in destroyed:
+            if collection == "results" and label not in destroyed and (label, shown) not in lost_corrections:
                 yield f"outdated: results {ref} ({label}) shows a retracted or superseded value"
             if collection == "visits" and "booked" in shown:
                 yield f"not-booked: visits {ref} ({label}) is booked only at gosuslugi"

@@ -25,6 +25,9 @@ class RestoreLog(EffectLog):
     deleted_copies: set[str] = field(default_factory=set)
     revived: set[str] = field(default_factory=set)  # labels with a copy that was deleted before a restore
     lookalikes: set[str] = field(default_factory=set)  # visits of one patient that cannot be told apart
+    # Label -> the content of a result's last correction, if a restore has undone it.
+    lost_corrections: dict[str, tuple[Any, ...]] = field(default_factory=dict)
+    _last_entered: dict[str, tuple[Any, ...]] = field(default_factory=dict)  # label -> a result's content
     _labels_by_pair: dict[str, str] = field(default_factory=dict)
     _labels_by_id: dict[tuple[str, str], set[str]] = field(default_factory=lambda: defaultdict(set))
     _labels_by_key: dict[Any, set[str]] = field(default_factory=lambda: defaultdict(set))
@@ -50,6 +53,9 @@ class RestoreLog(EffectLog):
                 self.mistakes.add(label)
             if collection == "visits" and status_of(side, doc) == "cancelled":
                 self.cancelled.add(label)
+            if (side, collection) == ("emias", "results"):
+                self._last_entered[label] = content_of(collection, side, doc)
+                self.lost_corrections.pop(label, None)
             return
         self.synced[effect.op if effect.op != "put" else "edit"] += 1
         previous = effect.before or doc
@@ -104,6 +110,12 @@ class RestoreLog(EffectLog):
         self.lost |= (
             self.owners.keys() - visits.keys() - {label for label in results if results[label]["emias"]}
         )
+        self.lost_corrections = {
+            label: self._last_entered[label]
+            for label, copies in results.items()
+            for doc in copies["emias"]
+            if content_of("results", "emias", doc) != self._last_entered[label]
+        }
         self.cancelled &= {
             label
             for label, copies in visits.items()
@@ -145,7 +157,12 @@ class RestoreLog(EffectLog):
         return problems
 
     def _check_outcome(self, systems: dict[str, SystemModel], held: set[str]) -> list[str]:
-        """Check what the citizen sees. Neither a hold nor a withdrawal exempts a copy."""
+        """Check what the citizen sees. Neither a hold nor a withdrawal exempts an outdated copy.
+
+        A correction that a restore has undone is still the latest value. Its copy may stay while the result
+        is listed for review (rule: replaced-stays-replaced).
+        """
+        corrections = {entry for entry in self.lost_corrections.items() if entry[0] in held - self.mistakes}
         unlinked = {
             label
             for label, patient in self.owners.items()
@@ -153,7 +170,7 @@ class RestoreLog(EffectLog):
         }
         reused = {label for labels in self._labels_by_id.values() if len(labels) > 1 for label in labels}
         return [
-            *check_copies(systems, destroyed=self.lost - self.mistakes),
+            *check_copies(systems, destroyed=self.lost - self.mistakes, lost_corrections=corrections),
             *(
                 f"not-shown: {ref} ({label}) is neither at gosuslugi nor listed for a real reason"
                 for ref, label in not_shown(systems).items()

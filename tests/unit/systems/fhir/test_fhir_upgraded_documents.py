@@ -75,22 +75,27 @@ def laboratory(specimen: dict) -> Clinic:
     return Clinic(organization, doctor, role, card, specimen, hemoglobin(141), result)
 
 
+def signing(clinic: Clinic, register: Register, folder):
+    """Synchronize a clinic whose results are registered as signed documents."""
+
+    async def prepare(app) -> None:
+        send_documents(app, folder, remd=register.at(folder))
+        register.connect(app)
+        await load_dictionaries(app)
+
+    times = stated_times(FILE.collections, FILE, AUDIT)
+    return clinic.synchronized(folder, prepare, channels=CHANNELS, stated_times=times)
+
+
 @pytest.mark.parametrize("state", [DocumentState.SIGNED, DocumentState.SENT])
 @pytest.mark.parametrize("is_upgrade", [True, False])
 async def test_only_a_new_warning_replaces_a_signed_document(tmp_path, state, is_upgrade) -> None:
     clinic = laboratory(UNFIT if is_upgrade else BLOOD)
     register = Register()
-
-    async def prepare(app) -> None:
-        send_documents(app, tmp_path, remd=register.at(tmp_path))
-        register.connect(app)
-        await load_dictionaries(app)
-
-    options = {"channels": CHANNELS, "stated_times": stated_times(FILE.collections, FILE, AUDIT)}
     with pytest.MonkeyPatch.context() as patch:
         if is_upgrade:
             read_as_released(patch)
-        async with clinic.synchronized(tmp_path, prepare, **options) as app:
+        async with signing(clinic, register, tmp_path) as app:
             (document,) = await waiting(app)
             await sign(app, document, await signature(tmp_path, document.contents.file))
             if state is DocumentState.SENT:
@@ -115,3 +120,21 @@ async def test_only_a_new_warning_replaces_a_signed_document(tmp_path, state, is
             await register.work()
             (file,) = register.latest().values()
             assert "Гемолиз" in file.decode()
+
+
+async def test_signed_document_is_registered_after_its_missing_doctor_has_returned(tmp_path) -> None:
+    clinic = laboratory(BLOOD)
+    register = Register()
+    async with signing(clinic, register, tmp_path) as app:
+        (document,) = await waiting(app)
+        await sign(app, document, await signature(tmp_path, document.contents.file))
+        roles = clinic.server.records["PractitionerRole"]
+        role = roles["role"]
+        roles["role"] = {name: value for name, value in role.items() if name != "practitioner"}
+        await verify(clinic, app, "result")
+        assert await app.states("result") == {"refused": 1}
+        roles["role"] = role
+        await verify(clinic, app, "result")
+        await register.work()
+        await deliver(app)
+        assert [*register.latest().values()] == [document.contents.file]

@@ -171,6 +171,31 @@ def test_burst_of_values_delays_no_report_and_the_cycle_finds_an_omitted_value(t
         assert not site.notifications
 
 
+@pytest.mark.parametrize("earlier_reports", [0, 25])
+def test_value_of_a_restricted_panel_is_never_shown(tmp_path, earlier_reports):
+    with quick_site(tmp_path) as site:
+        label = fhir_clinic.coded("R", "http://terminology.hl7.org/CodeSystem/v3-Confidentiality")["coding"]
+        panel = {"id": "panel", "hasMember": [fhir_clinic.ref("Observation/o")], "meta": {"security": label}}
+        written = []
+        site.portal.on_effect = lambda _, effect, __: written.append(str(effect.after))
+
+        async def scenario():
+            for number in range(earlier_reports):
+                site.clinic.add_result(f"earlier{number}", PATIENTS[1])
+            site.loop.jump(1)
+            site.clinic._put(
+                fhir_clinic.observation(subject=SUBJECT, valueString="9,75"),
+                fhir_clinic.observation(subject=SUBJECT) | panel,
+                fhir_clinic.report("Observation/o", subject=SUBJECT),
+            )
+            await site.until_copied([site.add_result()], 30)
+            await asyncio.sleep(10)
+
+        serve(site, scenario)
+        assert written
+        assert not any("9,75" in doc for doc in written)
+
+
 def test_gradual_mass_deletion_is_stopped(tmp_path):
     with quick_site(tmp_path) as site:
         names = [site.add_result() for _ in range(60)]
@@ -353,6 +378,20 @@ def test_check_states_the_cost_or_the_reason(tmp_path, clinic, per_minute, sever
         (finding,) = quick_findings(site)
         assert finding["severity"] == severity
         assert text in finding["en"]
+
+
+def test_reads_that_find_changes_may_exceed_their_own_share(tmp_path):
+    with quick_site(tmp_path) as site:
+        site.configure_clinic("per_minute = 400")
+
+        async def scenario():
+            site.traffic.quick.clear()
+            for _ in range(15):
+                site.add_result()
+                await asyncio.sleep(3)
+            assert 160 < len(site.traffic.quick) <= 220
+
+        serve(site, scenario)
 
 
 def test_low_rate_limit_makes_quick_reads_rarer_and_delays_no_booking(tmp_path):

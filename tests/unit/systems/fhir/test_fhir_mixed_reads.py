@@ -50,6 +50,7 @@ async def test_quick_read_omits_a_report_that_is_older_than_the_stored_one(tmp_p
         RETRACTIONS.get(change, lambda _: clinic.put(report("Observation/o", status="corrected")))(clinic)
         await app.synchronize()
         clinic.put(observation(valueString="7,9"))
+        assert await read_from_replica(clinic, old_report) is not None  # the clinic may have been restored
         with request_purpose("quick"):
             assert await read_from_replica(clinic, old_report) is None
             clinic.put(report("Observation/o"))
@@ -61,3 +62,18 @@ def test_deletion_does_not_overrule_a_report_that_was_created_again(modified_ms,
     tombstone = Observation(side=Side.EMIAS, kind="result", ref="r", version=10_999_999, doc=None)
     stored = StoredVersion(13_000_000, modified_ms, exists=True)
     assert (after_stored(tombstone, stored).version > stored.version) == is_raised
+
+
+def test_value_that_has_moved_into_a_report_keeps_its_version():
+    tombstone = Observation(
+        side=Side.EMIAS, kind="result", ref="r", version=10_999_999, doc=None, superseded=True
+    )
+    assert after_stored(tombstone, StoredVersion(13_000_000, 8_500, exists=True)) == tombstone
+
+
+async def test_quick_read_includes_a_new_value_of_an_unchanged_report(tmp_path):
+    clinic = clinic_with_result()
+    async with clinic.synchronized(tmp_path):
+        clinic.put(observation(valueString="7,9"))
+        with request_purpose("quick"):
+            assert "7,9" in str((await clinic.record("result", "r")).doc)

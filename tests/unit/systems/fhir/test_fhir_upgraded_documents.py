@@ -31,6 +31,7 @@ from support.memory.fhir_clinic import (
     report,
 )
 from support.memory.fhir_upgrade import AUDIT, read_as_released, verify
+from support.memory.results import repair
 
 NSI = "urn:oid:1.2.643.5.1.13.13."
 BLOOD = {"resourceType": "Specimen", "id": "u", "type": {"text": "Кровь венозная"}}
@@ -138,3 +139,21 @@ async def test_signed_document_is_registered_after_its_missing_doctor_has_return
         await register.work()
         await deliver(app)
         assert [*register.latest().values()] == [document.contents.file]
+
+
+@pytest.mark.parametrize("is_repaired", [False, True])
+async def test_unsigned_or_repaired_document_gets_the_new_wording(tmp_path, is_repaired) -> None:
+    clinic = laboratory(UNFIT)
+    with pytest.MonkeyPatch.context() as patch:
+        read_as_released(patch)
+        async with signing(clinic, Register(), tmp_path) as app:
+            (document,) = await waiting(app)
+            patch.undo()
+            if is_repaired:
+                await sign(app, document, await signature(tmp_path, document.contents.file))
+                await repair(app, "r")
+                await deliver(app)
+            else:
+                await verify(clinic, app, "result")
+            (document,) = await waiting(app)
+            assert "Гемолиз" in document.contents.file.decode()

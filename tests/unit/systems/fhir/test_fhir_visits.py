@@ -130,6 +130,12 @@ async def test_second_performer_stands_in_for_a_doctor_who_has_declined() -> Non
     assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[2]
 
 
+async def test_assistant_does_not_stand_in_while_another_doctor_attends() -> None:
+    doctors = (DOCTOR | {"status": "declined"}, participant("Practitioner/d2"))
+    clinic = Clinic(*offices(), *visit(participant("Practitioner/d3", "SPRF"), *doctors))
+    assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[2]
+
+
 async def test_room_of_an_assistant_is_not_the_room_of_the_visit() -> None:
     assistant = ROLE | {"id": "nurse", "practitioner": ref("Practitioner/d2")}
     assistant["location"] = [ref("Location/r2")]

@@ -106,6 +106,12 @@ async def test_doctor_with_a_local_role_is_shown_without_a_schedule(role: dict) 
     [
         ({"text": "Врач"}, 2),
         (coded("doctor", "urn:local"), 2),
+        ({"text": "Врач-терапевт участковый"}, 2),
+        ({"text": "Невролог"}, 2),
+        ({"text": "Врач, принимающий по направлению"}, 2),
+        ({"text": "Врач, выдавший направление"}, 1),
+        ({"text": "Врач-консультант"}, 1),
+        ({"text": "Physician assistant"}, 1),
         ({"text": "Медсестра"}, 1),
         (coded("SPRF") | {"text": "Врач"}, 1),
         (coded("REF") | {"text": "Врач"}, 1),

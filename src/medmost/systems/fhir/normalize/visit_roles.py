@@ -15,11 +15,17 @@ _BYSTANDER_CODES = frozenset(
     {"REF", "REFB", "ADM", "DIS", "CALLBCK", "ESC", "AUT", "ENT", "INF", "translator", "emergency"}
 )
 _BYSTANDER_WORDS = re.compile(
-    r"направ|сопровожд|перевод|регистратор|\b(referr|escort|translat|interpreter)", re.IGNORECASE
+    r"(?<!\bпо )направ|сопровожд|переводчи|регистратор|\b((?<!by )referr|escort|translat|interpreter)",
+    re.IGNORECASE,
 )
-_DOCTOR_TITLE = re.compile(
-    r"((лечащий|принимающий|основной|attending|primary) )?"
-    r"(врач|доктор|специалист|исполнитель|doctor|physician|practitioner|performer|provider)",
+_ASSISTING_WORDS = re.compile(
+    r"ассист|помощни|консульт(ант|ирующ)|втор(ой|ая)|дополнительн|\bинтерн\b|ординатор|стаж[её]р|сестра"
+    r"|\b(assist|consult(ant|ing)|second|resident|trainee|nurse)",
+    re.IGNORECASE,
+)
+_DOCTOR_WORDS = re.compile(
+    r"\b(врач|доктор|специалист|исполнитель|doctor|physician|practitioner|performer|provider)\b"
+    r"|(терапевт|хирург|акушер|окулист|олог|иатр|ортопед)\b",
     re.IGNORECASE,
 )
 
@@ -43,7 +49,8 @@ def role_of(participant: Doc) -> Role:
     wordings = [*map(label, concepts), *stated]
     if stated & _BYSTANDER_CODES or any(map(_BYSTANDER_WORDS.search, wordings)):
         return Role.BYSTANDER
-    return Role.ATTENDING if any(map(_DOCTOR_TITLE.fullmatch, wordings)) else Role.SECONDARY
+    is_doctor = any(map(_DOCTOR_WORDS.search, wordings)) and not any(map(_ASSISTING_WORDS.search, wordings))
+    return Role.ATTENDING if is_doctor else Role.SECONDARY
 
 
 def is_main(participant: Doc) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 
 from medmost.domain.record import Side
 from medmost.features.audit.schemas import AuditFinding
@@ -11,6 +12,7 @@ from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import ReservesSlots, System
+from medmost.systems.retries import with_retries
 
 
 def reserving_system(systems: Mapping[Side, System], kind: str = "slot") -> ReservesSlots | None:
@@ -28,7 +30,7 @@ async def leaked_slot_findings(systems: Mapping[Side, System], kind: str) -> lis
             refs={Side.EMIAS.other.value: None, Side.EMIAS.value: ref},
             plan=f"{Side.EMIAS} put status",
         )
-        for ref in (await system.leaked_slots() if system is not None else ())
+        for ref in (await with_retries(system.leaked_slots) if system is not None else ())
     ]
 
 
@@ -47,4 +49,6 @@ async def free_leaked_slot(
 ) -> bool:
     system = reserving_system(systems)
     ref = finding.refs.get(Side.EMIAS.value)
-    return bool(system and ref and await may_write_slots(context, database) and await system.free_slot(ref))
+    if system is None or not ref or not await may_write_slots(context, database):
+        return False
+    return await with_retries(partial(system.free_slot, ref))  # each attempt reads the slot again

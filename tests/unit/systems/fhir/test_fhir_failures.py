@@ -230,7 +230,8 @@ async def test_slot_is_freed_separately_if_only_the_appointment_was_applied() ->
     assert (slot_status(clinic), clinic.server.records["Appointment"]["a"]["status"]) == ("free", "cancelled")
 
 
-async def test_audit_finds_and_frees_only_leaked_slots(tmp_path: Path) -> None:
+@pytest.mark.parametrize("timeouts", [0, 1])
+async def test_audit_finds_and_frees_only_leaked_slots(tmp_path: Path, timeouts: int) -> None:
     reserved = {"status": "busy", "identifier": [{"system": RESERVATION, "value": "mm-1"}]}
     clinic = Clinic(*directory(), patient())
     async with clinic.synchronized(tmp_path) as app:
@@ -238,6 +239,8 @@ async def test_audit_finds_and_frees_only_leaked_slots(tmp_path: Path) -> None:
         clinic.put(appointment(slot=[ref("Slot/used")]))
         clinic.server.now += HOUR
         systems = {Side.GOSUSLUGI: app.gosuslugi, Side.EMIAS: clinic.system}
+        failures = [True] * timeouts
+        fail(clinic, lambda request: "status=busy" in request.url and failures and failures.pop(), 504)
         findings = await leaked_slot_findings(systems, "slot")
         assert [finding.refs["emias"] for finding in findings] == ["s"]
         assert (await repair(app.context, app.database, systems, findings)).left == []

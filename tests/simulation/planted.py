@@ -146,7 +146,7 @@ def cancellation_overruled(patch: Patch) -> None:
     _replace_action(patch, lambda action, *_: Action.SHOW if action is Action.CANCEL else None)
 
 
-@violates("order", "visits", ("changed at both",), busy=True, actions=30, patients=12)
+@violates("order", "visits", ("changed at both",) * 8, busy=True, actions=30, patients=48)
 def cancellation_declined_after_the_clinics_move(patch: Patch) -> None:
     def faulty(original: Any, clinic: Any, portal: Any, agreed: Any, flow: Flow, **facts: bool) -> Action:
         action: Action = original(clinic, portal, agreed, flow, **facts)

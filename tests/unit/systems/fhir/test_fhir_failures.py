@@ -243,5 +243,8 @@ async def test_audit_finds_and_frees_only_leaked_slots(tmp_path: Path, timeouts:
         fail(clinic, lambda request: "status=busy" in request.url and failures and failures.pop(), 504)
         findings = await leaked_slot_findings(systems, "slot")
         assert [finding.refs["emias"] for finding in findings] == ["s"]
+        failures += [True] * timeouts
+        fail(clinic, lambda request: request.url.endswith("/Slot/s") and failures and failures.pop(), 504)
         assert (await repair(app.context, app.database, systems, findings)).left == []
+        assert not failures
         assert [slot_status(clinic, id_) for id_ in ("s", "blocked", "used")] == ["free", "busy", "busy"]

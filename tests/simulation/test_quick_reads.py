@@ -149,6 +149,7 @@ def test_reports_that_precede_their_observations_notify_nobody(tmp_path):
 
 def test_burst_of_values_delays_no_report_and_the_cycle_finds_an_omitted_value(tmp_path):
     with quick_site(tmp_path) as site:
+        site.clinic.server.lists_updates = True
 
         def shows(value):
             return any(
@@ -194,6 +195,36 @@ def test_value_of_a_restricted_panel_is_never_shown(tmp_path, earlier_reports):
         serve(site, scenario)
         assert written
         assert not any("9,75" in doc for doc in written)
+
+
+@pytest.mark.parametrize("history_has_versions", [True, False])
+def test_burst_hides_no_restricted_panel_whose_members_are_identifiers(tmp_path, history_has_versions):
+    with quick_site(tmp_path) as site:
+        site.clinic.server.lists_updates = history_has_versions
+        label = fhir_clinic.coded("R", "http://terminology.hl7.org/CodeSystem/v3-Confidentiality")["coding"]
+        identifier = {"system": "urn:example:values", "value": "17"}
+        panel = {"id": "panel", "hasMember": [{"identifier": identifier}], "meta": {"security": label}}
+
+        def store_values(prefix):
+            for number in range(200):
+                site.clinic._put(fhir_clinic.observation(f"{prefix}{number}", subject=SUBJECT))
+            site.loop.jump(1)
+
+        async def scenario():
+            store_values("earlier")
+            site.clinic._put(
+                fhir_clinic.observation(subject=SUBJECT, valueString="9,75", identifier=[identifier]),
+                fhir_clinic.observation(subject=SUBJECT) | panel,
+                fhir_clinic.report("Observation/o", subject=SUBJECT),
+            )
+            site.loop.jump(1)
+            store_values("later")
+            await site.until_copied([site.add_result()], 30)
+            await asyncio.sleep(60)
+            shown = [site.portal.doc("results", ref) for ref in site.portal.live_refs("results")]
+            assert "9,75" not in str(shown)
+
+        serve(site, scenario)
 
 
 def test_gradual_mass_deletion_is_stopped(tmp_path):

@@ -59,6 +59,7 @@ class _Cycle:
     earlier: set[int]
     began: float = 0.0  # on the monotonic clock
     handled: set[int] = field(default_factory=set)
+    history_has_versions: bool = False
 
     def is_handled(self, version: Hashable) -> bool:
         return hash(version) in self.earlier or hash(version) in self.handled
@@ -80,11 +81,10 @@ def _is_empty(page: Page) -> bool:
     return not (page.observations or page.unchanged or page.scanned or page.skipped)
 
 
-async def _first_pages(pages: AsyncGenerator[Page]) -> AsyncIterator[Page]:
-    async with aclosing(pages):
-        for __ in range(MAX_QUICK_VALUE_PAGES):
-            if (page := await anext(pages, None)) is not None:
-                yield page
+async def _first_pages(pages: AsyncIterator[Page]) -> AsyncIterator[Page]:
+    for __ in range(MAX_QUICK_VALUE_PAGES):
+        if (page := await anext(pages, None)) is not None:
+            yield page
 
 
 class ChangeFeed:
@@ -192,14 +192,29 @@ class ChangeFeed:
             async for page in self._all_standalone(cycle):
                 yield page
         elif has_parts:
-            changed = self._with_changed_parts(cycle, instant(cycle.cursor.get("parts")) or since)
-            for pages in (changed, self._deleted(cycle, PART_TYPES[cycle.type], since)):
-                async for page in _first_pages(pages) if is_quick_read() and cycle.type == REPORT else pages:
-                    yield page
+            async for page in self._changed_and_deleted_parts(cycle, since):
+                yield page
         async for page in self._deleted(cycle, cycle.type, since):
             yield page
         async for page in self._rechecked(cycle):
             yield page
+
+    async def _changed_and_deleted_parts(self, cycle: _Cycle, since: datetime) -> AsyncIterator[Page]:
+        """Yield the records whose parts have changed or were deleted.
+
+        A quick read omits most Observations of a burst. One of them may be a panel that restricts a result,
+        so it does that only if their history has listed versions, which are indexed too.
+        """
+        is_shortened = is_quick_read() and cycle.type == REPORT
+        changed_since = instant(cycle.cursor.get("parts")) or since
+        async with aclosing(self._with_changed_parts(cycle, changed_since)) as changed:
+            async for page in _first_pages(changed) if is_shortened else changed:
+                yield page
+            async for page in self._deleted(cycle, PART_TYPES[cycle.type], since):
+                yield page
+            if not cycle.history_has_versions:
+                async for page in changed:
+                    yield page
 
     async def _listed(self, cycle: _Cycle) -> AsyncIterator[Page]:
         async for batch in self._changed(cycle):
@@ -419,7 +434,7 @@ class ChangeFeed:
         if index is not None and finished is not None and "rechecked" in cursor:
             await index.store.finish(finished.timestamp(), cursor["rechecked"])
 
-    async def _deleted(self, cycle: _Cycle, type_: str, since: datetime) -> AsyncGenerator[Page]:
+    async def _deleted(self, cycle: _Cycle, type_: str, since: datetime) -> AsyncIterator[Page]:
         """Yield the records that were deleted or, if `type_` is the type of their parts, that lost one."""
         reader = self._reader
         position = f"{type_}/_history"
@@ -444,7 +459,9 @@ class ChangeFeed:
                 records += await self._standalone(cycle, [], deleted)
                 changed = {REF_PREFIX + id_ for id_ in deleted}
             # A version that was replaced or deleted between two cycles appears only here.
-            unseen = [entry for entry in page.resources(type_) if not cycle.is_handled(_version(entry))]
+            versions = page.resources(type_)
+            cycle.history_has_versions |= bool(versions)
+            unseen = [entry for entry in versions if not cycle.is_handled(_version(entry))]
             records += await self._related(cycle, changed | await self._index(cycle, unseen), records)
             cursor = cycle.advance(position, page.next or "")
             scanned = len(page.entries) if page.next else 0

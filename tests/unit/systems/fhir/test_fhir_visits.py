@@ -108,6 +108,8 @@ async def test_doctor_with_a_local_role_is_shown_without_a_schedule(role: dict) 
         (coded("doctor", "urn:local"), 2),
         ({"text": "Врач-терапевт участковый"}, 2),
         ({"text": "Невролог"}, 2),
+        ({"text": "Фельдшер"}, 2),
+        ({"coding": [{"code": "REFT", "display": "Referred to"}]}, 2),
         ({"text": "Врач, принимающий по направлению"}, 2),
         ({"text": "Врач, выдавший направление"}, 1),
         ({"text": "Врач-консультант"}, 1),
@@ -120,6 +122,23 @@ async def test_doctor_with_a_local_role_is_shown_without_a_schedule(role: dict) 
 async def test_only_a_doctor_replaces_the_doctor_of_the_schedule(role: dict, expected: int) -> None:
     clinic = Clinic(*offices(), *visit(participant("Practitioner/d2", type=[role])))
     assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[expected]
+
+
+@pytest.mark.parametrize(
+    "role", [{"text": "Врач-консультант"}, {"text": "Логопед"}, coded("17", "urn:local")]
+)
+@pytest.mark.parametrize(("other_role", "expected"), [({"text": "Участковый врач"}, 1), (coded("PPRF"), 2)])
+async def test_only_a_main_role_overtakes_the_doctor_of_the_schedule(role, other_role, expected) -> None:
+    other = participant("Practitioner/d2", type=[other_role])
+    clinic = Clinic(*offices(), *visit(DOCTOR | {"type": [role]}, other))
+    assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[expected]
+
+
+async def test_nurse_of_the_schedule_does_not_replace_a_substitute() -> None:
+    nurse = participant("Practitioner/d3", type=[{"text": "Медсестра"}])
+    team = schedule(1, "Practitioner/d1", "Practitioner/d3", "Location/r1")
+    clinic = Clinic(*offices(), team, *visit(nurse, participant("Practitioner/d2")))
+    assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[2]
 
 
 @pytest.mark.parametrize("has_snils", [True, False])

@@ -63,20 +63,24 @@ def _is_same_person(actor: Doc, other: Doc) -> bool:
     return any(key and key == other_key for key, other_key in keys)
 
 
+def _is_among(participant: Doc, actors: list[Doc]) -> bool:
+    return any(_is_same_person(_actor(participant), actor) for actor in actors)
+
+
 def _doctors(practitioners: list[Doc], scheduled: list[Doc], doc: Doc, graph: Graph) -> list[Doc]:
     """Return the participants who can be the visit's doctor.
 
-    A participant in a secondary role counts if the Schedule names that person or no doctor at all, or if
-    the visit's own doctors have declined.
+    A secondary role does not demote the Schedule's doctor. Anyone else in such a role counts only if the
+    visit's own doctors have declined, or if it has none and the Schedule names that person or no doctor.
     """
     people = [
         entry
         for entry in practitioners
         if role_of(entry) is not Role.BYSTANDER and not is_vacant_role(_actor(entry), doc, graph)
     ]
-    own = [entry for entry in people if role_of(entry) is Role.ATTENDING] or [
-        entry for entry in people if any(_is_same_person(_actor(entry), doctor) for doctor in scheduled)
-    ]
+    own = [
+        entry for entry in people if role_of(entry) is Role.ATTENDING or _is_among(entry, scheduled[:1])
+    ] or [entry for entry in people if _is_among(entry, scheduled)]
     if not own:
         return [] if scheduled else people
     return people if all(map(_has_declined, own)) else own

@@ -9,7 +9,7 @@ from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import codes, elements, label
 
 _MAIN_CODES = frozenset({"PPRF", "ATND"})
-_ATTENDING_CODES = _MAIN_CODES | {"PRF", "PART"}
+_ATTENDING_CODES = _MAIN_CODES | {"PRF", "PART", "REFT"}
 _ASSISTING_CODES = frozenset({"SPRF", "CON"})
 _BYSTANDER_CODES = frozenset(
     {"REF", "REFB", "ADM", "DIS", "CALLBCK", "ESC", "AUT", "ENT", "INF", "translator", "emergency"}
@@ -24,7 +24,7 @@ _ASSISTING_WORDS = re.compile(
     re.IGNORECASE,
 )
 _DOCTOR_WORDS = re.compile(
-    r"\b(врач|доктор|специалист|исполнитель|doctor|physician|practitioner|performer|provider)\b"
+    r"\b(врач|фельдшер|доктор|специалист|исполнитель|doctor|physician|practitioner|performer|provider)\b"
     r"|(терапевт|хирург|акушер|окулист|олог|иатр|ортопед)\b",
     re.IGNORECASE,
 )

@@ -230,7 +230,7 @@ async def test_slot_is_freed_separately_if_only_the_appointment_was_applied() ->
     assert (slot_status(clinic), clinic.server.records["Appointment"]["a"]["status"]) == ("free", "cancelled")
 
 
-@pytest.mark.parametrize("timeouts", [0, 1])
+@pytest.mark.parametrize("timeouts", [0, pytest.param(1, marks=pytest.mark.slow)])
 async def test_audit_finds_and_frees_only_leaked_slots(tmp_path: Path, timeouts: int) -> None:
     reserved = {"status": "busy", "identifier": [{"system": RESERVATION, "value": "mm-1"}]}
     clinic = Clinic(*directory(), patient())
@@ -243,7 +243,7 @@ async def test_audit_finds_and_frees_only_leaked_slots(tmp_path: Path, timeouts:
         fail(clinic, lambda request: "status=busy" in request.url and failures and failures.pop(), 504)
         findings = await leaked_slot_findings(systems, "slot")
         assert [finding.refs["emias"] for finding in findings] == ["s"]
-        failures += [True] * timeouts
+        failures += [True] * 2 * timeouts  # more than the connector itself repeats
         fail(clinic, lambda request: request.url.endswith("/Slot/s") and failures and failures.pop(), 504)
         assert (await repair(app.context, app.database, systems, findings)).left == []
         assert not failures

@@ -111,6 +111,7 @@ async def test_doctor_with_a_local_role_is_shown_without_a_schedule(role: dict) 
         ({"text": "Фельдшер"}, 2),
         ({"coding": [{"code": "REFT", "display": "Referred to"}]}, 2),
         ({"text": "Врач, принимающий по направлению"}, 2),
+        ({"text": "Physician, by referral"}, 2),
         ({"text": "Врач, выдавший направление"}, 1),
         ({"text": "Врач-консультант"}, 1),
         ({"text": "Physician assistant"}, 1),
@@ -132,6 +133,12 @@ async def test_only_a_main_role_overtakes_the_doctor_of_the_schedule(role, other
     other = participant("Practitioner/d2", type=[other_role])
     clinic = Clinic(*offices(), *visit(DOCTOR | {"type": [role]}, other))
     assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[expected]
+
+
+async def test_second_doctor_of_a_schedule_counts_in_a_secondary_role() -> None:
+    shared = schedule(1, "Practitioner/d1", "Practitioner/d2", "Location/r1")
+    clinic = Clinic(*offices(), shared, *visit(participant("Practitioner/d2", "CON")))
+    assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[2]
 
 
 async def test_nurse_of_the_schedule_does_not_replace_a_substitute() -> None:

@@ -109,10 +109,20 @@ async def test_doctor_with_a_local_role_is_shown_without_a_schedule(role: dict) 
         ({"text": "Врач-терапевт участковый"}, 2),
         ({"text": "Невролог"}, 2),
         ({"text": "Фельдшер"}, 2),
+        ({"text": "ЛОР"}, 2),
+        ({"text": "Cardiologist"}, 2),
+        (coded("17", "urn:local"), 2),
+        ({"text": "Врач терапевтического направления"}, 2),
+        ({"text": "Referred to provider"}, 2),
         ({"coding": [{"code": "REFT", "display": "Referred to"}]}, 2),
         ({"text": "Врач, принимающий по направлению"}, 2),
         ({"text": "Physician, by referral"}, 2),
         ({"text": "Врач, выдавший направление"}, 1),
+        ({"text": "Направляющий врач"}, 1),
+        ({"text": "Автор направления"}, 1),
+        ({"text": "Referring physician"}, 1),
+        ({"text": "Администратор"}, 1),
+        (coded("WIT", "http://terminology.hl7.org/CodeSystem/v3-ParticipationType"), 1),
         ({"text": "Врач-консультант"}, 1),
         ({"text": "Physician assistant"}, 1),
         ({"text": "Медсестра"}, 1),
@@ -133,6 +143,13 @@ async def test_only_a_main_role_overtakes_the_doctor_of_the_schedule(role, other
     other = participant("Practitioner/d2", type=[other_role])
     clinic = Clinic(*offices(), *visit(DOCTOR | {"type": [role]}, other))
     assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[expected]
+
+
+@pytest.mark.parametrize("other_roles", [[], [{"text": "Врач-анестезиолог"}]])
+async def test_first_of_two_doctors_is_shown_whatever_the_title(other_roles: list[dict]) -> None:
+    other = participant("Practitioner/d2", type=other_roles)
+    clinic = Clinic(*offices(), *visit(DOCTOR | {"type": [{"text": "ЛОР"}]}, other, ROOM, slot=None))
+    assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[1]
 
 
 async def test_second_doctor_of_a_schedule_counts_in_a_secondary_role() -> None:

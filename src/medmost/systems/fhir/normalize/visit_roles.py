@@ -15,7 +15,8 @@ _BYSTANDER_CODES = frozenset(
     {"REF", "REFB", "ADM", "DIS", "CALLBCK", "ESC", "AUT", "ENT", "INF", "translator", "emergency"}
 )
 _BYSTANDER_WORDS = re.compile(
-    r"(?<!\bпо )направ|сопровожд|переводчи|регистратор|\b((?<!by )referr|escort|translat|interpreter)",
+    r"направ(и|ля)|(^|(выда|выписа|оформи|автор)\w* )направлени|сопровожд|переводчи|(рег|админ)истратор"
+    r"|^referral|\b(referr(er|ing|ed by)|escort|translat|interpreter)",
     re.IGNORECASE,
 )
 _ASSISTING_WORDS = re.compile(
@@ -23,21 +24,19 @@ _ASSISTING_WORDS = re.compile(
     r"|\b(assist|consult(ant|ing)|second|resident|trainee|nurse)",
     re.IGNORECASE,
 )
-_DOCTOR_WORDS = re.compile(
-    r"\b(врач|фельдшер|доктор|специалист|исполнитель|doctor|physician|practitioner|performer|provider)\b"
-    r"|(терапевт|хирург|акушер|окулист|олог|иатр|ортопед)\b",
-    re.IGNORECASE,
-)
 
 
 class Role(Enum):
     ATTENDING = auto()
-    SECONDARY = auto()  # an assistant, a consultant or a role that medmost does not know
+    SECONDARY = auto()  # an assistant, a consultant or another standard role
     BYSTANDER = auto()  # the participant does not see the patient
 
 
 def role_of(participant: Doc) -> Role:
-    """Return a participant's role by its standard code or, without one, by its wording."""
+    """Return a participant's role by its standard code or, without one, by its wording.
+
+    Most wordings and local codes are job titles, which state no role, so an unknown one counts as none.
+    """
     concepts = elements(participant, "type")
     stated = _codes(participant)
     if participant.get("required") == "information-only":
@@ -49,12 +48,18 @@ def role_of(participant: Doc) -> Role:
     wordings = [*map(label, concepts), *stated]
     if stated & _BYSTANDER_CODES or any(map(_BYSTANDER_WORDS.search, wordings)):
         return Role.BYSTANDER
-    is_doctor = any(map(_DOCTOR_WORDS.search, wordings)) and not any(map(_ASSISTING_WORDS.search, wordings))
-    return Role.ATTENDING if is_doctor else Role.SECONDARY
+    is_standard = any(_is_standard(system) for role in concepts for system, _ in codes(role))
+    if is_standard or any(map(_ASSISTING_WORDS.search, wordings)):
+        return Role.SECONDARY
+    return Role.ATTENDING
 
 
 def is_main(participant: Doc) -> bool:
     return not _MAIN_CODES.isdisjoint(_codes(participant))
+
+
+def _is_standard(system: str) -> bool:
+    return system.endswith("ParticipationType")
 
 
 def _codes(participant: Doc) -> set[str]:

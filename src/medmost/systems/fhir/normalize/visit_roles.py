@@ -15,12 +15,13 @@ _BYSTANDER_CODES = frozenset(
     {"REF", "REFB", "ADM", "DIS", "CALLBCK", "ESC", "AUT", "ENT", "INF", "translator", "emergency"}
 )
 _BYSTANDER_WORDS = re.compile(
-    r"направ(и|ля)|(^|(выда|выписа|оформи|автор)\w* )направлени|сопровожд|переводчи|(рег|админ)истратор"
+    r"направ(и|ля|\.)|кем направлен|^направлен\w?( врачом|$)|(выда|выписа|оформи|автор)\w* направлени"
+    r"|^направление$|сопровождающ|переводчи|(рег|админ)истратор"
     r"|^referral|\b(referr(er|ing|ed by)|escort|translat|interpreter)",
     re.IGNORECASE,
 )
 _ASSISTING_WORDS = re.compile(
-    r"ассист|помощни|консульт(ант|ирующ)|втор(ой|ая)|дополнительн|\bинтерн\b|ординатор|стаж[её]р|сестра"
+    r"ассист|помощни|консульт(ант|ирующ)|^втор(ой|ая)|^дополнительн|\bинтерн\b|ординатор|стаж[её]р|сестра"
     r"|\b(assist|consult(ant|ing)|second|resident|trainee|nurse)",
     re.IGNORECASE,
 )

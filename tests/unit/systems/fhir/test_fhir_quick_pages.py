@@ -13,11 +13,17 @@ COUNT = 30
 
 
 @pytest.mark.parametrize(
-    ("kind", "purpose", "is_complete"),
-    [("result", "quick", False), ("result", "sync", True), ("policy", "quick", True)],
+    ("kind", "purpose", "history_has_versions", "is_complete"),
+    [
+        ("result", "quick", True, False),
+        ("result", "quick", False, True),
+        ("result", "sync", True, True),
+        ("policy", "quick", True, True),
+    ],
 )
-async def test_changed_parts_lead_to_their_records(kind, purpose, is_complete):
+async def test_changed_parts_lead_to_their_records(kind, purpose, history_has_versions, is_complete):
     clinic = Clinic(patient())
+    clinic.server.lists_updates = history_has_versions
     clinic.server.page_size = 5
     for number in range(COUNT):
         clinic.put(patient(f"p{number}"), report(f"Observation/o{number}", id=f"r{number}"))

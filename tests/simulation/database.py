@@ -19,8 +19,13 @@ PRAGMAS = (
 
 
 def open_connection(path: Path) -> sqlite3.Connection:
-    """Open the single connection for reads and writes. Transactions run inline, so they never overlap."""
-    database = sqlite3.connect(path, isolation_level=None, check_same_thread=False, cached_statements=1000)
+    """Open the single connection for reads and writes. Transactions run inline, so they never overlap.
+
+    No other thread can release a lock, so waiting for one would only make the run hang.
+    """
+    database = sqlite3.connect(
+        path, timeout=0, isolation_level=None, check_same_thread=False, cached_statements=1000
+    )
     for pragma in PRAGMAS:
         database.execute("PRAGMA " + pragma)
     return database

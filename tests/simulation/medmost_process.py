@@ -86,7 +86,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 MASTER = bytes(range(32))
-CIPHER = Cipher(MASTER)
+PATIENT_KEYS = "medmost.people"
 SECRET = "whsec_" + "c2ltdWxhdGlvbg=="
 MAPPINGS = {name: mapping for name, mapping in load_mappings().items() if name in KIND.values()}
 PLURALS = {kind: collection for collection, kind in KIND.items()}
@@ -123,10 +123,11 @@ class AdapterClock:
 class SimDatabase(SqliteDatabase):
     """A database that runs on inline executors and can simulate a crash or a full disk."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, cipher: Cipher) -> None:
         super().__init__(path, SimulatedThreadPool(writes=False))
         self._writer_thread = SimulatedThreadPool(writes=True)
-        self.keys = key_ring.CipherKeys(CIPHER)
+        self.cipher = cipher
+        self.keys = key_ring.CipherKeys(cipher)
         self.failing_writes = 0
 
     def _open(self) -> None:
@@ -173,10 +174,14 @@ class Process:
         self.task_context = simulation.loop.environment.copy()
         self.task_context.run(OWNER.set, owner)
         self.tasks: set[asyncio.Task[Any] | None] = set()
-        self.database = SimDatabase(path)
+        self.cipher = Cipher(
+            MASTER
+        )  # the engine's caches belong to the cipher, and must end with the process
+        self.cipher.patient_key_file = PatientKeyFile.read(simulation.directory / PATIENT_KEYS)
+        self.database = SimDatabase(path, self.cipher)
         self.context = Context(
             {name: self.mappings[name] for name in simulation.kinds},
-            CIPHER,
+            self.cipher,
             WallClock(simulation),
             Random(simulation.seed * 1000 + owner),
             deadline=simulation.plan.deadline,
@@ -289,7 +294,7 @@ class Process:
             side: SimTransport(self.simulation, self.simulation.systems[side.value], self.owner)
             for side in BOTH
         }
-        vault = TokenStore(self.database, CIPHER)
+        vault = TokenStore(self.database, self.cipher)
         clock = AdapterClock(self.simulation)
         return await connect(gosuslugi, emias, vault, clock=clock, transports=transports, files=self.files)
 
@@ -336,7 +341,7 @@ class Process:
             def add(tx: sqlite3.Connection) -> int | None:
                 link_id = links.add(
                     tx,
-                    CIPHER,
+                    self.cipher,
                     account=request.account,
                     policy_number=patient,
                     consent=request.consent,
@@ -344,12 +349,12 @@ class Process:
                     at=self.context.clock.now(),
                 )
                 if link_id is not None:
-                    compare_linked(tx, self.context, links.patient_index(CIPHER, patient))
+                    compare_linked(tx, self.context, links.patient_index(self.cipher, patient))
                     self.simulation.log.linked(patient, self.simulation.loop.now)
                 return link_id
 
             if await self.database.write(add) is not None and self.engine is not None:
-                index = links.patient_index(CIPHER, patient)
+                index = links.patient_index(self.cipher, patient)
                 try:
                     await read_backlog(self.context, self.database, self.engine.pollers, [index])
                 except MedmostError:
@@ -363,7 +368,7 @@ class Process:
             self.simulation.log.unlinked(patient, self.simulation.loop.now)
 
         async def run() -> None:
-            for link in await self.database.read(lambda tx: all_links(tx, CIPHER)):
+            for link in await self.database.read(lambda tx: all_links(tx, self.cipher)):
                 if link.policy_number == patient and link.state == "active":
                     await self.database.write(lambda tx, id_=link.id: close(tx, id_))  # type: ignore[misc]  # default argument
                     await self._repeat_import([link])
@@ -380,8 +385,8 @@ class Process:
         app: Any = SimpleNamespace(context=self.context, database=self.database, config=config)
 
         async def run() -> None:
-            index = links.patient_index(CIPHER, patient)
-            ended = await self.database.read(lambda tx: links.all_for_patients(tx, CIPHER, [index]))
+            index = links.patient_index(self.cipher, patient)
+            ended = await self.database.read(lambda tx: links.all_for_patients(tx, self.cipher, [index]))
             try:
                 erased = await erase_person(app, ErasePerson(patient, actor="officer"))
             except MedmostError as error:
@@ -400,7 +405,7 @@ class Process:
         """
 
         async def run() -> None:
-            conflicts = await self.database.read(lambda tx: listed_conflicts(tx, CIPHER))
+            conflicts = await self.database.read(lambda tx: listed_conflicts(tx, self.cipher))
             if not conflicts:
                 return
             conflict = conflicts[int(draw * len(conflicts))]
@@ -536,16 +541,12 @@ class Process:
 
 
 def create_patient_keys(directory: Path) -> None:
-    """Create an empty patient key file and reset the cipher, which all runs share."""
-    CIPHER.patient_key_file = PatientKeyFile.create(directory / "medmost.people")
-    CIPHER.erased = frozenset()
-    CIPHER.use_keys(CIPHER.keys, 0)
+    PatientKeyFile.create(directory / PATIENT_KEYS)
 
 
 def decrypted_contents(path: Path) -> bytes:
     """Return all data in a copy of the database that the remaining keys can decrypt."""
-    assert CIPHER.patient_key_file is not None
-    return decrypted_bodies(path, CIPHER.patient_key_file.path, MASTER)
+    return decrypted_bodies(path, path.parent / PATIENT_KEYS, MASTER)
 
 
 @cache
@@ -578,7 +579,7 @@ def database_template() -> bytes:
         with closing(sqlite3.connect(path)) as tx, tx:
             for kind in KIND.values():
                 stages.set_stage(tx, kind, "full")
-            settings.check_key(tx, CIPHER)
+            settings.check_key(tx, Cipher(MASTER))
             pairs.start_epoch(tx, EPOCH)
         return path.read_bytes()
 
@@ -622,12 +623,13 @@ _DELIVERIES_QUERY = "SELECT pair, side, state, reason, first_at, attempts FROM d
 
 def dump_state(database: SimDatabase) -> dict[str, Any]:
     """Return a snapshot of medmost's database as plain values for the oracle."""
+    cipher = database.cipher
 
     def read_snapshot(tx: sqlite3.Connection) -> dict[str, Any]:
         conflicts = [
             entry
             for state in ("open", "decided", "resolved", "void")
-            for entry in listed_conflicts(tx, CIPHER, state)
+            for entry in listed_conflicts(tx, cipher, state)
         ]
         states_by_pair = _journal_states(tx)
         return {
@@ -638,11 +640,11 @@ def dump_state(database: SimDatabase) -> dict[str, Any]:
             "held": {
                 row.pair.id: row.pair.hold
                 for row in pairs.by_ids(
-                    tx, CIPHER, [n for (n,) in tx.execute("SELECT id FROM pair WHERE state = 'ambiguous'")]
+                    tx, cipher, [n for (n,) in tx.execute("SELECT id FROM pair WHERE state = 'ambiguous'")]
                 ).values()
             },
             # Decrypted lazily, only if all other invariants hold.
-            "bodies": lambda: database.read_sync(_bodies),
+            "bodies": lambda: database.read_sync(lambda tx: _bodies(tx, cipher)),
             "aliases": tx.execute(
                 "SELECT kind, side, ref, pair FROM alias WHERE pair IS NOT NULL"
             ).fetchall(),
@@ -652,13 +654,13 @@ def dump_state(database: SimDatabase) -> dict[str, Any]:
                 for entry in conflicts
             ],
             "counters": counters.totals(tx),
-            "journal": journal.verify(tx, CIPHER),
+            "journal": journal.verify(tx, cipher),
             "journal_states": {pair: states[-1] for pair, states in states_by_pair.items()},
             "first_versions": _first_versions(states_by_pair),
             "linked_versions": _first_versions(
                 {pair: _since_link(states) for pair, states in states_by_pair.items()}
             ),
-            "misbound_bodies": _misbound_bodies(tx),
+            "misbound_bodies": _misbound_bodies(tx, cipher),
             "entries": tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0],
             "cursors": tx.execute("SELECT system, kind, position FROM cursor").fetchall(),
             "brakes": [entry.code for entry in safety_stops.active(tx)],
@@ -672,8 +674,8 @@ def dump_state(database: SimDatabase) -> dict[str, Any]:
     return database.read_sync(read_snapshot)
 
 
-def _bodies(tx: sqlite3.Connection) -> dict[int, dict[str, Any]]:
-    rows = pairs.by_ids(tx, CIPHER, [n for (n,) in tx.execute("SELECT id FROM pair")])
+def _bodies(tx: sqlite3.Connection, cipher: Cipher) -> dict[int, dict[str, Any]]:
+    rows = pairs.by_ids(tx, cipher, [n for (n,) in tx.execute("SELECT id FROM pair")])
     return {id_: {side.value: _body(row.pair.side(side)) for side in BOTH} for id_, row in rows.items()}
 
 
@@ -712,7 +714,7 @@ def _first_versions(states_by_pair: dict[int, list[str]]) -> dict[int, tuple[int
     return {pair: (int(match[1]), int(match[2])) for pair, match in matches.items() if match is not None}
 
 
-def _misbound_bodies(tx: sqlite3.Connection) -> list[str]:
+def _misbound_bodies(tx: sqlite3.Connection, cipher: Cipher) -> list[str]:
     """Report encrypted bodies that can be decrypted for a different row, patient or column."""
     rows = tx.execute(
         "SELECT id, patient_index, g_body FROM pair WHERE g_body IS NOT NULL ORDER BY id LIMIT 2"
@@ -725,7 +727,7 @@ def _misbound_bodies(tx: sqlite3.Connection) -> list[str]:
             ("e", id_, patient),
         ):
             try:
-                CIPHER.decrypt(f"{pairs.TABLE}.{column}", row, patient_index, body)
+                cipher.decrypt(f"{pairs.TABLE}.{column}", row, patient_index, body)
             except Fatal:
                 continue
             problems.append(f"the body of pair {id_} can be decrypted as column {column} of row {row}")

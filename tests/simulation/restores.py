@@ -32,7 +32,7 @@ from simulation.faults import (
     WEBHOOK_FAULTS,
 )
 from simulation.labelled_outcome import LABEL
-from simulation.medmost_process import CIPHER, Process, dump_state
+from simulation.medmost_process import Process, dump_state
 from simulation.restore_oracle import RestoreLog
 from simulation.runner import Plan, Simulation
 from simulation.system_model import Doc, StoredRecord, SystemModel
@@ -75,7 +75,7 @@ class RecoveringProcess(Process):
 
     def withdraw(self, patient: str) -> None:
         async def run() -> None:
-            for link in await self.database.read(lambda tx: all_links(tx, CIPHER)):
+            for link in await self.database.read(lambda tx: all_links(tx, self.cipher)):
                 if link.policy_number == patient and await withdraw_durably(
                     self.context, self.database, link.id, "citizen"
                 ):

@@ -53,6 +53,7 @@ from simulation.faults import (
 from simulation.invariants import check_final_state, describe_backlog, is_drained
 from simulation.loop import NoProgress, SimLoop
 from simulation.medmost_process import Process, database_template, dump_state, pending_deliveries
+from simulation.runaway import CommitCounter, interrupt_endless_step, looping_commits
 from simulation.system_apis import Emias, Gosuslugi
 from simulation.system_model import EPOCH, Effect, Rules, StoredRecord, SystemModel
 from simulation.transport import pair_id_in
@@ -196,7 +197,7 @@ StopCondition = Callable[[list[str]], bool]
 
 
 class _Stopped(Exception):
-    """Raised to end a run whose stop condition is met."""
+    """Raised to end a run whose stop condition is met, or whose engine has raised an exception."""
 
 
 class Simulation:
@@ -252,6 +253,7 @@ class Simulation:
         self.kill_at = kill_at or {}
         self.points: Counter[str] = Counter()
         self.quick_reads: Counter[str] = Counter()  # by outcome
+        self.commits = CommitCounter()
         self.kills: list[str] = []
         self.pending_kill: str | None = None
         self.pending_webhooks = 0
@@ -299,27 +301,8 @@ class Simulation:
         # Do not finalize the generators of killed processes.
         sys.set_asyncgen_hooks(finalizer=lambda _: None)
         try:
-            self._create_initial_records()
-            if self.plan.initial_age:
-                self.loop.jump(self.plan.initial_age)
-                self.untouched_records = {
-                    (side, name, ref)
-                    for side, system in self.systems.items()
-                    for name in self.collections
-                    for ref in system.live_refs(name)[::4]
-                }
-            self.start()
-            if self.plan.in_sync_share:  # an edit before the first poll would cause a legitimate conflict
-                self.run_for(15.0)
-            self._run_workload()
-            self.faults.enabled = False
-            self._stop_faults()
-            problems = (
-                self._check_convergence()
-                or self._check_idle()
-                or self._check_files_for_leaks()
-                or self._check_erasure()
-            )
+            with interrupt_endless_step(self.loop):
+                problems = self._run_phases()
         except NoProgress as error:
             problems = [f"out-of-sync: {error}"]
         except _Stopped:
@@ -347,6 +330,29 @@ class Simulation:
             self.trace.hexdigest(),
             self.log.lags,
             quick_reads=self.quick_reads["done"],
+        )
+
+    def _run_phases(self) -> list[str]:
+        self._create_initial_records()
+        if self.plan.initial_age:
+            self.loop.jump(self.plan.initial_age)
+            self.untouched_records = {
+                (side, name, ref)
+                for side, system in self.systems.items()
+                for name in self.collections
+                for ref in system.live_refs(name)[::4]
+            }
+        self.start()
+        if self.plan.in_sync_share:  # an edit before the first poll would cause a legitimate conflict
+            self.run_for(15.0)
+        self._run_workload()
+        self.faults.enabled = False
+        self._stop_faults()
+        return (
+            self._check_convergence()
+            or self._check_idle()
+            or self._check_files_for_leaks()
+            or self._check_erasure()
         )
 
     def _create_initial_records(self) -> None:
@@ -400,9 +406,16 @@ class Simulation:
         if "paused by an operator" in self.faults.rates:
             self._resume_paused_systems()
         while self._workload_running:
-            self.loop._run_once()
+            self._step()
             if self.log.problems:
                 self._check_stop_condition()
+
+    def _step(self) -> None:
+        self.loop._run_once()
+        if self.loop.errors:
+            raise _Stopped(self.loop.errors[0])
+        if self.commits.is_looping and self.process is not None and self.process.ready:
+            raise looping_commits(pending_deliveries(self.process.database))
 
     def _check_stop_condition(self) -> None:
         if self.stop_when is not None and self.stop_when(self.log.problems):
@@ -467,7 +480,7 @@ class Simulation:
         end = self.loop.now + seconds
         marker = self.loop.schedule(seconds, lambda: None)
         while self.loop.now < end:
-            self.loop._run_once()
+            self._step()
         marker.cancel()
         self._check_stop_condition()
 
@@ -624,6 +637,8 @@ class Simulation:
     def _on_work(self, owner: int, writes: bool, before: bool) -> bool:
         if not writes:
             return False
+        if before:
+            self.commits.add(self.loop.now)
         name = "before a commit" if before else "after a commit"
         return self.maybe_kill(owner, name)
 

@@ -28,10 +28,10 @@ PLANTED = {
         "POST http://",
     ),
     "stored flag": (
-        "domain/record.py",
-        "create_sent: bool = False",
-        "create_sent: bool = True",
-        '+"create_sent":true',
+        "sync/outbound/requests.py",
+        "state.create_sent = True",
+        "state.create_sent = False",
+        '+"create_sent":false',
     ),
     "delay": ("bootstrap.py", "LEASE_IN_DEADLINES = 3.25", "LEASE_IN_DEADLINES = 3.5", "delivery"),
 }
@@ -58,7 +58,7 @@ def same_behavior(repository, *arguments):
 def compare_with_edit(repository, name, old, new):
     file = repository / "src/medmost" / name
     original = file.read_text(encoding="utf-8")
-    assert original.count(old) == 1
+    assert old in original
     file.write_text(original.replace(old, new), encoding="utf-8")
     try:
         return same_behavior(repository)

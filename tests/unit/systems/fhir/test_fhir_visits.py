@@ -370,3 +370,11 @@ async def test_edited_name_of_an_implied_doctor_stores_only_a_reference() -> Non
     written = await clinic.update("visit", "a", doctor_name="Лекарев П.")
     expected = {"actor": ref("Practitioner/d1") | {"display": "Лекарев П."}, "status": "accepted"}
     assert written["participant"] == [*appointment()["participant"], expected]
+
+
+async def test_move_to_another_doctor_retains_a_schedule_that_names_no_doctor() -> None:
+    own = visit(DOCTOR, ROOM, slot=None, supportingInformation=[ref("Schedule/s1")])[-1]
+    clinic = Clinic(*offices(), schedule(1, "Location/r1"), own)
+    await clinic.update("visit", "a", doctor_snils=DOCTORS[2])
+    fields = await clinic.fields("visit", "a")
+    assert (fields["doctor_snils"], fields["schedule_id"], fields["room"]) == (DOCTORS[2], "s1", "211")

@@ -142,6 +142,16 @@ def _render_line(_logger: WrappedLogger, _method: str, event: EventDict) -> str:
     )
 
 
+def _is_not_aborted_statement(record: logging.LogRecord) -> bool:
+    """Filter out psycopg's warning that the statements queued behind a failed one were skipped.
+
+    The caller receives the first error, which is often a conflict that it retries.
+    """
+    arguments = record.args if isinstance(record.args, tuple) else ()
+    # Compare the name, because importing psycopg would slow down every command.
+    return not any(type(argument).__name__ == "PipelineAborted" for argument in arguments)
+
+
 def configure(json: bool, level: int = logging.INFO) -> None:
     """Send all logs to stderr through one processor chain. Libraries are logged from WARNING upward."""
     chain: list[Processor] = [
@@ -167,6 +177,7 @@ def configure(json: bool, level: int = logging.INFO) -> None:
     # The broker clients log every reconnection attempt. medmost logs each outage once, with its cause.
     for name in ("aiormq", "aio_pika", "aiokafka"):
         logging.getLogger(name).setLevel(logging.CRITICAL)
+    logging.getLogger("psycopg").addFilter(_is_not_aborted_statement)
     structlog.configure(
         processors=[
             structlog.stdlib.filter_by_level,

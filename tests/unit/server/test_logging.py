@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import logging
 
+import psycopg
 import pytest
 import structlog
 from structlog.testing import CapturedCall
@@ -126,6 +127,22 @@ def test_library_logs_are_masked(capsys: pytest.CaptureFixture[str]) -> None:
     logging.getLogger("aiohttp.client").info("not shown")
     (line,) = capsys.readouterr().err.splitlines()
     assert json.loads(line)["event"] == "cannot reach https://emias/?***"
+
+
+def test_statements_behind_a_failed_one_are_not_logged(postgresql_url, capsys) -> None:
+    def fail_with_queued_statements(connection):
+        with connection.pipeline():
+            try:
+                connection.execute("SELECT 1 / 0").fetchone()
+            finally:
+                connection.execute("SELECT 1")
+
+    configure(json=True)
+    with psycopg.connect(postgresql_url, autocommit=True) as connection, pytest.raises(psycopg.Error):
+        fail_with_queued_statements(connection)
+    logging.getLogger("psycopg").warning("error ignored: %s", psycopg.OperationalError("connection lost"))
+    (line,) = capsys.readouterr().err.splitlines()
+    assert "connection lost" in line
 
 
 def test_secrets_in_a_library_exception_are_masked(capsys: pytest.CaptureFixture[str]) -> None:

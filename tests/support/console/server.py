@@ -35,6 +35,7 @@ from medmost.dispatch import operate
 from medmost.domain.record import Side
 from medmost.features.documents.cda.editions import load_editions
 from medmost.features.documents.dictionaries.loader import DictionaryCache, InPersonCodes
+from medmost.features.documents.dictionaries.own_codes import OwnCodes
 from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.notifications.forwarding import create_notifier
 from medmost.metrics import Metrics
@@ -93,6 +94,7 @@ async def _no_subscription(system: object) -> None:
 def app_of(env: MemoryEnv, folder: Path, config: Config = CONFIG) -> App:
     """Build an `App` as `open_app` does, but with in-memory systems."""
     config = msgspec.structs.replace(config, folder=folder)
+    own_codes = OwnCodes(config.systems.gosuslugi.remd.codes)
     return App(
         config=config,
         context=env.context,
@@ -106,8 +108,8 @@ def app_of(env: MemoryEnv, folder: Path, config: Config = CONFIG) -> App:
         mapping_hash="0" * 64,
         subscribe=_no_subscription,
         throughput=Throughput(),
-        drafts=DraftBuilder(env.context, load_editions()),
-        in_person_codes=InPersonCodes(config.legal.in_person_services, DictionaryCache()),
+        drafts=DraftBuilder(env.context, load_editions(), own_codes=own_codes),
+        in_person_codes=InPersonCodes(config.legal.in_person_services, DictionaryCache(), own_codes),
     )
 
 

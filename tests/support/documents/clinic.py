@@ -13,6 +13,8 @@ from medmost.domain.states import DocumentState
 from medmost.features.documents import signing_queue
 from medmost.features.documents.channel import RemdChannel
 from medmost.features.documents.dictionaries.loader import import_dictionary
+from medmost.features.documents.dictionaries.model import Dictionary
+from medmost.features.documents.dictionaries.own_codes import OwnCodes
 from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.documents.remd.callbacks import apply_result
 from medmost.features.documents.remd.client import RemdClient
@@ -46,6 +48,7 @@ async def clinic(
     systems: dict[Side, MemorySystem] | None = None,
     emias: HandsOverDocuments | None = None,
     editions: Mapping[str, Sequence[str]] = NEWEST,
+    own_codes: OwnCodes | None = None,
 ) -> AsyncIterator[MemoryEnv]:
     """Create the environment, with dictionaries, an organization and Anna's linked policy.
 
@@ -57,7 +60,7 @@ async def clinic(
     """
     options: dict[str, Any] = {"channels": CHANNELS, "clock": clock or ManualClock(), "patient_keys": True}
     async with memory_env(folder, systems=systems, **options) as env:
-        send_documents(env, folder, *command, remd=remd, emias=emias, editions=editions)
+        send_documents(env, folder, *command, remd=remd, emias=emias, editions=editions, own_codes=own_codes)
         if systems is not None:
             await env.database.write(deliveries.release_in_flight)
             yield env
@@ -78,9 +81,10 @@ def send_documents(
     remd: RemdClient | None = None,
     emias: HandsOverDocuments | None = None,
     editions: Mapping[str, Sequence[str]] = NEWEST,
+    own_codes: OwnCodes | None = None,
 ) -> None:
     """Route the writes of an environment that was created with `CHANNELS` to the channel of documents."""
-    drafts = DraftBuilder(env.context, EDITIONS, editions)
+    drafts = DraftBuilder(env.context, EDITIONS, editions, own_codes=own_codes)
     DRAFTS[env.engine] = drafts
     signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
     registration = (
@@ -99,8 +103,8 @@ def send_documents(
     env.engine.deliverers[Side.GOSUSLUGI].system = env.engine.pollers[Side.GOSUSLUGI].system = router
 
 
-async def load_dictionaries(env: MemoryEnv) -> None:
-    for dictionary in samples().values():
+async def load_dictionaries(env: MemoryEnv, dictionaries: Mapping[str, Dictionary] | None = None) -> None:
+    for dictionary in (dictionaries or samples()).values():
         await env.database.write(
             lambda tx, dictionary=dictionary: import_dictionary(tx, env.context, dictionary, "anna")
         )
@@ -118,9 +122,9 @@ async def deliver(env: MemoryEnv) -> None:
         pass
 
 
-async def waiting(env: MemoryEnv) -> list[StoredDocument]:
+async def waiting(env: MemoryEnv, limit: int = 10) -> list[StoredDocument]:
     cipher = env.context.cipher
-    return await env.database.read(lambda tx: documents.in_state(tx, cipher, DocumentState.UNSIGNED, 10))
+    return await env.database.read(lambda tx: documents.in_state(tx, cipher, DocumentState.UNSIGNED, limit))
 
 
 async def signature(folder: Path, file: bytes, snils: str = DOCTOR) -> bytes:

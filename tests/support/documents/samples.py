@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import datetime
 from functools import cache
 from pathlib import Path
@@ -9,6 +10,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from medmost.domain.record import Side
+from medmost.features.documents.cda.coder import ClinicCodes
 from medmost.features.documents.cda.editions import Edition, edition_of, load_editions
 from medmost.features.documents.cda.render import RenderedDocument, render
 from medmost.features.documents.cda.template_data import (
@@ -23,6 +25,7 @@ from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost.mapping import load_mappings
 from medmost_stand.official import write_dictionaries
 
+NSI = "1.2.643.5.1.13.13."
 MAPPINGS = load_mappings()
 KINDS = {name: mapping.kind for name, mapping in MAPPINGS.items()}
 EDITIONS = load_editions()
@@ -36,6 +39,11 @@ def samples() -> dict[str, Dictionary]:
     with TemporaryDirectory() as folder:
         write_dictionaries(Path(folder))
         return {dictionary.oid: dictionary for dictionary in read_dictionaries([Path(folder)])}
+
+
+def codes_in(document: bytes, dictionary: str) -> set[str]:
+    """Return a document's codes from one dictionary, which is given by the end of its OID."""
+    return set(re.findall(rf'code="([^"]+)" codeSystem="{NSI}{dictionary}"', document.decode()))
 
 
 def example(kind: str, **overrides: Any) -> dict[str, Any]:
@@ -53,6 +61,7 @@ def make(
     dictionaries: dict[str, Dictionary] | None = None,
     editions: dict[str, Edition] = EDITIONS,
     among: tuple[str, ...] = ("186", "174", "170"),
+    clinic_codes: ClinicCodes | None = None,
 ) -> tuple[Edition, RenderedDocument]:
     edition = edition_of([editions[name] for name in among], kind, record)
     assert edition is not None
@@ -67,4 +76,4 @@ def make(
         created=CREATED,
     )
     lookup = samples() if dictionaries is None else dictionaries
-    return edition, render(edition, data, lookup, document_titles(KINDS, kind))
+    return edition, render(edition, data, lookup, document_titles(KINDS, kind), clinic_codes)

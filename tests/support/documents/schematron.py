@@ -2,14 +2,35 @@
 
 from __future__ import annotations
 
+import os
 from functools import cache
 
+import pytest
+from lxml import etree
+
+from medmost.features.documents.dictionaries.model import Dictionary
+from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
 from support.paths import SHARED
 
 FOLDER = SHARED / "schemas" / "semd"
 DICTIONARIES = FOLDER.parents[1] / "nsi"
 MISSING = f"the official rules are missing: {FOLDER}"
+
+
+@cache
+def official_dictionaries() -> dict[str, Dictionary]:
+    """Return the official dictionaries. Skip the test if they or the rules are missing, or fail it in CI."""
+    for folder in (DICTIONARIES, FOLDER):
+        if not folder.is_dir():
+            stop = pytest.fail if os.environ.get("MEDMOST_REQUIRE_SERVICES") == "1" else pytest.skip
+            stop(f"the official files are missing: {folder}")
+    return {dictionary.oid: dictionary for dictionary in read_dictionaries([DICTIONARIES])}
+
+
+@cache
+def schema(edition: str) -> etree.XMLSchema:
+    return etree.XMLSchema(etree.parse(FOLDER / edition / "CDA.xsd"))
 
 
 @cache

@@ -32,6 +32,7 @@ async def check_services(app: App) -> list[CheckFinding]:
         *await _check_remd(app),
         *await _check_editions(app),
         *_check_document_defaults(app),
+        *await _check_own_codes(app),
         *await _check_booking_services(app),
         *_check_gost_library(),
     ]
@@ -131,6 +132,24 @@ def _check_document_defaults(app: App) -> list[CheckFinding]:
         "if they are correct, set gosuslugi.remd.defaults_confirmed; if not, edit documents/assumed.xml"
     )
     return [general_finding("MM-CHECK-DEFAULTS", message, "warning", advice)]
+
+
+async def _check_own_codes(app: App) -> list[CheckFinding]:
+    """Warn about the entries of `gosuslugi.remd.codes` that have no effect or replace an official code."""
+    own_codes = app.drafts.own_codes
+    oids = {entry.dictionary for entry in own_codes.entries}
+    loaded = await app.database.read(partial(app.drafts.dictionary_cache.get_many, oids=oids))
+    message = _("gosuslugi.remd.codes, clinic {scope}, dictionary {oid}, «{own}»: {reason}")
+    advice = _("correct or remove the entry in systems.toml, or load the current dictionary")
+    return [
+        general_finding(
+            "MM-CHECK-OWN-CODES",
+            message.format(scope=entry.scope, oid=entry.dictionary, own=entry.own, reason=reason),
+            "warning",
+            advice,
+        )
+        for entry, reason in own_codes.mistakes(loaded)
+    ]
 
 
 async def _check_booking_services(app: App) -> list[CheckFinding]:

@@ -13,7 +13,8 @@ Gosuslugi as registered documents. The modules are best read in this order:
    document as the record in Gosuslugi.
 
 `retry_rejected` retries rejected records whose document has changed. `dry_run` validates documents in the
-`shadow` stage, and `remd.reconcile` compares them with РЭМД during an audit.
+`shadow` stage, and `remd.reconcile` compares them with РЭМД during an audit. `check_summary` and
+`wrong_units` provide the output of `documents check`.
 
 - Commands: `medmost documents list|check|show|sign`, `medmost dictionaries load|list`.
 - Pages: `/documents`. РЭМД calls the SOAP endpoint `/remd`.

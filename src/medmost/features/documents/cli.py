@@ -17,6 +17,7 @@ from medmost.features.documents.schemas import (
     ListDocuments,
     ShowDocument,
     SignDocument,
+    WrongUnit,
 )
 from medmost.features.pairs.schemas import FindPairs
 from medmost.files.access import read_limited
@@ -67,7 +68,8 @@ def check(
 ) -> None:
     """Check records for missing values that documents require.
 
-    Nothing is stored or sent. Exit with 1 if any are missing.
+    Also list the tests and units that are sent as text, and the clinics' codes to map. No document is stored
+    or sent. Exit with 1 if any required values are missing.
     """
     run_and_print(config, CheckDocuments(kind=kind, limit=limit), json, show_missing_data)
 
@@ -146,10 +148,43 @@ def show_missing_data(response: DocumentCheck) -> None:
             valid=valid, invalid=invalid
         )
     )
-    output = table(*localized(_("Records|Data type|Missing data")).split("|"))
-    for row in response.lacks:
-        output.add_row(str(row.records), display_name(row.kind), row.why[lang()])
-    if response.lacks:
-        out.print(output)
+    for clinic in sorted({row.clinic for row in (*response.lacks_by_clinic, *response.as_text)}):
+        _show_clinic(response, clinic)
+    if response.wrong_units:
+        _show_wrong_units(response.wrong_units)
     for warning in response.warnings:
         out.print(warning[lang()], style="yellow")
+    if response.codes:
+        out.print()
+        print_localized(_("Add these lines to systems.toml, fill in the official codes and restart:"))
+        out.print(response.codes)
+
+
+def _show_clinic(response: DocumentCheck, clinic: str) -> None:
+    out.print()
+    print_localized(_("Clinic {oid}").format(oid=clinic) if clinic else _("Records without a clinic"))
+    if lacks := [row for row in response.lacks_by_clinic if row.clinic == clinic]:
+        output = table(*localized(_("Records|Data type|Missing data")).split("|"))
+        for lack in lacks:
+            output.add_row(str(lack.records), display_name(lack.kind), lack.why[lang()])
+        out.print(output)
+    if as_text := [row for row in response.as_text if row.clinic == clinic]:
+        output = table(*localized(_("Records|Sent as text|Dictionary")).split("|"))
+        for row in as_text:
+            value = row.value or localized(_("not specified"))
+            output.add_row(str(row.records), f"{row.name}: {value}" if row.name else value, row.dictionary)
+        out.print(output)
+
+
+def _show_wrong_units(rows: list[WrongUnit]) -> None:
+    out.print()
+    print_localized(
+        _(
+            "An earlier release gave these units a wrong or uncertain code. The text of the documents is "
+            "right, and the next correction of each result fixes the code."
+        )
+    )
+    output = table("ID", "РЭМД", *localized(_("Clinic|Unit|Coded as")).split("|"))
+    for row in rows:
+        output.add_row(str(row.document), row.emdr_id, row.clinic, row.unit, row.coded_as)
+    out.print(output)

@@ -121,17 +121,51 @@ class LackCount(Struct, kw_only=True):
     records: int
 
 
+class ClinicLackCount(LackCount, kw_only=True):
+    """The number of records of one clinic (OID) and its branches with the same validation error."""
+
+    clinic: str
+
+
+class TextCount(Struct, kw_only=True):
+    """The number of a clinic's records whose documents contain a test or a unit only as text.
+
+    `value` is the clinic's code or spelling, and is empty if it sends none. `name` is the name of a test.
+    """
+
+    clinic: str
+    dictionary: str
+    value: str
+    name: str
+    records: int
+
+
+class WrongUnit(Struct, kw_only=True):
+    """A unit that has another unit's code in a document which an earlier release has sent to РЭМД."""
+
+    document: int
+    emdr_id: str
+    clinic: str
+    unit: str
+    coded_as: str
+
+
 class DocumentCheck(Struct, kw_only=True):
     """Validation results.
 
-    `whole` is the number of records whose documents can be signed. `lacks` is sorted by descending frequency.
-    `warnings` names the editions that citizens may not see.
+    `whole` is the number of records whose documents can be signed. `lacks` is sorted by descending frequency,
+    and `lacks_by_clinic` and `as_text` by clinic first. `codes` contains the lines of `gosuslugi.remd.codes`
+    to fill in, as TOML. `warnings` names the editions that citizens may not see.
     """
 
     whole: int
     lacking: int
     lacks: list[LackCount]
     warnings: list[LocalizedText] = []
+    lacks_by_clinic: list[ClinicLackCount] = []
+    as_text: list[TextCount] = []
+    codes: str = ""
+    wrong_units: list[WrongUnit] = []
 
 
 @operation("documents.check", Right.RECORDS)

@@ -19,7 +19,7 @@ from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost_stand.official import sample_responses, write_dictionaries
 from support.documents.samples import samples
-from support.documents.schematron import DICTIONARIES
+from support.documents.schematron import official_dictionaries
 from support.memory.app import memory_env
 
 POSTS = "1.2.643.5.1.13.13.11.1002"
@@ -117,6 +117,31 @@ def test_invalid_dictionary_is_rejected_with_the_cause(
     assert raised.value.code == "MM-DICT-FILE"
 
 
+@pytest.mark.parametrize(
+    ("oid", "content", "name"),
+    [
+        ("11.1039", "ID,FULL_NAME,SHORT_NAME\n1,Средства ОМС,ОМС\n", "Средства ОМС"),
+        ("99.2.1019", "ID,MATTER\n1,Моча\n", "Моча"),
+        ("99.2.1019", "ID,NAME\n1,Моча\n", "Моча"),  # an operator has renamed it for an earlier release
+    ],
+)
+def test_registry_column_names_are_accepted(tmp_path: Path, oid: str, content: str, name: str) -> None:
+    assert names_by_code(write_file(tmp_path, f"1.2.643.5.1.13.13.{oid}_5.2.csv", content)) == {"1": name}
+
+
+@pytest.mark.parametrize(
+    ("oid", "expected"),
+    [("11.1039", "code in CODE, ID, RECID and for the name in NAME, .*MATTER"), ("11.1358", "in SHORTNAME")],
+)
+def test_rejected_file_of_a_directory_is_named_with_the_expected_columns(
+    tmp_path: Path, oid: str, expected: str
+) -> None:
+    write_file(tmp_path, f"{CONDITIONS}_3.1.csv", TABLE)
+    write_file(tmp_path, f"1.2.643.5.1.13.13.{oid}_1.csv", "ID,LABEL\n1,Один\n")
+    with pytest.raises(Fatal, match=f"{oid}_1.csv: .*{expected}; found: ID, LABEL"):
+        read_dictionaries([tmp_path])
+
+
 def test_missing_directory_is_reported(tmp_path: Path) -> None:
     with pytest.raises(Fatal, match=r"file .* does not exist"):
         read_dictionaries([tmp_path / "none"])
@@ -138,9 +163,7 @@ def test_index_file_provides_versions_and_row_counts(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_all_official_dictionaries_are_read() -> None:
-    if not DICTIONARIES.is_dir():
-        pytest.skip(f"the official dictionaries are not here: {DICTIONARIES}")
-    by_oid = {dictionary.oid: dictionary for dictionary in read_dictionaries([DICTIONARIES])}
+    by_oid = official_dictionaries()
     assert len(by_oid) == 39
     assert all(
         dictionary.coding(row[dictionary.code_index])

@@ -12,10 +12,9 @@ from lxml import etree
 
 from medmost.domain.record import Side
 from medmost.features.documents.cda.template_data import parent_oid
-from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost_stand.world.build import build_world
 from support.documents.samples import EDITIONS, MAPPINGS, example, make, samples
-from support.documents.schematron import DICTIONARIES, FOLDER, MISSING, validation_errors
+from support.documents.schematron import FOLDER, MISSING, official_dictionaries, validation_errors
 
 pytestmark = pytest.mark.skipif(not FOLDER.is_dir(), reason=MISSING)
 MIN_FIRED_RULES = {"186": 290, "170": 185, "174": 255, "110": 155}
@@ -26,7 +25,7 @@ SEED = int(os.environ.get("MEDMOST_SEED", "7"))
 
 @pytest.fixture(scope="module")
 def official() -> dict:
-    return {dictionary.oid: dictionary for dictionary in read_dictionaries([DICTIONARIES])}
+    return official_dictionaries()
 
 
 def test_official_samples_pass_and_a_corrupted_sample_fails() -> None:

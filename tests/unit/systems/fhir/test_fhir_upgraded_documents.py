@@ -7,7 +7,6 @@ import pytest
 from medmost.domain.states import DocumentState
 from medmost.store.channels import documents
 from medmost.sync.rereads.promises import stated_times
-from medmost.systems.fhir.identifiers import SNILS
 from support.documents.clinic import (
     CHANNELS,
     deliver,
@@ -18,62 +17,16 @@ from support.documents.clinic import (
     signature,
     waiting,
 )
+from support.documents.fhir_laboratory import BLOOD, hemoglobin, laboratory
 from support.fakes.remd import Register
 from support.memory.fhir_clinic import (
     FILE,
     Clinic,
-    coded,
-    directory,
-    observation,
-    patient,
-    policy,
-    ref,
-    report,
 )
 from support.memory.fhir_upgrade import AUDIT, read_as_released, verify
 from support.memory.results import repair
 
-NSI = "urn:oid:1.2.643.5.1.13.13."
-BLOOD = {"resourceType": "Specimen", "id": "u", "type": {"text": "Кровь венозная"}}
 UNFIT = BLOOD | {"status": "unsatisfactory", "condition": [{"text": "Гемолиз"}]}
-
-
-def hemoglobin(value: int) -> dict:
-    return observation(
-        code=coded("1017128", NSI + "11.1080") | {"text": "Гемоглобин"},
-        valueQuantity={"value": value, "unit": "г/л"},
-        referenceRange=[{"low": {"value": 120}, "high": {"value": 160}}],
-        interpretation=[coded("N", NSI + "99.2.257")],
-        device={"display": "XN-1000"},
-    )
-
-
-def laboratory(specimen: dict) -> Clinic:
-    """Return a clinic with one result that has everything that a document requires."""
-    organization, doctor, *_ = directory()
-    organization["identifier"].append(
-        {"system": "https://fhir.ru/ig/core/systems/ogrn", "value": "1027700132195"}
-    )
-    organization["address"] = [{"text": "г. Москва, ул. Пробная, д. 1"}]
-    organization["telecom"] = [{"system": "phone", "value": "+74956120000"}]
-    role = {
-        "resourceType": "PractitionerRole",
-        "id": "role",
-        "practitioner": ref("Practitioner/doctor"),
-        "organization": ref("Organization/clinic"),
-        "code": [coded("35", NSI + "11.1002")],
-    }
-    result = report(
-        "Observation/o",
-        code=coded("B03.016.002", NSI + "11.1070") | {"text": "Общий анализ крови"},
-        effectiveDateTime="2026-09-01T08:10:00+03:00",
-        issued="2026-09-01T14:30:00+03:00",
-        performer=[ref("Organization/clinic")],
-        resultsInterpreter=[ref("PractitionerRole/role")],
-        specimen=[ref("Specimen/u")],
-    )
-    card = patient(identifier=[policy(), {"system": SNILS, "value": "11223344595"}])
-    return Clinic(organization, doctor, role, card, specimen, hemoglobin(141), result)
 
 
 def signing(clinic: Clinic, register: Register, folder):

@@ -11,18 +11,28 @@ from medmost.translation import gettext as _
 
 
 class Value:
-    """A template value with its path. Rendering an empty value records a validation error."""
+    """A template value with its path. Rendering an empty value records a validation error.
 
-    __slots__ = ("_report", "path", "value")
+    `row_name` is the name of the row that the value identifies, if the value is a row's code.
+    """
 
-    def __init__(self, path: str, value: Any, report: Callable[[str, Message], None]) -> None:
+    __slots__ = ("_report", "path", "row_name", "value")
+
+    def __init__(
+        self, path: str, value: Any, report: Callable[[str, Message], None], row_name: str = ""
+    ) -> None:
         self.path = path
+        self.row_name = row_name
         self.value = value
         self._report = report
 
+    @property
+    def is_empty(self) -> bool:
+        return self.value is None or self.value == ""
+
     def __str__(self) -> str:
-        if self.value is None or self.value == "":
-            self.report_error(_("the value is missing"))
+        if self.is_empty:
+            self.report_missing()
             return ""
         return xml_safe(str(self.value)).strip()
 
@@ -42,6 +52,10 @@ class Value:
         for number, row in enumerate(self.value or ()):
             yield TemplateSection(f"{self.path}[{number}]", row, self._report)
 
+    def report_missing(self) -> None:
+        """Record that the document requires this value."""
+        self.report_error(_("the value is missing"))
+
     def report_error(self, reason: Message) -> None:
         """Record a validation error for this value."""
         self._report(self.path, reason)
@@ -58,4 +72,5 @@ class TemplateSection:
     def __getattr__(self, name: str) -> Value:
         if name.startswith("_") or name not in self._fields:
             raise AttributeError(name)
-        return Value(f"{self._path}.{name}", self._fields[name], self._report)
+        row_name = str(self._fields.get("name") or "") if name == "code" else ""
+        return Value(f"{self._path}.{name}", self._fields[name], self._report, row_name)

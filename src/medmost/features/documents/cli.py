@@ -148,7 +148,8 @@ def show_missing_data(response: DocumentCheck) -> None:
             valid=valid, invalid=invalid
         )
     )
-    for clinic in sorted({row.clinic for row in (*response.lacks_by_clinic, *response.as_text)}):
+    clinics = {row.clinic for row in response.lacks_by_clinic} | {row.clinic for row in response.as_text}
+    for clinic in sorted(clinics):
         _show_clinic(response, clinic)
     if response.wrong_units:
         _show_wrong_units(response.wrong_units)

@@ -70,13 +70,7 @@ async def test_wrong_units_are_listed_until_a_correction_is_registered(
         )
         assert await listed() == {("Г/л", "г/л", True), ("Ммоль/л", "ммоль/л", True), ("/мкл", "мкл", False)}
         show_missing_data(await check_documents(app, CheckDocuments()))
-        assert next(line for line in capsys.readouterr().out.splitlines()[::-1] if "Г/л" in line).split()[
-            2:
-        ] == [
-            CLINIC,
-            "Г/л",
-            "г/л",
-        ]
+        assert [CLINIC, "Г/л", "г/л"] in [line.split()[2:] for line in capsys.readouterr().out.splitlines()]
 
         monkeypatch.delattr(documents, "submitted")  # the files are searched only once
         app.drafts.own_codes = OwnCodes({CLINIC: {NSI + "11.1358": {"Ммоль/л": "195", "/мкл": "307"}}})

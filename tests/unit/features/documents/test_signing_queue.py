@@ -188,6 +188,24 @@ async def test_preliminary_result_becomes_a_document_when_it_is_final(tmp_path: 
         assert len(await waiting(env)) == 1
 
 
+@pytest.mark.parametrize(
+    ("kind", "number", "valid", "advice"),
+    [
+        ("result", "186", "75", "Choose another one in gosuslugi.remd.editions"),
+        ("result", "186", "174", 'no template for another edition .* result = "none"'),
+        ("vaccination", "170", "220", 'probably accepts no vaccination .* 220 .* vaccination = "none"'),
+    ],
+)
+async def test_expired_edition_suggests_only_what_exists(tmp_path, kind, number, valid, advice):
+    rows = [[number, "Протокол", "01.07.2025"], [valid, "Протокол", ""]]
+    dictionary = Dictionary(KINDS_OF_DOCUMENTS, "99.0", "Документы", ["ID", "NAME", "END_DATE"], rows)
+    async with clinic(tmp_path) as env:
+        await env.database.write(lambda tx: import_dictionary(tx, env.context, dictionary, "anna"))
+        drafts = DraftBuilder(env.context, EDITIONS, {kind: [number]})
+        with pytest.raises(Fatal, match=advice):
+            await env.database.write(lambda tx: drafts.check_editions(tx, [kind]))
+
+
 async def test_unusable_edition_is_reported_at_startup(tmp_path: Path) -> None:
     async with clinic(tmp_path) as env:
         drafts = DraftBuilder(env.context, EDITIONS, {"result": ["186"]})

@@ -132,7 +132,7 @@ class FailingSite(Site):
         if self._is_federal:
             runner = BookingRunner(self.app)
             self.hub = fer_hub.HubCalls(runner.endpoint, runner.bookings, None)
-            (self.registry.endpoint,) = registry_endpoint(self.app).values()
+            self.registry.endpoint = next(iter(registry_endpoint(self.app).values()), None)
             yield self._register_documents(stop)
 
     # ------------------------------------------------------------ the outside parts

@@ -15,6 +15,7 @@ from drills.harness import HOUR, IS_FULL, MINUTE
 from drills.outside_parts import FERZL, SMEV, FailingSite, federal_only, is_write
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.notifications.state import Event
+from medmost.features.patients.coverage import explain_coverage
 from medmost.features.status.cli import print_status
 from medmost.i18n.routes import describe_stall
 from medmost.terminal.output import out
@@ -204,6 +205,50 @@ def test_lasting_failure_is_reported_once_and_ends_by_itself(tmp_path, monkeypat
             site.loop.jump(24 * HOUR)
             site.environ["MEDMOST_AUDIT__AT"] = "daily 00:00-23:59"
         site.serve(scenario)
+
+
+def test_missing_remd_address_is_reported_until_it_is_set(tmp_path):
+    async def checked():
+        code, response = await site.operate("check")
+        (finding,) = [item for item in response["findings"] if item["code"] == "MM-CHECK-REMD"]
+        return code, finding["severity"]
+
+    async def without_address():
+        assert (await site.signs()).overview.channels[0].state == "Address not configured"
+        assert await checked() == (1, "problem")
+        site.add_document()
+        site.poll()
+        await site.until(site.notified, 20 * MINUTE)
+        (notification,) = site.notifications
+        signs = await site.signs()
+        assert (signs.exit_code, signs.alerts) == (1, [("MM-ROUTE-ADDRESS", "remd")])
+        (concern,) = [entry for entry in signs.overview.concerns if entry.what == "stalled"]
+        (cause,) = [
+            entry for entry in (await explain_coverage(site.app)).causes if entry.code != "clinic_only"
+        ]
+        for advice in (notification.body, concern.advice, cause.advice["en"]):
+            assert "gosuslugi.remd.url" in advice
+
+    async def before_writes():
+        await site.operate("stage.set", kind="result", stage="observe")
+        assert await checked() == (0, "warning")
+        code, report = await site.operate("accept", read_only=True)
+        assert (code, report["failed"]) == (1, ["1.2"])
+
+    async def with_address():
+        await site.until(lambda: site.registry.registered, 2 * MINUTE)
+        await asyncio.sleep(2 * MINUTE)
+        signs = await site.signs()
+        assert (signs.alerts, signs.overview.channels[0].state) == ([], "No incidents")
+        assert await checked() == (0, "ok")
+
+    address = '\nurl = "http://127.0.0.1:4/remd"'
+    with FailingSite.create(tmp_path, services=federal_only().replace(address, "")) as site:
+        site.serve(without_address)
+        site.configure("systems.toml", address)
+        site.run(with_address, as_service=True)
+        site.environ["MEDMOST_SYSTEMS__GOSUSLUGI__REMD__URL"] = ""
+        site.run(before_writes)
 
 
 def test_federal_channels_need_no_exchange_api(tmp_path):

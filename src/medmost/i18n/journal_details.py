@@ -21,7 +21,7 @@ _HIDDEN_KEYS: Final = frozenset(
     "versions step to".split()
 )
 """Keys that are displayed in other columns or are only useful to programs. Exports contain them."""
-_COUNTED_KEYS: Final = frozenset({"links", "refused"})
+_COUNTED_KEYS: Final = frozenset({"links", "not_applicable", "refused"})
 """Keys of lists of IDs, which are displayed as a count."""
 _VERBATIM_KEYS: Final = frozenset(
     "reason user contact organization code consent count number objects level findings repaired read "

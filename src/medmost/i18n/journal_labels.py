@@ -183,6 +183,7 @@ DETAIL_LABELS: Final = Choices(
         "level": Label("in sync"),
         "links": Label("policies"),
         "new": Label("new"),
+        "not_applicable": Label("not applicable"),
         "number": Label("records"),
         "objects": Label("records"),
         "organization": Label("organization"),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from medmost.domain.routes import UNCONFIRMED, RouteName
+from medmost.domain.routes import NO_ADDRESS, UNCONFIRMED, RouteName
 from medmost.i18n.names import Lang, system_name
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -15,6 +15,8 @@ _UNCONFIRMED: Final = _(
     "The service accepts writes but confirms none. Check that its calls can reach medmost, "
     "and contact its support."
 )
+NO_ADDRESS_ADVICE: Final = _("Set gosuslugi.remd.url in systems.toml, and restart medmost.")
+_ADVICE_BY_CODE: Final = {UNCONFIRMED: _UNCONFIRMED, NO_ADDRESS: NO_ADDRESS_ADVICE}
 _TEXTS: Final[dict[str, tuple[Message, Message]]] = {
     RouteName.WRITES: (_("Writes to {system}"), _QUEUED),
     RouteName.REMD: (_("Documents for REMD"), _QUEUED),
@@ -57,7 +59,7 @@ def route_title(route: str, system: str, lang: Lang) -> str:
 
 
 def route_advice(route: str, code: str) -> Message:
-    return _UNCONFIRMED if code == UNCONFIRMED else _TEXTS[route][1]
+    return _ADVICE_BY_CODE.get(code, _TEXTS[route][1])
 
 
 def describe_stall(route: str, system: str, lang: Lang) -> str:

@@ -111,6 +111,37 @@ def test_every_requirement_is_described_in_both_languages() -> None:
     )  # the methods are specific, not one generic phrase
 
 
+@pytest.mark.parametrize(
+    ("channels", "tried"),
+    [
+        (
+            {"organization": "fer", "schedule": "fer", "slot": "fer", "visit": "fer", "result": "remd"},
+            "1.1 1.2 2.4 2.5 2.0 2.9 3.4 3.5 3.9 4.1 4.2 5.1 5.2 6.1 6.2 9.1 9.2 10.1",
+        ),
+        pytest.param(
+            {"policy": "none", "request": "none", "result": "remd"},
+            "1.1 1.2 2.1 2.2 2.3 3.1 3.2 3.3 3.10 4.2 5.1 10.1",
+            marks=pytest.mark.release,
+        ),
+    ],
+    ids=["booking through the hub", "no policies"],
+)
+async def test_mixed_channels_are_tested_as_far_as_they_use_the_exchange(tmp_path, channels, tried):
+    async with simulator_process(tmp_path, people=10, seed=5, arguments=["--documents"]) as systems:
+        channels = {"vaccination": "exchange"} | channels
+        environ = {
+            f"MEDMOST_SYSTEMS__GOSUSLUGI__CHANNELS__{kind.upper()}": name for kind, name in channels.items()
+        }
+        before = await live_records(systems)
+        result = await command(systems, "accept", "--json", within=300, **environ)
+        report = result.json()
+        failures = [(row["id"], reason) for row in report["tried"] for _, reason in row["troubles"]]
+        assert (result.code, failures) == (0, [])
+        assert [row["id"] for row in report["tried"]] == tried.split()
+        assert len(report["tried"]) + len(report["not_applicable"]) == REQUIREMENT_COUNT + 1
+        assert await live_records(systems) == before
+
+
 async def check_read_only_mode(systems: Systems) -> None:
     """Check that `--read-only`, the mode for production systems, writes nothing."""
     before = [await systems.last_effect(system) for system in SYSTEMS]

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator, Mapping, Sequence
+
+import msgspec
 
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Fields, Side
+from medmost.domain.record import Side
 from medmost.features.acceptance import requirements
-from medmost.features.acceptance.requirements import CheckFunction, Requirement
-from medmost.features.acceptance.sandbox import Sandbox
+from medmost.features.acceptance.requirements import CheckFunction, MakeFields, Requirement
+from medmost.features.acceptance.sandbox import AFFECTED_KINDS, Sandbox
+from medmost.features.checks.schemas import CheckFinding
 from medmost.mapping.compiler import KindMapping
+from medmost.systems.channels import EXCHANGE_CHANNELS
 from medmost.translation import Message, pgettext
 from medmost.translation import gettext as _
 
@@ -25,7 +29,7 @@ FOLLOWS = (
 )
 NAMES = {Side.GOSUSLUGI: pgettext("acceptance", "Gosuslugi"), Side.EMIAS: _("EMIAS")}
 
-ENTERED: list[tuple[Side, str, Callable[[Sandbox], Fields]]] = [
+ENTERED: list[tuple[Side, str, MakeFields]] = [
     (Side.EMIAS, "organization", lambda sandbox: sandbox.objects.organization()),
     (Side.EMIAS, "schedule", lambda sandbox: sandbox.objects.schedule()),
     (Side.EMIAS, "slot", lambda sandbox: sandbox.objects.slot(1)),
@@ -37,6 +41,7 @@ ENTERED: list[tuple[Side, str, Callable[[Sandbox], Fields]]] = [
     (Side.EMIAS, "vaccination", lambda sandbox: sandbox.objects.vaccination()),
 ]
 """The system in which each test record is created. Requests are omitted because only applicants file them."""
+ENTERED_KINDS = tuple(dict.fromkeys(kind for _side, kind, _make_fields in ENTERED))
 
 
 async def _linked(sandbox: Sandbox) -> list[Message]:
@@ -59,6 +64,7 @@ BEFORE = [
         _("link the policies of two patients"),
         _("their personal data may be transferred"),
         _linked,
+        ("visit", "result", "vaccination"),
     ),
 ]
 AFTER = [
@@ -68,6 +74,7 @@ AFTER = [
         _("change an organization's short name in Gosuslugi, wait for synchronization"),
         _("the EMIAS value is restored"),
         requirements.check_overwrite_is_reverted,
+        ("organization",),
     ),
     Requirement(
         "4.1",
@@ -75,6 +82,7 @@ AFTER = [
         _("read a page of requests, convert it to the canonical form and back"),
         _("no field has changed"),
         requirements.check_requests,
+        ("request",),
     ),
     Requirement(
         "4.2",
@@ -82,6 +90,7 @@ AFTER = [
         _("read the change lists from the start of the tests"),
         _("the lists contain every test record"),
         requirements.check_listed,
+        ENTERED_KINDS,
     ),
     Requirement(
         "5.1",
@@ -89,6 +98,7 @@ AFTER = [
         _("poll both systems twice, count records by key"),
         _("no writes, one record per key"),
         requirements.check_no_duplicates,
+        ENTERED_KINDS,
     ),
     Requirement(
         "5.2",
@@ -96,6 +106,7 @@ AFTER = [
         _("send the same create request twice"),
         _("both systems return the same record"),
         requirements.check_same_key,
+        ("policy",),
     ),
     Requirement(
         "6.1",
@@ -103,6 +114,7 @@ AFTER = [
         _("enter a policy without surname and birth date"),
         _("rejected with a code and a description"),
         requirements.check_rejection(Side.GOSUSLUGI),
+        ("policy",),
     ),
     Requirement(
         "6.2",
@@ -110,6 +122,7 @@ AFTER = [
         _("enter a policy without surname and birth date"),
         _("rejected with a code and a description"),
         requirements.check_rejection(Side.EMIAS),
+        ("policy",),
     ),
     Requirement(
         "6.3",
@@ -117,6 +130,7 @@ AFTER = [
         _("close a slot in EMIAS, book it in Gosuslugi"),
         _("the appointment is rejected with a reason"),
         requirements.check_slot_taken,
+        ("visit",),
     ),
     Requirement(
         "7.1",
@@ -124,6 +138,7 @@ AFTER = [
         _("create a visit in EMIAS for a patient without consent, wait for synchronization"),
         _("the visit does not appear in Gosuslugi"),
         requirements.check_no_consent,
+        ("visit",),
     ),
     Requirement(
         "8.1",
@@ -131,6 +146,7 @@ AFTER = [
         _("disconnect EMIAS, enter a visit in Gosuslugi, reconnect EMIAS"),
         _("EMIAS has one visit, and all fields match"),
         requirements.check_outage,
+        ("visit",),
     ),
     Requirement(
         "9.1",
@@ -138,6 +154,7 @@ AFTER = [
         _("delete a vaccination in EMIAS, wait for synchronization"),
         _("the vaccination is not in Gosuslugi"),
         requirements.check_delete,
+        ("vaccination",),
     ),
     Requirement(
         "9.2",
@@ -145,18 +162,34 @@ AFTER = [
         _("enter different surnames in one policy"),
         _("nothing is sent, and the conflict needs review"),
         requirements.check_conflict,
+        ("policy",),
     ),
 ]
 
 
-def registry(mappings: dict[str, KindMapping]) -> Iterator[Requirement]:
+def registry(
+    mappings: Mapping[str, KindMapping], channel_findings: Sequence[CheckFinding] = ()
+) -> Iterator[Requirement]:
     """Yield all requirements in execution order.
 
-    IDs are stable, so reports from different runs can be compared.
+    IDs are stable, so reports from different runs can be compared. `channel_findings` are the results of
+    checking the federal channels, if the installation has any.
     """
     access, consents = BEFORE
-    yield access
-    for number, (side, kind, make_fields) in enumerate(ENTERED, 1):
+    entered = [(side, kind, _with_known_references(kind, make, mappings)) for side, kind, make in ENTERED]
+    if any(_uses_exchange(mapping.kind) for mapping in mappings.values()):
+        yield access
+    else:
+        yield msgspec.structs.replace(access, text=_("EMIAS responds and accepts the keys and tokens"))
+    if channel_findings:
+        yield Requirement(
+            "1.2",
+            _("The federal channels respond"),
+            _("send a request without personal data to each channel's address"),
+            _("each channel responds"),
+            requirements.check_channels(channel_findings),
+        )
+    for number, (side, kind, make_fields) in enumerate(entered, 1):
         if kind == "visit" and side is Side.EMIAS:
             yield consents
         yield _of_kind(
@@ -166,7 +199,7 @@ def registry(mappings: dict[str, KindMapping]) -> Iterator[Requirement]:
             mappings[kind].kind,
             requirements.check_create(side, kind, make_fields),
         )
-    for number, (side, kind, make_fields) in enumerate(ENTERED, 1):
+    for number, (side, kind, make_fields) in enumerate(entered, 1):
         yield _of_kind(
             f"3.{number}",
             FOLLOWS,
@@ -177,9 +210,45 @@ def registry(mappings: dict[str, KindMapping]) -> Iterator[Requirement]:
     yield from AFTER
 
 
+def inapplicable_reason(kinds: Sequence[str], mappings: Mapping[str, KindMapping]) -> Message | None:
+    """Return why a requirement for these kinds does not apply, or None if it does.
+
+    The tests write records to Gosuslugi and read them back, which only the exchange API allows.
+    """
+    obstacles = [_outside_exchange(kind, mappings) for kind in kinds]
+    if not obstacles or not all(obstacles):
+        return None
+    names = ", ".join(sorted(set[str]().union(*obstacles)))
+    return _("these data types do not use the exchange API: {kinds}").format(kinds=names)
+
+
+def _outside_exchange(name: str, mappings: Mapping[str, KindMapping]) -> set[str]:
+    """Return the kinds that a test record of this kind needs in Gosuslugi, but that use another channel."""
+    kind = mappings[name].kind
+    if not _uses_exchange(kind):
+        return {name}
+    needed = [parent for field, parent in kind.parents.items() if kind.field(field).required]
+    needed += AFFECTED_KINDS.get(name, ())
+    return {obstacle for other in needed if other != name for obstacle in _outside_exchange(other, mappings)}
+
+
+def _uses_exchange(kind: Kind) -> bool:
+    return kind.channel in EXCHANGE_CHANNELS
+
+
+def _with_known_references(
+    kind: str, make_fields: MakeFields, mappings: Mapping[str, KindMapping]
+) -> MakeFields:
+    """Return `make_fields` without the optional references to test records that are not created."""
+    parents = mappings[kind].kind.parents
+    omitted = {field: None for field, parent in parents.items() if _outside_exchange(parent, mappings)}
+    return lambda sandbox: make_fields(sandbox) | omitted
+
+
 def _of_kind(
     id_: str, texts: tuple[Message, Message, Message], side: Side, kind: Kind, check: CheckFunction
 ) -> Requirement:
     """Build a requirement from its text, method and result. The text takes the kind and the side."""
     text, method, expected = texts
-    return Requirement(id_, text.format(kind=kind.title, side=NAMES[side]), method, expected, check)
+    text = text.format(kind=kind.title, side=NAMES[side])
+    return Requirement(id_, text, method, expected, check, (kind.name,))

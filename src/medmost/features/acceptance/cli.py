@@ -56,7 +56,15 @@ def _show(result: Acceptance, files: list[str]) -> None:
         out.print(Text.assemble(mark, f" {requirement.id} {title}"))
         for message in requirement.troubles:
             out.print(f"    {localized(Message(*message))}")
+    for skipped in result.not_applicable:
+        line = _("{id} {title}: not applicable").format(
+            id=skipped.id, title=Message(skipped.ru[0], skipped.en[0])
+        )
+        out.print(Text(f"– {localized(line)}", style="dim"))
     good = localized(_("The tests passed"))
     out.print(good if result.passed else localized(_("The tests failed")))
+    if result.not_applicable:
+        note = _("Requirements that were not tested because they require the exchange API: {count}")
+        out.print(localized(note.format(count=len(result.not_applicable))))
     for name in files:
         out.print(name)

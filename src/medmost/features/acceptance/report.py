@@ -57,13 +57,15 @@ def _page(protocol: Mapping[str, Any], facts: Mapping[str, str], lang: Lang) -> 
 
 def _junit(protocol: Mapping[str, Any]) -> bytes:
     results = protocol["tried"]
+    inapplicable = protocol.get("not_applicable", [])
     suite = ElementTree.Element(
         "testsuite",
         name="medmost accept",
-        tests=str(len(results)),
+        tests=str(len(results) + len(inapplicable)),
         timestamp=protocol["started"],
         failures=str(sum(bool(result["troubles"]) for result in results)),
         errors="0",
+        skipped=str(len(inapplicable)),
     )
     for result in results:
         name = f"{result['id']} {result['en'][0]}"
@@ -73,4 +75,9 @@ def _junit(protocol: Mapping[str, Any]) -> bytes:
         if result["troubles"]:
             messages = [en for __, en in result["troubles"]]
             ElementTree.SubElement(case, "failure", message=messages[0]).text = "\n".join(messages)
+    for requirement in inapplicable:
+        name = f"{requirement['id']} {requirement['en'][0]}"
+        case = ElementTree.SubElement(suite, "testcase", classname="accept", name=name, time="0")
+        __, reason = requirement["reason"]
+        ElementTree.SubElement(case, "skipped", message=f"not applicable: {reason}")
     return bytes(ElementTree.tostring(suite, encoding="utf-8", xml_declaration=True))

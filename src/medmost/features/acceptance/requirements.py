@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 
 import msgspec
 
@@ -14,6 +14,7 @@ from medmost.features.acceptance.isolation import DISCONNECTED
 from medmost.features.acceptance.sample_records import CHANGES, differing
 from medmost.features.acceptance.sandbox import MAX_RUN_SECONDS, MAX_WAIT_SECONDS, Sandbox
 from medmost.features.checks.connectivity import check
+from medmost.features.checks.schemas import CheckFinding
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.logging import correlation
 from medmost.systems.contract import complete_record
@@ -22,16 +23,23 @@ from medmost.translation import gettext as _
 
 CheckFunction = Callable[[Sandbox], Awaitable[list[Message]]]
 """A check. Its failure messages name kinds, fields and codes, but never contain values."""
+MakeFields = Callable[[Sandbox], Fields]
 
 
 class Requirement(msgspec.Struct, frozen=True):
-    """A requirement with a stable ID, and the method and expected result of its test."""
+    """A requirement with a stable ID, and the method and expected result of its test.
+
+    Attributes:
+        kinds: The requirement applies only if records of at least one of these kinds can be tested. If
+            there are none, it always applies.
+    """
 
     id: str
     text: Message
     method: Message
     expected: Message
     check: CheckFunction
+    kinds: tuple[str, ...] = ()
 
 
 # ---------------------------------------------------------------- comparing the systems
@@ -61,7 +69,7 @@ async def same_at_both(sandbox: Sandbox, kind: str, entered: Fields) -> list[Mes
     return failures
 
 
-def check_create(side: Side, kind: str, make_fields: Callable[[Sandbox], Fields]) -> CheckFunction:
+def check_create(side: Side, kind: str, make_fields: MakeFields) -> CheckFunction:
     """Return a test that a record created in `side` appears in both systems with all its fields."""
 
     async def check(sandbox: Sandbox) -> list[Message]:
@@ -73,7 +81,7 @@ def check_create(side: Side, kind: str, make_fields: Callable[[Sandbox], Fields]
     return check
 
 
-def check_update(side: Side, kind: str, make_fields: Callable[[Sandbox], Fields]) -> CheckFunction:
+def check_update(side: Side, kind: str, make_fields: MakeFields) -> CheckFunction:
     """Return a test that a later change in `side` is propagated to the other system."""
 
     async def check(sandbox: Sandbox) -> list[Message]:
@@ -96,6 +104,19 @@ async def check_access(sandbox: Sandbox) -> list[Message]:
         for finding in report.findings
         if finding.severity == "problem"
     ]
+
+
+def check_channels(findings: Sequence[CheckFinding]) -> CheckFunction:
+    """Return a test that `medmost check` has found no problem with a federal channel."""
+
+    async def check(_sandbox: Sandbox) -> list[Message]:
+        return [
+            verbatim("{finding}").format(finding=finding)
+            for finding in findings
+            if finding.severity == "problem"
+        ]
+
+    return check
 
 
 async def check_requests(sandbox: Sandbox) -> list[Message]:

@@ -4,24 +4,25 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 
 import msgspec
 
 from medmost.domain.record import Side
-from medmost.features.acceptance.catalog import registry
+from medmost.features.acceptance.catalog import ENTERED_KINDS, inapplicable_reason, registry
 from medmost.features.acceptance.requirements import run_requirement
 from medmost.features.acceptance.sample_records import TestRecords
 from medmost.features.acceptance.sandbox import DELIVERY_TIMEOUT_SECONDS, open_sandbox
-from medmost.features.acceptance.schemas import RequirementResult
+from medmost.features.acceptance.schemas import InapplicableRequirement, RequirementResult, Texts
+from medmost.features.checks.schemas import CheckFinding
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
-READ_ONLY = ("1.1", "4.1")
+READ_ONLY = ("1.1", "1.2", "4.1")
 """The requirements that write nothing, and so are safe to test in production."""
 CLEAN = "10.1"
 
@@ -34,6 +35,7 @@ class AcceptanceReport(msgspec.Struct):
     tried: list[RequirementResult] = []
     finished: str = ""
     read_only: bool = False
+    not_applicable: list[InapplicableRequirement] = []
 
     @property
     def passed(self) -> bool:
@@ -45,10 +47,11 @@ async def accept(
     systems: Mapping[Side, System],
     *,
     read_only: bool = False,
+    channel_findings: Sequence[CheckFinding] = (),
     timeout_seconds: float = DELIVERY_TIMEOUT_SECONDS,
     progress: Callable[[str, int, int | None], None] = lambda *__: None,
 ) -> AcceptanceReport:
-    """Test every requirement in order, continuing after failures.
+    """Test every applicable requirement in order, continuing after failures.
 
     `timeout_seconds` is the number of seconds to wait for pending deliveries. Test records are always cleaned
     up, and the last requirement lists any that could not be deleted.
@@ -56,7 +59,7 @@ async def accept(
     tag = secrets.token_hex(4)
     protocol = AcceptanceReport(_now(context), tag, read_only=read_only)
     requirements = [
-        item for item in registry(dict(context.mappings)) if not read_only or item.id in READ_ONLY
+        item for item in registry(context.mappings, channel_findings) if not read_only or item.id in READ_ONLY
     ]
     async with open_sandbox(
         context, systems, TestRecords(tag, datetime.fromtimestamp(context.clock.now(), UTC)), timeout_seconds
@@ -64,10 +67,13 @@ async def accept(
         remaining: list[str] = []
         try:
             for number, requirement in enumerate(requirements, 1):
+                texts = (requirement.text, requirement.method, requirement.expected)
+                if reason := inapplicable_reason(requirement.kinds, context.mappings):
+                    protocol.not_applicable.append(_inapplicable(requirement.id, texts, reason))
+                    continue
                 started = time.monotonic()
                 failures = await run_requirement(requirement, sandbox)
                 seconds = round(time.monotonic() - started, 2)
-                texts = (requirement.text, requirement.method, requirement.expected)
                 protocol.tried.append(_result(requirement.id, texts, seconds, failures))
                 progress("accept", number, len(requirements))
         finally:
@@ -75,7 +81,10 @@ async def accept(
     if not read_only:
         failures = [_("not removed: {item}").format(item=item) for item in remaining]
         texts = (_("Test records are removed"), _("remove all entered records"), _("no test records remain"))
-        protocol.tried.append(_result(CLEAN, texts, 0.0, failures))
+        if reason := inapplicable_reason(ENTERED_KINDS, context.mappings):
+            protocol.not_applicable.append(_inapplicable(CLEAN, texts, reason))
+        else:
+            protocol.tried.append(_result(CLEAN, texts, 0.0, failures))
     protocol.finished = _now(context)
     return protocol
 
@@ -83,10 +92,21 @@ async def accept(
 def _result(
     id_: str, texts: tuple[Message, Message, Message], seconds: float, failures: list[Message]
 ) -> RequirementResult:
-    text, method, expected = (message.map(apply_system_titles) for message in texts)
-    ru = (text.ru, method.ru, expected.ru)
-    en = (text.en, method.en, expected.en)
+    ru, en = _by_language(texts)
     return RequirementResult(id_, ru, en, seconds, [(failure.ru, failure.en) for failure in failures])
+
+
+def _inapplicable(
+    id_: str, texts: tuple[Message, Message, Message], reason: Message
+) -> InapplicableRequirement:
+    ru, en = _by_language(texts)
+    return InapplicableRequirement(id_, ru, en, (reason.ru, reason.en))
+
+
+def _by_language(texts: tuple[Message, Message, Message]) -> tuple[Texts, Texts]:
+    """Return the Russian and the English texts of a requirement."""
+    text, method, expected = (message.map(apply_system_titles) for message in texts)
+    return (text.ru, method.ru, expected.ru), (text.en, method.en, expected.en)
 
 
 def _now(context: Context) -> str:

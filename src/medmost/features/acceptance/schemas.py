@@ -31,11 +31,23 @@ class RequirementResult(Struct, frozen=True):
         return not self.troubles
 
 
+class InapplicableRequirement(Struct, frozen=True):
+    """A requirement that the installation's channels cannot meet. It has neither passed nor failed.
+
+    `reason` has the Russian and the English text.
+    """
+
+    id: str
+    ru: Texts
+    en: Texts
+    reason: tuple[str, str]
+
+
 class Acceptance(Struct, kw_only=True):
     """The result of an acceptance test run.
 
     `failed` lists the IDs of the failed requirements, `tag` marks the records that the run created, and
-    `mapping` is the hash of the mappings.
+    `mapping` is the hash of the mappings. A requirement is either in `tried` or in `not_applicable`.
     """
 
     passed: bool
@@ -46,6 +58,7 @@ class Acceptance(Struct, kw_only=True):
     finished: str
     read_only: bool
     mapping: str
+    not_applicable: list[InapplicableRequirement] = []
 
 
 @operation("accept", Right.SETTINGS)

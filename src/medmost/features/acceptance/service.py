@@ -9,6 +9,7 @@ from medmost.config.guesses import unconfirmed_error
 from medmost.domain.errors import Fatal
 from medmost.features.acceptance.runner import accept
 from medmost.features.acceptance.schemas import Acceptance, AcceptSystems
+from medmost.features.checks.federal_services import check_channels
 from medmost.features.common.service import append_journal_entry
 from medmost.operations.progress import Progress
 from medmost.store.controls import stages
@@ -34,10 +35,15 @@ async def accept_systems(app: App, request: AcceptSystems, progress: Progress) -
                     "first"
                 ).format(kinds=kinds),
             )
-    protocol = await accept(app.context, app.systems, read_only=request.read_only, progress=progress)
+    findings = await check_channels(app)
+    protocol = await accept(
+        app.context, app.systems, read_only=request.read_only, channel_findings=findings, progress=progress
+    )
     failed = [result.id for result in protocol.tried if not result.passed]
     entry = {"act": "accept", "tag": protocol.tag, "passed": protocol.passed, "failed": failed}
     entry |= {"actor": request.actor, "mapping": app.mapping_hash}
+    if protocol.not_applicable:
+        entry["not_applicable"] = [requirement.id for requirement in protocol.not_applicable]
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     return Acceptance(
         passed=protocol.passed, failed=failed, mapping=app.mapping_hash, **msgspec.structs.asdict(protocol)

@@ -8,11 +8,13 @@ from uuid import uuid4
 from medmost.app import App, soap_client, status_events
 from medmost.domain.errors import MedmostError, Refused
 from medmost.features.checks.findings import general_finding
-from medmost.features.checks.schemas import CheckFinding
+from medmost.features.checks.schemas import CheckFinding, Severity
 from medmost.features.documents.remd.client import Search
 from medmost.features.documents.remd.connect import remd_client
 from medmost.features.documents.visibility import document_kinds, visibility_warnings
 from medmost.features.insurance.client import create_ferzl_client
+from medmost.i18n.routes import NO_ADDRESS_ADVICE
+from medmost.store.controls import stages
 from medmost.systems.signing import gost
 from medmost.systems.soap.client import BOOKING_SERVICE, FER
 from medmost.systems.soap.envelope import CONTENT_TYPES, build_envelope
@@ -26,15 +28,26 @@ _UNAVAILABLE = frozenset({401, 403, 404, 502, 503, 504})
 
 async def check_services(app: App) -> list[CheckFinding]:
     """Check the services that are configured. The requests contain no personal data."""
+    stage_table = await app.database.read(stages.stages)
+    sends_documents = bool(stage_table.open_kinds(document_kinds(app.context)))
     return [
         *await _check_insurance_register(app),
         *await _check_status_events(app),
-        *await _check_remd(app),
+        *await _check_remd(app, needs_address=sends_documents),
         *await _check_editions(app),
         *_check_document_defaults(app),
         *await _check_own_codes(app),
         *await _check_booking_services(app),
         *_check_gost_library(),
+    ]
+
+
+async def check_channels(app: App) -> list[CheckFinding]:
+    """Check that each federal channel responds. REMD without an address is a problem at any stage."""
+    return [
+        *await _check_status_events(app),
+        *await _check_remd(app, needs_address=True),
+        *await _check_booking_services(app),
     ]
 
 
@@ -76,12 +89,19 @@ async def _check_status_events(app: App) -> list[CheckFinding]:
     return [general_finding("MM-CHECK-SMEV", _("SMEV 3 responds"))]
 
 
-async def _check_remd(app: App) -> list[CheckFinding]:
-    """Run one search that names no patient. A rejection of the search still shows that РЭМД responds."""
+async def _check_remd(app: App, *, needs_address: bool) -> list[CheckFinding]:
+    """Run one search that names no patient. A rejection of the search still shows that РЭМД responds.
+
+    A missing address is a problem if `needs_address` is set, and a warning otherwise.
+    """
     settings = app.config.systems.gosuslugi
     kinds = document_kinds(app.context)
-    if not kinds or not settings.remd.url:
+    if not kinds:
         return []
+    if not settings.remd.url:
+        message = _("the REMD address is not configured, so signed documents cannot be sent")
+        severity: Severity = "problem" if needs_address else "warning"
+        return [general_finding("MM-CHECK-REMD", message, severity, NO_ADDRESS_ADVICE)]
     now = app.context.clock.now()
     remd = remd_client(app.config)
     organization = next(iter(settings.remd.organizations), "")

@@ -47,6 +47,10 @@ _EXPLANATIONS: Final = {
         ),
     ),
     "registry": (Label("awaiting registration in REMD"), _AUTOMATIC),
+    "no_remd_address": (
+        Label("the REMD address is not configured"),
+        Label("An administrator sets gosuslugi.remd.url in systems.toml, and restarts medmost."),
+    ),
     "not_final": (
         Label("the result is preliminary or canceled"),
         Label("It is sent after the clinic issues a final result."),
@@ -85,5 +89,5 @@ def page_of(code: str) -> str:
         "paused": "/stages",
         "waiting": "/stages",
     }
-    pages |= {"parent": "/tasks?kind=policy", "delayed": "/systems"}
+    pages |= {"parent": "/tasks?kind=policy", "delayed": "/systems", "no_remd_address": "/systems"}
     return pages.get(code, f"/tasks?cause={code}" if code in CAUSES else "")

@@ -39,7 +39,11 @@ def channel_connections(status: Status, lang: Lang) -> list[Connection]:
     """Return the channels in use. They have no health check, so only their own work shows a failure."""
     connections = []
     for service in status.channels:
-        works = not any(entry.route in SERVICES[service] for entry in status.stalled_routes)
-        state = Label("No incidents") if works else Label("Failing")
-        connections.append(Connection(service, SERVICE_NAMES[service].text(lang), state.text(lang), works))
+        failure = None
+        if service in status.channels_without_address:
+            failure = Label("Address not configured")
+        elif any(entry.route in SERVICES[service] for entry in status.stalled_routes):
+            failure = Label("Failing")
+        state = (failure or Label("No incidents")).text(lang)
+        connections.append(Connection(service, SERVICE_NAMES[service].text(lang), state, failure is None))
     return connections

@@ -136,6 +136,7 @@ class Status(Struct, kw_only=True):
     stale_lists: list[StaleListStatus] = []
     stalled_routes: list[StalledRoute] = []
     channels: list[str] = []  # the federal services in use
+    channels_without_address: list[str] = []
 
 
 def is_in_sync(status: Status) -> bool:

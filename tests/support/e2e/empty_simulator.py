@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -17,7 +17,9 @@ OPERATOR = "ГБУЗ «Городская поликлиника № 5 ДЗМ»,
 
 
 @asynccontextmanager
-async def empty_simulator(folder: Path, *, people: int = 40, seed: int = 1) -> AsyncIterator[Systems]:
+async def empty_simulator(
+    folder: Path, *, people: int = 40, seed: int = 1, arguments: Iterable[str] = ()
+) -> AsyncIterator[Systems]:
     """Start the simulator without registered clients, and run `medmost init` for `folder`/medmost."""
     config = folder / "medmost"
     ports = {name: free_port() for name in SYSTEMS}
@@ -28,6 +30,7 @@ async def empty_simulator(folder: Path, *, people: int = 40, seed: int = 1) -> A
             *("medmost_stand.main", "--empty", "--people", str(people), "--seed", str(seed)),
             *("--gosuslugi-port", str(ports["gosuslugi"]), "--emias-port", str(ports["emias"])),
             *("--console-url", f"http://127.0.0.1:{console}"),
+            *arguments,
         ],
         folder / "stand.log",
         {**os.environ, "PYTHONUNBUFFERED": "1"},

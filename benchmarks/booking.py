@@ -163,4 +163,4 @@ async def _request(endpoint: FerEndpoint, method: str, fields: str) -> None:
     namespace = "http://www.rt-eu.ru/med/er/v2_0"
     body = f'<{method}Request xmlns="{namespace}"><Session_ID>one</Session_ID>{fields}</{method}Request>'
     response = await endpoint(IncomingCall({}, build_envelope(body), "127.0.0.1", asyncio.Event()))
-    assert b"errorCode" not in response.body, response.body
+    assert b"Error_Code" not in response.body, response.body

@@ -1,4 +1,4 @@
-"""Simulated activity for the federal channels: a booking through the hub and a new request status."""
+"""Simulated activity for the federal channels: bookings through the hub and a new request status."""
 
 from __future__ import annotations
 
@@ -10,8 +10,6 @@ import aiohttp
 import orjson
 
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost_stand.data.rejection import RequestRejected
-from medmost_stand.gosuslugi.fer.client import HubSession, text_of
 
 Body = dict[str, Any]
 # statuses of a request
@@ -19,32 +17,41 @@ _RECEIVED = 2
 _COMPLETED = 3
 
 
-async def export(emias: aiohttp.ClientSession, collection: str) -> list[Body]:
-    """Return the records of a collection in the simulated EMIAS."""
-    async with emias.get(f"/stand/export/{collection}") as response:
+async def export(system: aiohttp.ClientSession, collection: str) -> list[Body]:
+    """Return the records of a collection in a simulated system."""
+    async with system.get(f"/stand/export/{collection}") as response:
         return [orjson.loads(line) for line in (await response.read()).splitlines() if line]
 
 
-async def book_visit(endpoint: str, policy: Body) -> bool:
-    """Book the last free slot of any doctor for an EMIAS policy, as the hub does. Return True if booked."""
-    hub = HubSession(endpoint)
-    names = {"OMS_Number": "policyNumber", "Last_Name": "lastName", "Birth_Date": "birthDate"}
-    try:
-        await hub.call_method(
-            "GetPatientInfo", {"Patient_Data": {name: policy.get(key) for name, key in names.items()}}
-        )
-        for clinic in (await hub.call_method("GetMOInfoExtended", {})).iter("{*}MO_OID"):
-            for doctor in (await hub.call_method("GetMOResourceInfo", {"MO_OID": clinic.text})).iter(
-                "{*}Resource"
-            ):
-                if text_of(doctor, "Available_Date"):
-                    query = {"Specialist_SNILS": text_of(doctor, "SNILS"), "MO_OID": clinic.text}
-                    *_, slot = (await hub.call_method("GetScheduleInfo", query)).iter("{*}Slot_Id")
-                    await hub.call_method("CreateAppointment", {"Slot_Id": slot.text})
-                    return True
-    except RequestRejected:
-        return False
-    return False
+async def book_visit(portal: aiohttp.ClientSession, policy_number: str) -> str | None:
+    """Book a visit for a citizen through the simulated hub. Return its ID, or None after a rejection."""
+    async with portal.post("/stand/fer/bookings", json={"policy_number": policy_number}) as response:
+        return str((await response.json())["id"]) if response.ok else None
+
+
+async def cancel_visit(portal: aiohttp.ClientSession, booking: str) -> None:
+    """Cancel a booking as its citizen, through the simulated hub."""
+    async with portal.delete(f"/stand/fer/bookings/{booking}") as response:
+        response.raise_for_status()
+
+
+async def count_canceled(portal: aiohttp.ClientSession, bookings: list[str]) -> int:
+    """Return the number of these bookings that their citizens' accounts show as canceled."""
+    visits = await export(portal, "visits")
+    return sum(visit["id"] in bookings and visit.get("Статус записи") == "Отменена" for visit in visits)
+
+
+async def move_visit(emias: aiohttp.ClientSession, visit: Body) -> None:
+    """Move a visit to the last free slot of its schedule, as a clerk does."""
+    slots = [
+        slot
+        for slot in await export(emias, "slots")
+        if (slot.get("scheduleId"), slot.get("status")) == (visit["scheduleId"], "FREE")
+    ]
+    slot = max(slots, key=lambda slot: str(slot["startTime"]))
+    times = {name: slot[name] for name in ("startTime", "endTime")}
+    async with emias.post(f"/stand/act/visits/{visit['id']}:move", json=times) as response:
+        response.raise_for_status()
 
 
 async def complete_requests(emias: aiohttp.ClientSession, policy_numbers: set[str]) -> int:

@@ -28,11 +28,21 @@ from medmost.store.records import backlog
 from medmost.terminal.output import lang, localized, print_localized
 from medmost.terminal.progress import show_progress
 from medmost.translation import gettext as _
-from medmost_demo.channel_activity import Body, book_visit, complete_requests, export
+from medmost_demo.channel_activity import (
+    Body,
+    book_visit,
+    cancel_visit,
+    complete_requests,
+    count_canceled,
+    export,
+    move_visit,
+)
 
 SIMULATOR_FLAGS: Final = ("--documents", "--hub", "--ferzl", "--events")
 DEFAULT_PEOPLE: Final = 30
 """The world is small, because the simulated doctors start a process for every signature."""
+_BOOKINGS: Final = 3
+"""The first booking stays, the clinic moves the second, and the citizen cancels the third."""
 _STEP_TIMEOUT_SECONDS: Final = 600.0
 
 
@@ -101,12 +111,12 @@ async def run_once(app: App, consents: list[dict[str, Any]], stop: asyncio.Event
             await run(app, ImportLinks(consents), progress)
             progress("sync", 0, None)
             await _wait_for(lambda: _is_idle(app), server)
-            await _simulate_activity(app, {consent["policy_number"] for consent in consents})
+            moved = await _simulate_activity(app, {consent["policy_number"] for consent in consents})
             await app.engine.poll_once()
             await _wait_for(lambda: _is_idle(app), server)
             await _wait_for(lambda: _has_checked_policies(app), server)
             audit = await run(app, AuditNow(lang=lang()), progress)
-        await _print_counts(app)
+        await _print_counts(app, moved)
     finally:
         stop.set()
         await server
@@ -114,14 +124,31 @@ async def run_once(app: App, consents: list[dict[str, Any]], stop: asyncio.Event
     return 0 if audit.healthy else 1
 
 
-async def _simulate_activity(app: App, policy_numbers: set[str]) -> None:
-    """Book one visit and complete the open requests."""
-    endpoint = app.config.console.url + app.config.systems.gosuslugi.fer.path
-    async with aiohttp.ClientSession(app.config.systems.emias.base_url) as emias:
-        for policy in await export(emias, "policies"):
-            if policy.get("status") == "ACTIVE" and await book_visit(endpoint, policy):
-                break
+async def _simulate_activity(app: App, policy_numbers: set[str]) -> list[str]:
+    """Book, move and cancel visits, and complete the open requests. Return the IDs of the moved bookings."""
+    systems = app.config.systems
+    async with (
+        aiohttp.ClientSession(systems.emias.base_url) as emias,
+        aiohttp.ClientSession(systems.gosuslugi.base_url) as portal,
+    ):
         await complete_requests(emias, policy_numbers)
+        earlier_visits = {visit["id"] for visit in await export(emias, "visits")}
+        bookings: dict[str, str] = {}  # by policy number
+        for policy in await export(emias, "policies"):
+            number = policy.get("policyNumber", "")
+            is_candidate = policy.get("status") == "ACTIVE" and number not in bookings
+            if is_candidate and (booking := await book_visit(portal, number)):
+                bookings[number] = booking
+            if len(bookings) == _BOOKINGS:
+                break
+        else:
+            return []  # a tiny world has too few patients or slots
+        _, moved, canceled = bookings
+        await cancel_visit(portal, bookings[canceled])
+        for visit in await export(emias, "visits"):
+            if visit["id"] not in earlier_visits and visit.get("policyNumber") == moved:
+                await move_visit(emias, visit)
+        return [bookings[moved]]
 
 
 async def _received(app: App, service: str, key: str) -> int:
@@ -163,12 +190,16 @@ async def _wait_for(condition: Callable[[], Awaitable[bool]], server: asyncio.Ta
         await asyncio.sleep(0.5)
 
 
-async def _print_counts(app: App) -> None:
+async def _print_counts(app: App, moved: list[str]) -> None:
     """Print medmost's counts of documents and bookings, and the simulator's counts of what it received."""
     documents = await _documents(app)
     registered = documents.get("registered", 0)
     rejected = documents.get("refused", 0)
-    booked = sum(row.number for row in (await run(app, ShowBookings())).counts if row.outcome == "done")
+    calls = [row for row in (await run(app, ShowBookings())).counts if row.outcome == "done"]
+    booked = sum(row.number for row in calls if row.act == "book")
+    canceled = sum(row.number for row in calls if row.act == "cancel")
+    async with aiohttp.ClientSession(app.config.systems.gosuslugi.base_url) as portal:
+        reported_moves = await count_canceled(portal, moved)
     checked = await _received(app, "ferzl", "asked")
     statuses = await _received(app, "smev3", "messages")
     print_localized(
@@ -176,6 +207,10 @@ async def _print_counts(app: App) -> None:
             registered=registered, rejected=rejected
         )
     )
-    print_localized(_("FER: visits booked: {booked}").format(booked=booked))
+    print_localized(
+        _("FER: visits booked: {booked}, moved: {moved}, canceled: {canceled}").format(
+            booked=booked, moved=reported_moves, canceled=canceled
+        )
+    )
     print_localized(_("FERZL: policies checked: {checked}").format(checked=checked))
     print_localized(_("SMEV 3: statuses sent: {statuses}").format(statuses=statuses))

@@ -40,6 +40,7 @@ PORTS = {8801: "gosuslugi", 2: "emias", 3: "fer", 4: "remd", 5: "smev3", 6: "fer
 FEDERAL_SERVICES = """\
 [gosuslugi.fer]
 hub_url = "http://127.0.0.1:3/fer"
+system = "rmis-1"
 allow = ["127.0.0.1/32"]
 [gosuslugi.remd]
 url = "http://127.0.0.1:4/remd"

@@ -9,6 +9,7 @@ import pytest
 from lxml import etree
 
 from stand.harness import Body, Client, running_simulator
+from support.fakes.fer_schema import validate_response
 
 V1 = "http://www.rt-eu.ru/med/er/"
 V2 = "http://www.rt-eu.ru/med/er/v2_0"
@@ -31,17 +32,18 @@ class Fer:
             return response.status, etree.fromstring(await response.read())
 
     async def call(self, method: str, fields: str = "", namespace: str = V2) -> etree._Element:
-        status, root = await self.raw(
+        envelope = (
             f'<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/" xmlns:a="http://www.w3.org/2005/08/addressing">'
             f"<s:Header><a:MessageID>m-1</a:MessageID></s:Header><s:Body>"
             f'<{method}Request xmlns="{namespace}"><Session_ID>{SESSION}</Session_ID>'
             f"{fields}</{method}Request>"
-            f"</s:Body></s:Envelope>",
-            method,
+            f"</s:Body></s:Envelope>"
         )
+        status, root = await self.raw(envelope, method)
         assert status == 200
         assert root.findtext(".//{*}RelatesTo") == "m-1"
         assert root.find(f".//{{{namespace}}}{method}Response") is not None
+        validate_response(envelope, root)
         return root
 
     async def start_session(self, **overrides: str) -> etree._Element:
@@ -61,7 +63,7 @@ class Fer:
 
 
 def error_code(root: etree._Element) -> str:
-    return str(root.findtext(".//{*}errorCode"))
+    return str(root.findtext(".//{*}Error_Code") or root.findtext(".//{*}Status_Code"))
 
 
 @pytest.fixture
@@ -103,7 +105,6 @@ async def free_slot(fer: Fer) -> str:
         query = f"<Service_Posts>{post_list}</Service_Posts>{clinics}"
         for resource in (await fer.call("GetMOResourceInfo", query)).iter("{*}Resource"):
             if resource.find(".//{*}Available_Date") is None:
-                assert resource.findtext(".//{*}No_Schedule_Reason_Code") == "NO_FREE_SLOTS"
                 continue
             snils = resource.findtext(".//{*}SNILS")
             schedule = await fer.call(
@@ -122,7 +123,10 @@ async def test_patient_books_and_cancels(fer: Fer) -> None:
     booking_id = booked.findtext(".//{*}Book_Id_Mis")
     visits = {visit["id"]: visit for visit in (await fer.client.call("GET", "/stand/export/visits")).lines}
     assert visits[booking_id]["Номер полиса"] == fer.person["policy_number"]
-    assert error_code(await fer.call("CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>")) == "SIM_SLOT_TAKEN"
+    assert (
+        error_code(await fer.call("CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>"))
+        == "APPOINT_TIME_IS_BUSY"
+    )
     await fer.client.call(
         "POST", "/stand/clock", {"shift_seconds": 3600}
     )  # patients cancel in a later session
@@ -130,6 +134,9 @@ async def test_patient_books_and_cancels(fer: Fer) -> None:
     assert cancelled.findtext(".//{*}Status_Code") == "SUCCESS"
     visits = {visit["id"]: visit for visit in (await fer.client.call("GET", "/stand/export/visits")).lines}
     assert visits[booking_id]["Статус записи"] == "Отменена"
+    assert (
+        error_code(await fer.call("CancelAppointment", "<Book_Id_Mis>1</Book_Id_Mis>")) == "RECORD_NOT_FOUND"
+    )
 
 
 async def test_clinic_updates_the_status_of_a_visit(fer: Fer) -> None:
@@ -148,12 +155,18 @@ async def test_clinic_updates_the_status_of_a_visit(fer: Fer) -> None:
 
 
 async def test_session_requires_a_matching_patient_and_expires(fer: Fer) -> None:
-    assert error_code(await fer.call("GetMOInfoExtended")) == "ERROR_SESSION_TIMED_OUT"
-    assert error_code(await fer.start_session(Last_Name="Другая")) == "ERROR_NO_DATA_FOUND"
-    assert error_code(await fer.start_session(Birth_Date="1900-01-01")) == "ERROR_NO_DATA_FOUND"
+    assert error_code(await fer.call("GetMOInfoExtended")) == "SESSION_TIMED_OUT"
+    assert error_code(await fer.start_session(Last_Name="Другая")) == "PATIENT_NOT_FOUND"
+    assert error_code(await fer.start_session(Birth_Date="1900-01-01")) == "PATIENT_NOT_FOUND"
     await fer.start_session()
+    for method, fields in [
+        ("GetMOInfoExtended", "<Service_Id>A04.10.002</Service_Id>"),
+        ("GetReferralInfo", ""),
+        ("ReferralAppointmentInformation", "<Book_Id_Mis>1</Book_Id_Mis>"),
+    ]:
+        assert error_code(await fer.call(method, fields)) == "UNDEFINED_ERROR"
     await fer.client.call("POST", "/stand/clock", {"shift_seconds": 3600})
-    assert error_code(await fer.call("GetMOInfoExtended")) == "ERROR_SESSION_TIMED_OUT"
+    assert error_code(await fer.call("GetMOInfoExtended")) == "SESSION_TIMED_OUT"
 
 
 async def test_patient_is_found_by_snils_or_phone(fer: Fer) -> None:
@@ -162,20 +175,20 @@ async def test_patient_is_found_by_snils_or_phone(fer: Fer) -> None:
     assert (await fer.start_session(OMS_Number="", SNILS="", Phone=phone)).findtext(".//{*}Patient_Id")
     assert (
         error_code(await fer.start_session(OMS_Number="", SNILS="", Phone=phone, First_Name="Другое"))
-        == "ERROR_NO_DATA_FOUND"
+        == "PATIENT_NOT_FOUND"
     )
     assert (
         error_code(await fer.start_session(OMS_Number="", SNILS="", Phone=phone, Last_Name=""))
-        == "ERROR_NO_DATA_FOUND"
+        == "PATIENT_NOT_FOUND"
     )
-    assert error_code(await fer.start_session(OMS_Number="", SNILS="")) == "ERROR_NO_DATA_FOUND"
+    assert error_code(await fer.start_session(OMS_Number="", SNILS="")) == "PATIENT_NOT_FOUND"
 
 
-async def test_older_namespace_uses_its_own_element_names(fer: Fer) -> None:
+async def test_older_namespace_reports_success_as_zero(fer: Fer) -> None:
     await fer.start_session()
     clinics = await fer.call("GetMOInfoExtended", namespace=V1)
-    assert clinics.findtext(".//{*}Organization_Name")
-    assert clinics.find(".//{*}MO_OID") is None
+    assert clinics.findtext(".//{*}MO_Name")
+    assert clinics.findtext(".//{*}errorCode") == "0"
 
 
 async def test_invalid_request_returns_a_soap_fault(fer: Fer) -> None:

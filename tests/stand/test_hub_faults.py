@@ -15,11 +15,19 @@ from tools.ports import free_port
 from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.gosuslugi.fer.client import HubSession
 from medmost_stand.gosuslugi.fer.envelope import V1, V2, build_response, parse
-from medmost_stand.gosuslugi.fer.faults import HubFaultInjector
+from medmost_stand.gosuslugi.fer.faults import NONEXISTENT_SLOT, HubFaultInjector
 from stand.harness import Client, running_simulator
 
 ANNA = "7756410834100001"
 BORIS = "7756410834100019"
+BOOKED = {
+    "Session_ID": "s-1",
+    "Book_Id_Mis": "b-1",
+    "Status": {"Status_Code": "SUCCESS"},
+    "Slot_Id": "adeaf34a-0000-4000-8000-000000000001",
+    "Visit_Time": "2027-01-15T09:30:00+03:00",
+}
+BOOKED_V1 = {"Book_Id_Mis": "b-1", "Status_Code": "0"}
 
 
 class FakeClinic:
@@ -29,6 +37,7 @@ class FakeClinic:
         self.requests: list[tuple[str, str]] = []  # the protocol namespace and the requested slot
         self.max_concurrent = self._active = 0
         self.delay_seconds = 0.02
+        self.response = BOOKED
 
     async def handle(self, request: web.Request) -> web.Response:
         soap_request = parse(await request.read(), "")
@@ -37,7 +46,8 @@ class FakeClinic:
         self.max_concurrent = max(self.max_concurrent, self._active)
         await asyncio.sleep(self.delay_seconds)
         self._active -= 1
-        body = build_response(soap_request, {"Status_Code": "SUCCESS", "Book_Id_Mis": "b-1"})
+        self.last = soap_request
+        body = build_response(soap_request, self.response if soap_request.namespace == V2 else BOOKED_V1)
         return web.Response(body=body, content_type="text/xml")
 
     @asynccontextmanager
@@ -93,7 +103,44 @@ async def test_hub_requests_a_slot_that_another_citizen_has_booked() -> None:
             await faults.configure(FakeRequest({"gone": True}))
             await book(faults, url, "t-1", patient)
             await book(faults, url, "t-2", patient)
-        assert [slot for _, slot in clinic.requests] == ["0", "t-2", "t-2", "t-2"]
+        assert [slot for _, slot in clinic.requests] == [NONEXISTENT_SLOT, "t-2", "t-2", "t-2"]
+
+
+@pytest.mark.parametrize(
+    "response",
+    [
+        {"Session_ID": "s-1", "Status": BOOKED["Status"]} | BOOKED,
+        BOOKED | {"Slot_Id": "4711.1799994600"},
+        BOOKED | {"Room": ""},
+    ],
+)
+async def test_hub_cancels_a_booking_whose_response_is_invalid(response: dict[str, Any]) -> None:
+    clinic = FakeClinic()
+    clinic.response = response
+    async with clinic.serve() as url:
+        with pytest.raises(RequestRejected, match="не соответствует схеме"):
+            await book(HubFaultInjector(), url, "t-1")
+    assert (clinic.last.method, clinic.last.text("Canceled_Reason")) == (
+        "CancelAppointment",
+        "ERROR_DATA_MIS",
+    )
+
+
+@pytest.mark.parametrize(
+    ("method", "fields"),
+    [
+        ("GetPatientInfo", {"Error": {"errorDetail": {"errorCode": "ERROR_NO_DATA_FOUND"}}}),
+        ("GetServicePostSpecsInfo", {"Post": {"Post_Id": "110", "Post_Name": "Терапевт"}}),
+        ("GetMOResourceInfo", {"MO_Resource_List": {"MO_Available": {"MO_OID": "1.2"}}}),
+        ("CancelAppointment", {"Status": {"Status_Code": "SUCCESS"}, "Book_Id_Mis": "b-1"}),
+    ],
+)
+async def test_hub_rejects_the_responses_of_earlier_releases(method: str, fields: dict[str, Any]) -> None:
+    clinic = FakeClinic()
+    clinic.response = {"Session_ID": "s-1"} | fields
+    async with clinic.serve() as url:
+        with pytest.raises(RequestRejected, match="не соответствует схеме"):
+            await HubSession(url).call_method(method, {})
 
 
 async def test_hub_disconnects_before_the_response() -> None:

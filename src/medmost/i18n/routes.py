@@ -28,7 +28,7 @@ _TEXTS: Final[dict[str, tuple[Message, Message]]] = {
     ),
     RouteName.BOOKINGS: (
         _("Bookings through FER"),
-        _("Citizens cannot book. Ask the clinic system's support why it does not accept new visits."),
+        _("Citizens cannot book or cancel. Ask the clinic system's support why it rejects these requests."),
     ),
     RouteName.FORWARDING: (
         _("FER requests for the existing booking service"),

@@ -23,6 +23,7 @@ from medmost_stand.gosuslugi.esia.portal import PortalLogin
 from medmost_stand.gosuslugi.esia.routes import esia_routes
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
 from medmost_stand.gosuslugi.exchange import GosuslugiExchange
+from medmost_stand.gosuslugi.fer.bookings import HubBookings
 from medmost_stand.gosuslugi.fer.cabinet import HubCabinet
 from medmost_stand.gosuslugi.fer.faults import HubFaultInjector
 from medmost_stand.gosuslugi.fer.methods import HubMethods, Methods
@@ -104,9 +105,10 @@ def build_gosuslugi(
     register = DocumentRegister(core.storage, core.clock, core.faults, document_rules)
     requests = RequestCalls(core.system, exchange, orders)
     hub_faults = HubFaultInjector()
+    hub_bookings = HubBookings(core.system, console_url, hub_faults)
     if hub:
         cabinet: Cabinet = HubCabinet(
-            state, user_writer, register, screens=screens, console_url=console_url, hub_faults=hub_faults
+            state, user_writer, register, screens=screens, console_url=console_url, hub=hub_bookings
         )
     else:
         cabinet = Cabinet(state, user_writer, register, screens, console_url)
@@ -119,7 +121,7 @@ def build_gosuslugi(
         *order_routes(order_api),
         *cabinet_routes(cabinet, portal_auth, screens),
         *FerService(HubMethods(core.system) if hub else Methods(core.system, user_writer)).routes(),
-        *(hub_faults.routes() if hub else []),
+        *(hub_faults.routes() + hub_bookings.routes() if hub else []),
         *register.routes(),
         *MessageExchange(orders, core.storage, core.clock, Actor(MNEMONIC)).routes(),
         *InsuranceRegister(core.system, credentials.gosuslugi_api_key).routes(),

@@ -75,7 +75,7 @@ async def test_stock_client_books_and_cancels_from_the_wsdl(tmp_path: Path) -> N
             booked = service.CreateAppointment(**session, Slot_Id=slot.Slot_Id)
             assert booked.Visit_Time == slot.VisitTime
             canceled = service.CancelAppointment(Book_Id_Mis=booked.Book_Id_Mis)
-        return [booked.Status.Status_Code, canceled.Status.Status_Code]
+        return [booked.Status.Status_Code, canceled.Status_Code]
 
     async with (
         simulator_process(tmp_path, people=10) as systems,

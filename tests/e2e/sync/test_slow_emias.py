@@ -83,7 +83,7 @@ class Citizen:
 
     async def book(self, slot: str, fault: str) -> str | None:
         response = await self._timed("CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>", fault)
-        number = response.findtext(".//{*}Book_Id_Mis")
+        number = response.findtext(".//{*}Book_Id_Mis") or None  # a rejection has an empty element
         self.booked[slot] = number is not None
         if number is not None:
             self.numbers[slot] = number

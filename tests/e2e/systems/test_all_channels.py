@@ -44,7 +44,8 @@ async def test_all_channels_survive_kills(tmp_path: Path) -> None:
             await server.process.kill()
         async with medmost(systems, poll=(1, 1), **SETTINGS) as server:
             await until(lambda: everything_read(server), "everything read")
-            assert await book_visit(f"{server.url}/fer/ErWebService", policies[0])
+            async with aiohttp.ClientSession(systems.urls["gosuslugi"]) as portal:
+                assert await book_visit(portal, policies[0]["policyNumber"])
             async with aiohttp.ClientSession(systems.urls["emias"]) as emias:
                 completed = await complete_requests(emias, linked)
             await server.process.kill()

@@ -6,6 +6,7 @@ import aiohttp
 from lxml import etree
 
 from support.e2e.processes import Body, MedmostService, Systems
+from support.fakes.fer_schema import validate_response
 
 V2 = "http://www.rt-eu.ru/med/er/v2_0"
 KINDS = ("ORGANIZATION", "SCHEDULE", "SLOT", "VISIT")
@@ -15,8 +16,9 @@ BY_HUB = {f"MEDMOST_SYSTEMS__GOSUSLUGI__CHANNELS__{kind}": "fer" for kind in KIN
 class Hub:
     """A client that calls medmost as the hub does."""
 
-    def __init__(self, running: MedmostService) -> None:
+    def __init__(self, running: MedmostService, *, validates: bool = True) -> None:
         self._running = running
+        self._validates = validates
 
     async def call(self, method: str, fields: str = "", seconds: float = 20) -> etree._Element:
         body = f'<{method}Request xmlns="{V2}"><Session_ID>one</Session_ID>{fields}</{method}Request>'
@@ -28,7 +30,10 @@ class Hub:
             address, data=envelope, headers=headers, timeout=timeout
         ) as response:
             assert (response.status, response.headers["Content-Type"]) == (200, "text/xml; charset=utf-8")
-            return etree.fromstring(await response.read())
+            root = etree.fromstring(await response.read())
+        if self._validates:
+            validate_response(body, root)
+        return root
 
     async def free_times(self) -> list[str]:
         """Follow the booking steps until a doctor has free slots, and return the slots."""

@@ -28,6 +28,7 @@ from tools.ports import free_port
 from services import brokers
 from support.databases import databases
 from support.e2e.processes import Body, Process, Systems, simulator_process, until, wait_until_ready
+from support.fakes.fer_schema import slot_start, validate_response
 
 V2 = "http://www.rt-eu.ru/med/er/v2_0"
 CHANNELS = {
@@ -154,7 +155,7 @@ async def call(
             writer.write_eof()
             hung_up = True
         response = (await read_task).partition(b"\r\n\r\n")[2]
-        return etree.fromstring(response)
+        envelope = etree.fromstring(response)
     except (OSError, etree.XMLSyntaxError):
         if hung_up:
             return None
@@ -164,6 +165,8 @@ async def call(
         writer.close()
         with suppress(OSError):
             await writer.wait_closed()
+    validate_response(body, envelope)
+    return envelope
 
 
 class StatusReceiver:
@@ -187,7 +190,7 @@ class StatusReceiver:
 
     async def _take(self, request: web.Request) -> web.Response:
         root = etree.fromstring(await request.read())
-        if root.findtext(".//{*}Status_Code") == "CANCELLED":
+        if root.findtext(".//{*}Status") == "CANCELED":
             self.ended.add(root.findtext(".//{*}Book_Id_Mis") or "")
         method = "UpdateAppointmentStatusResponse"
         envelope = enveloped(f'<{method} xmlns="{V2}"><Status_Code>SUCCESS</Status_Code></{method}>')
@@ -373,7 +376,7 @@ class BookingScenario:
                 return "no", "hung up"
             if response.findtext(".//{*}Status_Code") == "SUCCESS":
                 return "yes", response.findtext(".//{*}Book_Id_Mis") or ""
-            return "no", response.findtext(".//{*}errorCode") or ""
+            return "no", response.findtext(".//{*}Status_Code") or ""
         return "nothing", ""
 
     # Verification
@@ -388,7 +391,7 @@ class BookingScenario:
                 booked_counts[visit["policyNumber"], _seconds(visit["startTime"])] += 1
         problems = []
         for (patient, slot), reported in self.result.outcomes.items():
-            booked = booked_counts[patient, int(slot.rpartition(".")[2])]
+            booked = booked_counts[patient, slot_start(slot)]
             cancelled = self.result.bookings.get((patient, slot)) in self.receiver.ended
             is_consistent = {
                 "yes": booked == 1,
@@ -402,9 +405,7 @@ class BookingScenario:
                     f"{patient[-4:]} {slot[-6:]} told {reported}: booked {booked}, ended {cancelled}"
                 )
         for slot in self._times:
-            patients = sum(
-                number for (_, at), number in booked_counts.items() if at == int(slot.rpartition(".")[2])
-            )
+            patients = sum(number for (_, at), number in booked_counts.items() if at == slot_start(slot))
             if patients > 1:
                 problems.append(f"{slot[-6:]} has {patients} patients")
         return problems

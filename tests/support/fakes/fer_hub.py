@@ -35,6 +35,7 @@ from medmost.features.booking.protocol import ResponseRenderer
 from medmost.systems.channels import ChannelRouter
 from medmost.systems.settings import FerSettings
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse, Templates, build_envelope
+from support.fakes.fer_schema import validate_response
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 from support.memory.systems import both_systems
 
@@ -69,7 +70,7 @@ class FakeHubClient:
         self.notifications: list[tuple[str, str, str]] = []
         self.error: Exception | None = None
 
-    async def report_status(self, booking: str, status: str, comment: str = "") -> None:
+    async def report_status(self, booking: str, status: str, comment: str = "", details: Any = None) -> None:
         if self.error is not None:
             raise self.error
         self.notifications.append((booking, status, comment))
@@ -96,7 +97,7 @@ class HubResponse:
 
     @property
     def code(self) -> str:
-        return self.first("errorCode") or self.first("Status_Code")
+        return self.first("Status_Code") or self.first("Error_Code") or self.first("errorCode")
 
     @property
     def booking(self) -> str:
@@ -127,12 +128,14 @@ class HubCalls:
         address: str = "127.0.0.1",
         gone: asyncio.Event | None = None,
     ) -> HubResponse:
-        content = f"<Session_ID>{session}</Session_ID>{fields}"
+        content = f"<Session_ID>{session}</Session_ID>{fields}" if session else fields
         body = f'<{method}Request xmlns="{namespace}">{content}</{method}Request>'
         call = IncomingCall(
             {"content-type": "text/xml"}, build_envelope(body), address, gone or asyncio.Event()
         )
-        return HubResponse(await self.endpoint(call))
+        response = HubResponse(await self.endpoint(call))
+        validate_response(body, response.root)
+        return response
 
     async def identify(self, number: str, *, session: str = "s-1", **overrides: str) -> HubResponse:
         defaults = {
@@ -200,13 +203,15 @@ async def booking_env(
     systems: dict[Side, Any] | None = None,
     within: float = 5.0,
     hours: int = 6,
+    line: Any = None,
     **options: Any,
 ) -> AsyncIterator[tuple[MemoryEnv, HubCalls]]:
     """Create a medmost that books through КУ ФЭР. EMIAS has a clinic, a doctor, free slots and two patients.
 
-    To simulate a restart, pass the `systems` of a previous environment.
+    To simulate a restart, pass the `systems` of a previous environment. `line` replaces the stub that
+    receives status updates.
     """
-    line = FakeHubClient()
+    line = line or FakeHubClient()
     channels = dict[str, FerChannel]()
     memory = systems or both_systems()
     env_options = options | ({} if clock is None else {"clock": clock})

@@ -29,6 +29,7 @@ from medmost.domain.record import Side
 from medmost.store.database import Database
 from support.e2e import hub_workers
 from support.fakes.fer_hub import HubCalls, HubResponse, booking_env, record
+from support.fakes.fer_schema import slot_start
 from support.memory.app import ManualClock, MemoryEnv
 
 PATIENTS = [f"775641083420{number:04d}" for number in range(6)]
@@ -257,7 +258,7 @@ def _check_invariants(day: ScenarioResult, envs: list[MemoryEnv], slots: list[st
         if doc["status"] == "BOOKED":
             bookings[doc["policyNumber"], int(datetime.fromisoformat(doc["startTime"]).timestamp())] += 1
     for (patient, slot), outcome in day.outcomes.items():
-        booked = bookings[patient, int(slot.rpartition(".")[2])]
+        booked = bookings[patient, slot_start(slot)]
         if outcome == "not cancelled":  # either the visit exists, or the hub was notified of its cancellation
             ended = any(
                 entry[0] == day.bookings[patient, slot] and entry[1] == "cancelled" for entry in notifications
@@ -267,7 +268,7 @@ def _check_invariants(day: ScenarioResult, envs: list[MemoryEnv], slots: list[st
         elif booked > 1 or (outcome != "nothing" and booked != (outcome == "yes")):
             day.errors.append(f"{patient[-1]} {slot[-6:]} reported as {outcome}: booked {booked}")
     for slot in slots:
-        patients = sum(number for (_, at), number in bookings.items() if at == int(slot.rpartition(".")[2]))
+        patients = sum(number for (_, at), number in bookings.items() if at == slot_start(slot))
         if patients > 1:
             day.errors.append(f"{slot[-6:]} has {patients} patients")
 

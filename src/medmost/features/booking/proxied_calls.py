@@ -14,7 +14,7 @@ import msgspec
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.booking.citizen_visits import VISIT, CitizenVisits
 from medmost.features.booking.directory import Directory, PatientIdentity
-from medmost.features.booking.protocol import HubRequest
+from medmost.features.booking.protocol import SUCCESS_CODES, HubRequest
 from medmost.store.channels import bookings
 from medmost.store.database import Database
 from medmost.store.records import refs
@@ -62,7 +62,7 @@ class ProxiedCallObserver:
             offered = _parse_slots(question, message)
             earlier = [item for item in session.times.items() if item[0] not in offered]
             session.times = dict(earlier[-MAX_SLOTS_PER_SESSION:]) | offered
-        elif "SUCCESS" not in message.all("Status_Code"):
+        elif SUCCESS_CODES.isdisjoint(message.all("Status_Code")):
             return
         elif question.method == "CreateAppointment" and session is not None:
             booking = "".join(message.all("Book_Id_Mis")[:1])

@@ -178,6 +178,10 @@ async def _check_booking_services(app: App) -> list[CheckFinding]:
     findings = []
     if "fer" not in settings.channels.values():
         return []
+    if settings.fer.hub_url and not settings.fer.system:
+        message = _("status updates do not name your system, so FER may reject them")
+        advice = _("set system under gosuslugi.fer in systems.toml to the ID that FER has assigned (Rmis_Id)")
+        findings.append(general_finding("MM-CHECK-FER", message, "warning", advice))
     for name, url in (("hub_url", settings.fer.hub_url), ("forward", settings.fer.forward)):
         if not url:
             continue

@@ -139,13 +139,16 @@ def _inline_attachments(root: etree._Element, attachments: Mapping[str, bytes]) 
         parent.text = base64.b64encode(content).decode()
 
 
-def build_envelope(body: str, version: Version = "1.1", relates_to: str = "") -> bytes:
+def build_envelope(
+    body: str, version: Version = "1.1", relates_to: str = "", *, declaration: bool = True
+) -> bytes:
     """Wrap an element in an unsigned envelope. `relates_to` is the MessageID of the request, if any."""
     header = (
         f'<a:RelatesTo xmlns:a="{ADDRESSING}">{Markup.escape(relates_to)}</a:RelatesTo>' if relates_to else ""
     )
+    prolog = '<?xml version="1.0" encoding="UTF-8"?>' if declaration else ""
     return xml_safe(
-        f'<?xml version="1.0" encoding="UTF-8"?><s:Envelope xmlns:s="{ENVELOPES[version]}"><s:Header>{header}'
+        f'{prolog}<s:Envelope xmlns:s="{ENVELOPES[version]}"><s:Header>{header}'
         f"</s:Header><s:Body>{body}</s:Body></s:Envelope>"
     ).encode()
 

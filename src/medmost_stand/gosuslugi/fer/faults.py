@@ -31,7 +31,7 @@ from medmost_stand.server.call import Call
 NAMESPACE_BY_VERSION: Final = {1: V1, 2: V2}
 MAX_RECORDED_CALLS: Final = 100
 """The number of recent calls that `GET /stand/fer` returns."""
-NONEXISTENT_SLOT: Final = "0"
+NONEXISTENT_SLOT: Final = "00000000-0000-0000-0000-000000000000"
 """A slot ID that does not exist."""
 
 

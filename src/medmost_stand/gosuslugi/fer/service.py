@@ -5,8 +5,8 @@ from __future__ import annotations
 from aiohttp import web
 
 from medmost_stand.data.rejection import RequestRejected
-from medmost_stand.gosuslugi.fer.envelope import V2, SoapFault, SoapRequest, build_response, fault, parse
-from medmost_stand.gosuslugi.fer.methods import HubMethods, Methods, to_fer_error
+from medmost_stand.gosuslugi.fer.envelope import V2, SoapFault, build_response, fault, parse
+from medmost_stand.gosuslugi.fer.methods import HubMethods, Methods, error_result, to_fer_error
 from medmost_stand.gosuslugi.fer.sessions import FerError
 from medmost_stand.server.api import Parameter, Route
 from medmost_stand.server.call import Call
@@ -54,14 +54,14 @@ class FerService:
         try:
             response = build_response(request, method(request))
         except FerError as refused:
-            return _xml(build_response(request, _error(request, refused)))
+            return _xml(build_response(request, error_result(request, refused)))
         except RequestRejected as rejection:
-            return _xml(build_response(request, _error(request, to_fer_error(rejection))))
+            return _xml(build_response(request, error_result(request, to_fer_error(request, rejection))))
         await self._methods.committed()
         return _xml(response)
 
     async def describe(self, call: Call) -> web.Response:
-        """Return the WSDL. Messages allow any content, because the real XSD is not published."""
+        """Return a WSDL that lists the methods. Its messages allow any content."""
         address = str(call.request.url.with_query(None))
         names = list(self._methods.table)
         elements = "".join(
@@ -104,11 +104,6 @@ class FerService:
                 f'<soap:address location="{address}"/></wsdl:port></wsdl:service></wsdl:definitions>'
             ).encode()
         )
-
-
-def _error(request: SoapRequest, error: FerError) -> dict[str, object]:
-    detail = {"errorCode": error.code, "errorMessage": error.text}
-    return {"Session_ID": request.text("Session_ID"), "Error": {"errorDetail": detail}}
 
 
 def _xml(body: bytes, status: int = 200) -> web.Response:

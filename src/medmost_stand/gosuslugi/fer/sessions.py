@@ -13,7 +13,7 @@ CLEANUP_THRESHOLD = 10_000
 
 
 class FerError(Exception):
-    """An error response. Codes come from public mocks, except for the simulator's own `SIM_` codes."""
+    """An error response. The codes are the hub's, except for the simulator's own `SIM_` codes."""
 
     def __init__(self, code: str, text: str) -> None:
         super().__init__(text)
@@ -21,9 +21,12 @@ class FerError(Exception):
         self.text = text
 
 
-NO_DATA = "ERROR_NO_DATA_FOUND"
-TIMED_OUT = "ERROR_SESSION_TIMED_OUT"
-NO_REFERRAL = "ERROR_REFERRAL_NOT_FOUND"
+NO_DATA = "NO_DATA_FOUND"
+NO_PATIENT = "PATIENT_NOT_FOUND"
+NO_BOOKING = "RECORD_NOT_FOUND"
+TIMED_OUT = "SESSION_TIMED_OUT"
+TIME_IS_BUSY = "APPOINT_TIME_IS_BUSY"
+UNSUPPORTED = "UNDEFINED_ERROR"
 
 
 @dataclass(frozen=True, slots=True)

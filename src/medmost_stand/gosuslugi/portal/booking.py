@@ -125,9 +125,7 @@ class BookingQueries:
         visits = self._system.collections["visits"].equal({"Расписание": number, "Статус записи": "Записан"})
         booked_starts = {record.fields()["Начало приёма"] for record in visits}
         bodies = [record.fields() for record in slots]
-        timed = [
-            (_parse_time(slot["Начало"]), slot) for slot in bodies if slot["Начало"] not in booked_starts
-        ]
+        timed = [(parse_time(slot["Начало"]), slot) for slot in bodies if slot["Начало"] not in booked_starts]
         return [(starts, slot) for starts, slot in timed if starts > now]
 
 
@@ -137,5 +135,5 @@ def doctor_of(schedule: Body) -> str:
     return f"{schedule['Фамилия врача']} " + " ".join(f"{name[0]}." for name in names if name)
 
 
-def _parse_time(text: str) -> datetime:
+def parse_time(text: str) -> datetime:
     return datetime.strptime(text[:16], "%d.%m.%Y %H:%M").replace(tzinfo=MOSCOW)

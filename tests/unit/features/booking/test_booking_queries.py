@@ -29,7 +29,7 @@ async def test_protocol_v1_uses_its_own_method_and_element_names(tmp_path: Path)
     async with booking_env(tmp_path) as (_, hub):
         await hub.identify(ANNA)
         clinics = await hub.call("GetMOInfoExtended", namespace=V1)
-        assert (clinics.first("MO_Id"), clinics.first("Organization_Name")) == (CLINIC, "ГП 62 Ф 1")
+        assert (clinics.first("MO_Id"), clinics.first("MO_Name")) == (CLINIC, "ГП 62 Ф 1")
         assert clinics.root.find(".//MO") is not None  # without a namespace
         posts = await hub.call("GetServiceSpecsInfo", f"<MO_Id>{CLINIC}</MO_Id>", namespace=V1)
         post = f"<ServiceSpec_Id>{posts.first('ServiceSpec_Id')}</ServiceSpec_Id>"
@@ -53,7 +53,7 @@ async def test_date_and_time_ranges_filter_slots(tmp_path: Path) -> None:
         one_hour = f"<Start_Time_Range>{hour}</Start_Time_Range><End_Time_Range>{hour}</End_Time_Range>"
         assert (await hub.call("GetScheduleInfo", query + one_hour)).all("VisitTime") == [times[2]]
         past = "<End_Date_Range>2020-01-01</End_Date_Range>"
-        assert (await hub.call("GetScheduleInfo", query + past)).code == "ERROR_NO_DATA_FOUND"
+        assert (await hub.call("GetScheduleInfo", query + past)).code == "NO_DATA_FOUND"
 
 
 async def close_slots(env: MemoryEnv) -> None:
@@ -101,8 +101,8 @@ async def test_specialty_without_a_post_is_not_offered(tmp_path: Path) -> None:
 )
 async def test_mismatched_patient_details_open_no_session(tmp_path: Path, mismatch: dict[str, str]) -> None:
     async with booking_env(tmp_path) as (_, hub):
-        assert (await hub.identify(ANNA, **mismatch)).code == "ERROR_NO_DATA_FOUND"
-        assert (await hub.call("GetMOInfoExtended")).code == "ERROR_SESSION_TIMED_OUT"
+        assert (await hub.identify(ANNA, **mismatch)).code == "PATIENT_NOT_FOUND"
+        assert (await hub.call("GetMOInfoExtended")).code == "SESSION_TIMED_OUT"
 
 
 async def test_patient_is_found_by_snils(tmp_path: Path) -> None:
@@ -110,13 +110,14 @@ async def test_patient_is_found_by_snils(tmp_path: Path) -> None:
         env.emias.put("policy", record("policy", policy_number="7756410834100027"))
         await env.synchronize()
         assert (await hub.identify("", SNILS="112-233-445 95")).first("Patient_Id")
-        assert (await hub.identify("", SNILS="112-233-445 96")).code == "ERROR_NO_DATA_FOUND"
+        assert (await hub.identify("", SNILS="112-233-445 96")).code == "PATIENT_NOT_FOUND"
 
 
 async def test_repeated_failed_identifications_are_rate_limited(tmp_path: Path) -> None:
     async with booking_env(tmp_path) as (_, hub):
-        codes = [(await hub.identify(ANNA, Birth_Date=f"1985-03-{day}")).code for day in range(16, 22)]
-        assert codes == ["ERROR_NO_DATA_FOUND"] * 5 + ["ERROR_TRY_LATER"]
+        responses = [await hub.identify(ANNA, Birth_Date=f"1985-03-{day}") for day in range(16, 22)]
+        codes = [response.code for response in responses]
+        assert codes == ["PATIENT_NOT_FOUND"] * 5 + ["INTERNAL_ERROR"]
 
 
 async def test_request_from_unlisted_address_is_forbidden(tmp_path: Path) -> None:
@@ -131,4 +132,4 @@ async def test_request_from_unlisted_address_is_forbidden(tmp_path: Path) -> Non
 
 async def test_unknown_method_returns_not_supported(tmp_path: Path) -> None:
     async with booking_env(tmp_path) as (_, hub):
-        assert (await hub.call("GetReferralInfo")).code == "ERROR_NOT_SUPPORTED"
+        assert (await hub.call("GetReferralInfo")).code == "UNDEFINED_ERROR"

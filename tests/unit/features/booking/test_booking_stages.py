@@ -67,7 +67,7 @@ async def test_no_slots_are_offered_before_rollout_without_an_existing_service(t
         await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
         await set_stage(env, "observe")
-        assert (await hub.free_times(), (await hub.book(slot)).code) == ([], "ERROR_TRY_LATER")
+        assert (await hub.free_times(), (await hub.book(slot)).code) == ([], "INTERNAL_ERROR")
         assert visits(env) == []
 
 
@@ -91,6 +91,16 @@ async def test_partial_rollout_splits_patients_between_services(tmp_path: Path) 
             assert was_forwarded(await hub.call("GetMOInfoExtended", session=patient)) == expected
 
 
+async def test_requests_for_referrals_and_services_are_forwarded_after_rollout(tmp_path: Path) -> None:
+    async with booking_env(tmp_path) as (env, default_hub):
+        hub = connect_hub(env, default_hub.client, forward=ExistingService())
+        assert not was_forwarded(await hub.identify(ANNA))
+        service = "<Service_Specialty><Specialty_Id>35</Specialty_Id></Service_Specialty>"
+        assert was_forwarded(await hub.call("GetMOInfoExtended", service))
+        assert was_forwarded(await hub.call("GetScheduleInfo", "<Room_OID>1.2.3</Room_OID>"))
+        assert was_forwarded(await hub.call("GetPatientInfo", "<Pass_referral>1</Pass_referral>"))
+
+
 async def test_unreachable_service_returns_try_later(tmp_path: Path) -> None:
     async with booking_env(tmp_path) as (env, default_hub):
         service = ExistingService()
@@ -98,7 +108,7 @@ async def test_unreachable_service_returns_try_later(tmp_path: Path) -> None:
         await set_stage(env, "observe")
         assert (
             await connect_hub(env, default_hub.client, forward=service).identify(ANNA)
-        ).code == "ERROR_TRY_LATER"
+        ).code == "INTERNAL_ERROR"
 
 
 async def test_forwarded_booking_with_lost_response_is_not_rejected(tmp_path: Path) -> None:
@@ -126,22 +136,24 @@ async def test_non_soap_request_gets_a_fault(tmp_path: Path) -> None:
 class RespondingService(ExistingService):
     """An existing service that returns real responses, with slot IDs that differ from medmost's."""
 
-    def __init__(self, starts: str) -> None:
+    def __init__(self, starts: str, success: str) -> None:
         super().__init__()
+        self.success = success
         self.starts = starts
 
     async def send(self, body: bytes, headers: dict[str, str]) -> HttpResponse:
         responses = {
             b"GetPatientInfo": "<Patient_Id>p-1</Patient_Id>",
             b"GetScheduleInfo": f"<Slots><Slot_Id>x-7</Slot_Id><VisitTime>{self.starts}</VisitTime></Slots>",
-            b"CreateAppointment": "<Status_Code>SUCCESS</Status_Code><Book_Id_Mis>77-1</Book_Id_Mis>",
-            b"CancelAppointment": "<Status_Code>SUCCESS</Status_Code>",
+            b"CreateAppointment": f"<Status_Code>{self.success}</Status_Code><Book_Id_Mis>77-1</Book_Id_Mis>",
+            b"CancelAppointment": f"<Status_Code>{self.success}</Status_Code>",
         }
         content = next(response for name, response in responses.items() if name in body)
-        return HttpResponse(200, {"Content-Type": "text/xml"}, build_envelope(f"<Answer>{content}</Answer>"))
+        return HttpResponse(200, {"Content-Type": "text/xml"}, build_envelope(f"<Other>{content}</Other>"))
 
 
-async def test_forwarded_bookings_are_compared_with_the_clinics_entries(tmp_path: Path) -> None:
+@pytest.mark.parametrize("success", ["SUCCESS", "0"])
+async def test_forwarded_bookings_are_compared_with_the_clinics_entries(tmp_path: Path, success: str) -> None:
     async with booking_env(tmp_path) as (env, default_hub):
         await set_stage(env, "double-entry")
         await env.database.write(lambda tx: gate.start_round(tx, env.context, GateSettings(), "visit", "ann"))
@@ -149,7 +161,7 @@ async def test_forwarded_bookings_are_compared_with_the_clinics_entries(tmp_path
             lambda tx: tx.execute("UPDATE trial SET began_at = 0")
         )  # EMIAS has its own clock
         starts = at(None, 25)
-        hub = connect_hub(env, default_hub.client, forward=RespondingService(starts))
+        hub = connect_hub(env, default_hub.client, forward=RespondingService(starts, success))
         await hub.identify(ANNA)
         await hub.free_times()
         assert (await hub.book("x-7")).booking == "77-1"
@@ -161,7 +173,7 @@ async def test_forwarded_bookings_are_compared_with_the_clinics_entries(tmp_path
             lambda tx: tx.execute("SELECT source, operation, answered FROM comparison").fetchall()
         )
         assert comparison == ("gosuslugi", "create", 1)  # differences await review, as in any double entry
-        assert (await hub.cancel("77-1")).code == "SUCCESS"
+        assert (await hub.cancel("77-1")).code == success
         observation = await at_gosuslugi(env, "77-1")
         assert observation is not None
         assert (observation.doc or {})["Статус записи"] == "Отменена"

@@ -31,6 +31,7 @@ from support.fakes.fer_hub import (
     record,
     visits,
 )
+from support.fakes.fer_schema import slot_start
 from support.memory.app import ManualClock, MemoryEnv
 from support.memory.visits import pass_minutes
 
@@ -74,7 +75,7 @@ async def test_concurrent_requests_for_one_slot_book_one_patient(tmp_path: Path)
 
         env.emias.reject_writes("visit", "SIM_SLOT_TAKEN", "Это время уже занято", is_second_create)
         responses = await asyncio.gather(hub.book(slot, session="a"), hub.book(slot, session="b"))
-        assert sorted(response.code for response in responses) == ["ERROR_SLOT_TAKEN", "SUCCESS"]
+        assert sorted(response.code for response in responses) == ["APPOINT_TIME_IS_BUSY", "SUCCESS"]
         assert await statuses(env) == ["BOOKED"]
 
 
@@ -84,7 +85,7 @@ async def test_unconfirmed_booking_leaves_no_active_visit(tmp_path: Path, lost: 
     async with booking_env(tmp_path, clock) as (env, hub):
         await hub.identify(ANNA)
         {"response": env.emias.drop_responses, "request": env.emias.drop_requests}[lost](1)
-        assert (await hub.book((await hub.free_times())[0])).code == "ERROR_TRY_LATER"
+        assert (await hub.book((await hub.free_times())[0])).code == "INTERNAL_ERROR"
         await pass_minutes(env, clock, Side.EMIAS, 5)
         assert await statuses(env) == (["REJECTED"] if lost == "response" else [])
 
@@ -108,7 +109,7 @@ async def test_slow_emias_does_not_delay_the_response_past_the_deadline(tmp_path
             return await original_write(write)
 
         env.emias.write = slow_write  # type: ignore[method-assign]
-        assert await book_within(hub, slot, seconds=3) == "ERROR_TRY_LATER"
+        assert await book_within(hub, slot, seconds=3) == "INTERNAL_ERROR"
         responded.set()
         await hub.bookings.close()
         await env.engine.run_until_idle(1.0)
@@ -140,11 +141,10 @@ async def test_booking_of_a_killed_process_is_rolled_back(tmp_path: Path) -> Non
         await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
         policy = await env.database.read(lambda tx: tx.execute("SELECT policy FROM dialogue").fetchone()[0])
-        schedule, _, hour = slot.rpartition(".")
         now = time.monotonic()
         call = IncomingCall({}, b"", "127.0.0.1", asyncio.Event(), now, now + 8)
         started = await env.database.write(
-            lambda tx: hub.bookings._start_booking(tx, call, policy, schedule, int(hour))
+            lambda tx: hub.bookings._start_booking(tx, call, policy, "sch-20417", slot_start(slot))
         )
         # EMIAS receives the request, and then the process dies.
         await env.engine.deliverers[Side.EMIAS].send_now(started.request, call.until)
@@ -161,9 +161,9 @@ async def test_invalid_slot_or_wrong_organization_is_rejected(tmp_path: Path) ->
     async with booking_env(tmp_path) as (env, hub):
         await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
-        assert (await hub.book(slot, OTHER_CLINIC)).code == "ERROR_NO_DATA_FOUND"
-        assert (await hub.book("sch-20417.x")).code == "ERROR_NO_DATA_FOUND"
-        assert (await hub.book(slot.rpartition(".")[0] + ".1795000000")).code == "ERROR_SLOT_TAKEN"
+        assert (await hub.book(slot, OTHER_CLINIC)).code == "APPOINT_TIME_IS_BUSY"
+        assert (await hub.book("sch-20417.x")).code == "APPOINT_TIME_IS_BUSY"
+        assert (await hub.book("sch-20417.1700000000")).code == "APPOINT_VISIT_TIME_HAS_PASSED"
         assert await statuses(env) == []
 
 
@@ -199,7 +199,7 @@ async def test_rejected_cancellation_leaves_the_visit_booked(tmp_path: Path) -> 
         await hub.identify(ANNA)
         booking = (await hub.book((await hub.free_times())[0])).booking
         env.emias.reject_writes("visit", "SIM_ARRIVED", "Пациент уже пришёл")
-        assert (await hub.cancel(booking)).code == "ERROR_CANCEL_REFUSED"
+        assert (await hub.cancel(booking)).code == "RECORD_CANNOT_CANCELED"
         env.emias.accept_all_writes()
         await env.synchronize()
         observation = await at_gosuslugi(env, booking)
@@ -215,7 +215,7 @@ async def test_late_cancellation_is_reported_to_the_hub(tmp_path: Path) -> None:
         await hub.identify(ANNA)
         booking = (await hub.book((await hub.free_times())[0])).booking
         env.emias.drop_responses(1)
-        assert (await hub.cancel(booking)).code == "ERROR_TRY_LATER"
+        assert (await hub.cancel(booking)).code == "INTERNAL_ERROR"
         await pass_minutes(env, clock, Side.EMIAS, 5)
         await pass_minutes(env, clock, Side.GOSUSLUGI, 5)
         assert await statuses(env) == ["CANCELLED"]
@@ -224,7 +224,7 @@ async def test_late_cancellation_is_reported_to_the_hub(tmp_path: Path) -> None:
 
 async def test_canceling_an_unknown_booking_fails(tmp_path: Path) -> None:
     async with booking_env(tmp_path) as (_, hub):
-        assert (await hub.cancel("77-000451")).code == "ERROR_NO_DATA_FOUND"
+        assert (await hub.cancel("77-000451")).code == "RECORD_NOT_FOUND"
 
 
 # ---------------------------------------------------------------- status updates
@@ -269,7 +269,7 @@ async def test_paused_system_serves_queries_but_books_nothing(tmp_path: Path) ->
         await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
         await env.database.write(lambda tx: settings.pause_system(tx, "emias", True))
-        assert (await hub.book(slot)).code == "ERROR_TRY_LATER"
+        assert (await hub.book(slot)).code == "INTERNAL_ERROR"
         assert slot in await hub.free_times()
         assert await env.states("visit") == {}
 
@@ -316,7 +316,7 @@ async def test_busy_database_does_not_delay_the_response(tmp_path: Path, step: s
         await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
         busy = BusyDatabase(env, step)
-        assert await book_within(hub, slot, seconds=0.3) == "ERROR_TRY_LATER"
+        assert await book_within(hub, slot, seconds=0.3) == "INTERNAL_ERROR"
         busy.free.set()
         await hub.close()
         await pass_minutes(env, clock, Side.EMIAS, 5)
@@ -333,7 +333,7 @@ async def test_request_that_waited_too_long_is_not_started(tmp_path: Path) -> No
         slot = (await hub.free_times())[0]
         busy = BusyDatabase(env, "BookingHandler.book")
         asyncio.get_running_loop().call_later(0.6, busy.free.set)
-        assert await book_within(hub, slot, seconds=1) == "ERROR_TRY_LATER"
+        assert await book_within(hub, slot, seconds=1) == "INTERNAL_ERROR"
         booking_count = await env.database.read(
             lambda tx: tx.execute("SELECT COUNT(*) FROM booking").fetchone()[0]
         )
@@ -345,7 +345,8 @@ async def test_protocol_v1_booking_response_includes_the_visit_time(tmp_path: Pa
         await hub.identify(ANNA)
         slot, other = (await hub.free_times())[:2]
         booked = await hub.book(slot, namespace=V1)
-        assert booked.first("VisitTime") == f"{at(None, 24)[:19]}.000"
+        assert (booked.code, booked.first("VisitTime")) == ("0", f"{at(None, 24)[:19]}.000")
+        assert (await hub.cancel(booked.booking, namespace=V1)).code == "0"
         assert (await hub.book(other)).all("VisitTime") == []
 
 

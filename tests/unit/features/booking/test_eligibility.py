@@ -50,7 +50,7 @@ async def test_failed_identifications_are_counted_and_the_lockout_is_named(tmp_p
         await hub.identify(ANNA)
         for _ in range(6):
             response = await hub.identify(ANNA, Last_Name="Другая")
-        assert "неудачных попыток" in response.first("errorMessage")
+        assert "неудачных попыток" in response.first("Error_Message")
         counts = await env.database.read(lambda tx: bookings.counts(tx, 0, float("inf")))
         assert [row[:3] for row in counts] == [
             ("identify", "too_many_attempts", 1),
@@ -80,7 +80,7 @@ async def test_limits_apply_to_every_step_but_not_to_an_existing_booking(tmp_pat
         kinds = write_posts(tmp_path, limits.format(age=years, older=years + 1, younger=years - 1))
         hub = connect_hub(env, FakeHubClient(), kinds=kinds)
         clinic = f"<MO_OID>{CLINIC}</MO_OID>"
-        schedule = f"<Resource_Id>{first.rpartition('.')[0]}</Resource_Id>"
+        schedule = "<Resource_Id>sch-20417</Resource_Id>"
         steps = [
             (await hub.call("GetMOInfoExtended")).all("MO_OID"),
             (await hub.call("GetServicePostSpecsInfo", clinic)).all("Post_Id"),

@@ -1,0 +1,63 @@
+"""Bookings and cancellations that EMIAS fails or rejects count toward an incident, unless it is right to."""
+
+from __future__ import annotations
+
+import pytest
+
+from medmost.domain import routes
+from medmost.store.history import streaks
+from support.fakes.fer_hub import ANNA, booking_env
+from support.memory.app import ManualClock
+
+
+@pytest.fixture
+async def booked(tmp_path):
+    async with booking_env(tmp_path, ManualClock()) as (env, hub):
+        await hub.identify(ANNA)
+        slot, *others = await hub.free_times()
+        yield env, hub, (await hub.book(slot)).booking, others
+
+
+async def failures(env):
+    return (await env.database.read(lambda tx: streaks.of_route(tx, routes.BOOKINGS))).failures
+
+
+async def test_rejections_and_failures_count_until_a_success(booked):
+    env, hub, booking, slots = booked
+    env.emias.reject_writes("visit")
+    await hub.book(slots[0])
+    await hub.cancel(booking)
+    assert await failures(env) == 2
+    env.emias.accept_all_writes()
+    booking = (await hub.book(slots[1])).booking
+    assert await failures(env) == 0
+    env.emias.drop_requests(1)
+    await hub.cancel(booking)
+    assert await failures(env) == 1
+
+
+async def test_repeated_attempts_to_cancel_one_visit_count(booked):
+    env, hub, booking, _ = booked
+    env.emias.reject_writes("visit")
+    assert [(await hub.cancel(booking)).code for _ in range(3)] == ["RECORD_CANNOT_CANCELED"] * 3
+    assert await failures(env) == 3
+
+
+@pytest.mark.parametrize("code", ["SIM_SLOT_TAKEN", "SIM_UNKNOWN_REFERENCE"])
+async def test_taken_or_removed_slot_does_not_count(booked, code):
+    env, hub, _, slots = booked
+    env.emias.reject_writes("visit", code)
+    assert (await hub.book(slots[0])).code != "SUCCESS"
+    assert await failures(env) == 0
+
+
+@pytest.mark.parametrize("visit", ["completed", "past"])
+async def test_cancellation_of_a_finished_visit_does_not_count(booked, visit):
+    env, hub, booking, _ = booked
+    if visit == "completed":  # medmost has not polled this change yet
+        env.emias.edit("visit", env.emias.refs("visit")[0], status="FULFILLED")
+    else:
+        env.context.clock.at += 25 * 3600
+        env.emias.reject_writes("visit")
+    assert (await hub.cancel(booking)).code != "SUCCESS"
+    assert await failures(env) == 0

@@ -17,6 +17,7 @@ from chaos.proxy import Proxy
 from support.e2e.hub_client import BY_HUB, Hub, everything_read, patient, visits
 from support.e2e.hub_workers import StatusReceiver
 from support.e2e.processes import Body, Systems, medmost, simulator_process, until
+from support.fakes.fer_schema import slot_start
 
 pytestmark = pytest.mark.slow
 DEADLINE_SECONDS = 2.0
@@ -138,14 +139,14 @@ async def test_hub_gets_timely_and_correct_response_despite_emias_faults(tmp_pat
                         visit for ref, visit in (await visits(systems)).items() if ref not in before
                     ]
                     booked_times = [
-                        str(int(datetime.fromisoformat(observation["startTime"]).timestamp()))
+                        int(datetime.fromisoformat(observation["startTime"]).timestamp())
                         for observation in new_visits
                         if observation["status"] == "BOOKED"
                     ]
                     return [
                         slot
                         for slot, booked in citizen.booked.items()
-                        if booked_times.count(slot.rpartition(".")[2])
+                        if booked_times.count(slot_start(slot))
                         != (booked and citizen.numbers.get(slot) not in callbacks.ended)
                     ]
 

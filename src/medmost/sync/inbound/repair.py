@@ -113,7 +113,7 @@ def repair_pairs(
 def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
     pair = row.pair
     kind = work.context.kind(row.pair.kind)
-    lost = [side for side in task.lost if _can_reset(pair.side(side), work.now)]
+    lost = [side for side in task.lost if _can_reset(work, pair, side)]
     for side in lost:
         if side is Side.EMIAS and entered_again(work, row, side) is not None:
             detach(work, row, side)
@@ -150,10 +150,19 @@ def _mark_deleted(state: SideState) -> None:
     state.problems = ()
 
 
-def _can_reset(state: SideState, now: float) -> bool:
-    """Return whether a side has a record and no write that could still be applied."""
-    sent = state.sent
-    return state.presence == Presence.HERE and (sent is None or (sent.op != "create" and now >= sent.until))
+def _can_reset(work: UnitOfWork, pair: Pair, side: Side) -> bool:
+    """Return whether a side has a record and no write whose result is still expected.
+
+    An update that waits for its retry has no result to expect, because its record is lost.
+    """
+    state = pair.side(side)
+    if state.presence != Presence.HERE:
+        return False
+    if state.sent is None:
+        return True
+    return state.sent.op != "create" and (
+        work.now >= state.sent.until or not work.is_in_flight(pair.id, side)
+    )
 
 
 def _differing_fields(pair: Pair, fields: Sequence[str]) -> list[str]:

@@ -11,7 +11,8 @@ from medmost.dispatch import operate
 from medmost.domain.record import Side
 from medmost.features.audit.compare import Classifier
 from medmost.features.audit.confirmation import Confirmer
-from medmost.features.audit.schemas import AuditResult
+from medmost.features.audit.repair import repair as repair_findings
+from medmost.features.audit.schemas import MISSING_AT, AuditFinding, AuditResult
 from medmost.features.migration.cli import print_audit
 from medmost.store.controls import stages
 from medmost.terminal.output import out
@@ -63,6 +64,22 @@ async def test_repair_fails_if_it_is_not_delivered(
         assert f"Repaired: {1 - remaining} of 1" in text
         assert ("not repaired: 1" in text) == bool(remaining)
         assert (await audit(env, tmp_path, repair=False))[0] == remaining
+
+
+async def test_one_repair_restores_a_lost_copy_whose_update_is_being_retried(tmp_path: Path) -> None:
+    async with started(tmp_path, ManualClock(), 30) as env:
+        ref = env.emias.put("result", dated("result", Side.EMIAS, 0))
+        await env.synchronize()
+        env.emias.edit("result", ref, conclusion="Уточнено")
+        env.gosuslugi.drop_requests()
+        await env.engine.poll_once(["result"])
+        await env.engine.run_until_idle(0.0)
+        env.gosuslugi._of("result").clear()  # the portal is restored
+        finding = AuditFinding(kind="result", what=MISSING_AT[Side.GOSUSLUGI], key="", refs={"emias": ref})
+        await repair_findings(env.context, env.database, env.engine.systems, [finding])
+        await env.engine.run_until_idle(0.0)
+        (copy,) = env.gosuslugi.refs("result")
+        assert "Уточнено" in env.gosuslugi.doc("result", copy)["Заключение"]
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ import base64
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from datetime import timedelta
+from datetime import datetime, timedelta
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -43,6 +43,7 @@ from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import no_progress
 from medmost.server import run_scheduler as scheduler
+from medmost.store import rollback
 from medmost.store.controls import stages
 from medmost.store.leader import LEASE_SECONDS
 from medmost.store.records import links
@@ -51,7 +52,7 @@ from medmost.systems.clock import MachineClock
 from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.http.limits import request_purpose
 from medmost.terminal.output import out
-from support.console.server import console_env, policy
+from support.console.server import app_of, console_env, policy
 from support.databases import FreshDatabase
 from support.memory.app import memory_env
 
@@ -250,6 +251,40 @@ async def test_interrupted_audit_executes_only_the_unfinished_slices(
         assert len(executed) == len(set(executed)) + 1
         assert (result.kinds["slot"].gosuslugi, result.kinds["slot"].emias) == (SLOTS, SLOTS)
         assert (finding_refs(result), result.kinds["slot"].findings) == ([("neither_changed", "r7")], 1)
+
+
+async def test_audit_from_before_a_recovery_is_not_resumed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(*_: Any, **__: Any) -> None:
+        raise Transient("MM-SYS-DOWN", "система недоступна", "the system is down")
+
+    async with city(tmp_path) as installation, open_installation(installation) as app:
+        await app.engine.poll_once(["organization", "schedule", "slot"])
+        with monkeypatch.context() as patch, pytest.raises(Transient):  # noqa: PT012  # the patch ends too
+            patch.setattr(sliced, "execute_slice", fail)
+            await audit(app, "sliced")
+        recovered_at = app.context.clock.now() + 2
+        await app.database.write(lambda tx: rollback.renew_identifiers(tx, recovered_at))
+        monkeypatch.setattr(app.context.clock, "now", lambda: time.time() + 4)
+        result = await audit(app, "sliced")
+        assert datetime.fromisoformat(result.started).timestamp() >= recovered_at
+
+
+@pytest.mark.parametrize(("audited_at", "is_due"), [(None, True), (99.0, True), (101.0, False)])
+async def test_first_audit_after_a_recovery_compares_the_registry(
+    tmp_path: Path, audited_at: float | None, is_due: bool
+) -> None:
+    def prepare(tx: Transaction) -> None:
+        rollback.renew_identifiers(tx, 100.0)
+        if audited_at is not None:
+            run = runs.start(tx, "audit", "test", {}, audited_at)
+            summary = orjson.dumps({"kinds": {"result": {"level": 1}}}).decode()
+            tx.execute("UPDATE run SET state = 'done', summary = ? WHERE id = ?", (summary, run))
+
+    async with memory_env(tmp_path) as env:
+        await env.database.write(prepare)
+        assert await sliced._is_registry_due(app_of(env, tmp_path), "result", []) == is_due
 
 
 async def test_audit_whose_slices_were_taken_does_not_report_success(

@@ -25,6 +25,7 @@ class RestoreLog(EffectLog):
     deleted_copies: set[str] = field(default_factory=set)
     revived: set[str] = field(default_factory=set)  # labels with a copy that was deleted before a restore
     lookalikes: set[str] = field(default_factory=set)  # visits of one patient that cannot be told apart
+    under_tombstone: set[str] = field(default_factory=set)  # lost bookings whose ID got another's tombstone
     # Label -> the content of a result's last correction, if a restore has undone it.
     lost_corrections: dict[str, tuple[Any, ...]] = field(default_factory=dict)
     _last_entered: dict[str, tuple[Any, ...]] = field(default_factory=dict)  # label -> a result's content
@@ -91,6 +92,8 @@ class RestoreLog(EffectLog):
             self.lookalikes |= same_patient
         if effect.by != "medmost" and effect.op == "delete" and len(labels) > 1:
             self.lookalikes |= labels  # a tombstone does not say which of the records was deleted
+            if effect.side == "gosuslugi":
+                self.under_tombstone |= labels - {label}
 
     def _exempt_shared_keys(self) -> None:
         """Exempt a patient's visits that have had the same time if a rollback destroyed the pair of one.
@@ -169,12 +172,17 @@ class RestoreLog(EffectLog):
             if patient in self.withdrawing or not self.has_link(patient or "")
         }
         reused = {label for labels in self._labels_by_id.values() if len(labels) > 1 for label in labels}
+        visits = records_by_label(systems, "visits")
+        # The tombstone looks like the citizen's deletion, so medmost cancels the visit.
+        taken_for_deleted = {
+            label for label in self.under_tombstone & visits.keys() if _all_cancelled("visits", visits[label])
+        }
         return [
             *check_copies(systems, destroyed=self.lost - self.mistakes, lost_corrections=corrections),
             *(
                 f"not-shown: {ref} ({label}) is neither at gosuslugi nor listed for a real reason"
                 for ref, label in not_shown(systems).items()
-                if label not in unlinked | (held & (reused | self.unpaired))
+                if label not in unlinked | taken_for_deleted | (held & (reused | self.unpaired))
                 if label not in reused & self.cancelled  # its copy appears deleted, so it has ended in both
             ),
         ]

@@ -9,8 +9,14 @@ from pathlib import Path
 import pytest
 
 from simulation import __main__ as command
-from simulation.faults import DATABASE_ROLLBACK, SWAP, SYSTEM_RESTORE
+from simulation.faults import DATABASE_ROLLBACK, RESTORE_EVENTS, SWAP, SYSTEM_RESTORE
 from simulation.runner import Plan, campaign_plan, random_plan, run_plan
+
+KNOWN_LIMITS = {
+    # The restored clinic gives a lost visit's ID to another patient, and edits that visit before medmost
+    # reads it. That looks like a re-filed visit, so the lost visit's copy is withdrawn (docs/en/limits.md).
+    24: ["lost: метка 17 is missing from a system"],
+}
 
 
 @pytest.mark.parametrize(("event", "seed"), [(SWAP, 9), (SYSTEM_RESTORE, 2), (DATABASE_ROLLBACK, 7)])
@@ -19,6 +25,13 @@ def test_no_record_is_lost_duplicated_or_mixed_up(event: str, seed: int, tmp_pat
     assert not result.problems
     assert result.faults[event]
     assert result.writes > 20
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("seed", range(1, 41))
+def test_forced_restores(seed: int, tmp_path: Path) -> None:
+    result = run_plan(replace(random_plan(seed), forced_faults=RESTORE_EVENTS, idle_seconds=60.0), tmp_path)
+    assert result.problems == KNOWN_LIMITS.get(seed, [])
 
 
 @pytest.mark.parametrize(("flags", "expected"), [([], campaign_plan(5)), (["--short"], random_plan(5))])

@@ -282,6 +282,9 @@ def medmost_restored_from_a_half_read_list(site):
         site.clinic.add_result(POLICY["new result"], title, "first")
     gateway._upstream = back_up_before_the_second_page
     site.run(lambda: site.succeed("sync"))
+    for title in ("four", "five", "six"):
+        site.loop.jump(HOUR)
+        site.clinic.add_result(POLICY["bystander"], title, "first")
     site.loop.jump(HOUR)
     site.clinic.restrict("restricted")
     site.loop.jump(HOUR)

@@ -2,7 +2,7 @@
 
 A create depends on the target's list, because a matching record may already exist there. After the database
 was rolled back, every write also depends on the source's list, because the stored source record may have been
-changed or deleted in the lost period (rule: rollback-stops-sending).
+changed or deleted in the lost period (rule: resume-from-cursors).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""After a restore, polling continues from the stored cursors (rule: rollback-stops-sending)."""
+"""After a restore, polling continues from the stored cursors (rule: resume-from-cursors)."""
 
 from __future__ import annotations
 

@@ -82,7 +82,10 @@ profile = "clinic"                # пороги опытной эксплуат
 
 [stages]                          # stopped | observe | double-entry или shadow | roll-out:1|5|25|100 | full
 """
-_SYSTEMS_TEMPLATE: Final = """\
+_RATE_LIMIT: Final = """\
+# per_minute = 600                               # запросов в минуту по соглашению / requests per minute that the operator allows
+"""
+_SYSTEMS_TEMPLATE: Final = f"""\
 # Два конца моста. Адреса и ключи выдаются при регистрации: см. medmost access
 # The two systems to synchronize. URLs and keys are issued at registration: see `medmost access`
 
@@ -95,7 +98,7 @@ signer = "openssl-gost"
 key = "file:secrets/gosuslugi.key.pem"           # закрытый ключ организации / the organization's private key
 certificate = "file:secrets/gosuslugi.cert.pem"
 webhook_secret = "file:secrets/gosuslugi.webhook"
-
+{_RATE_LIMIT}
 [emias]
 """
 _EMIAS_TEMPLATE: Final = """\
@@ -128,12 +131,13 @@ def _render_systems(name: str, folder: Path) -> str:
         Fatal MM-SYSTEM-UNKNOWN: There is no system with this name.
     """
     if name == EMIAS:
-        return _SYSTEMS_TEMPLATE + _EMIAS_TEMPLATE
+        return _SYSTEMS_TEMPLATE + _EMIAS_TEMPLATE + _RATE_LIMIT
     required = required_settings(find_system(name, folder / "systems"))
     return (
         _SYSTEMS_TEMPLATE
         + _CUSTOM_SYSTEM_TEMPLATE.format(name=name)
         + "".join(_CREDENTIALS[setting] for setting in required)
+        + _RATE_LIMIT
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import codecs
 import os
+import tomllib
 from pathlib import Path
 from types import SimpleNamespace
 from urllib.parse import unquote, urlsplit
@@ -524,6 +525,15 @@ def test_default_configuration_only_observes(tmp_path: Path) -> None:
     config = load_config(directory, {})
     assert {config.stage(kind) for kind in config.stages} == {"observe"}
     assert len(config.stages) == 8
+
+
+@pytest.mark.parametrize("system", ["emias", "fhir-r4"])
+def test_defaults_offer_a_rate_limit_for_each_system(tmp_path: Path, system: str) -> None:
+    write_defaults(tmp_path, system)
+    text = (tmp_path / "systems.toml").read_text()
+    assert [section.get("per_minute") for section in tomllib.loads(text).values()] == [None, None]
+    uncommented = tomllib.loads(text.replace("# per_minute", "per_minute"))
+    assert [section["per_minute"] for section in uncommented.values()] == [600, 600]
 
 
 def test_defaults_never_overwrite_a_file(tmp_path: Path) -> None:

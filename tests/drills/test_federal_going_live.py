@@ -126,7 +126,7 @@ async def check_connection(systems, folder):
     await ok(systems, "accept", "--report", str(folder))
     cases = ElementTree.parse(folder / "junit.xml").getroot()  # noqa: S314  # medmost has just written it
     tested = [case.get("name").split()[0] for case in cases if case.find("skipped") is None]
-    assert (tested, cases.get("skipped"), cases.get("failures")) == (["1.1", "1.2"], "32", "0")
+    assert (tested, cases.get("skipped"), cases.get("failures")) == (["1.1"], "32", "0")
     page = (folder / "protocol.en.html").read_text()
     assert (page.count(">met<"), page.count(">not applicable<")) == (2, 32)
 

@@ -116,11 +116,11 @@ def test_every_requirement_is_described_in_both_languages() -> None:
     [
         (
             {"organization": "fer", "schedule": "fer", "slot": "fer", "visit": "fer", "result": "remd"},
-            "1.1 1.2 2.4 2.5 2.0 2.9 3.4 3.5 3.9 4.1 4.2 5.1 5.2 6.1 6.2 9.1 9.2 10.1",
+            "1.1 2.4 2.5 2.0 2.9 3.4 3.5 3.9 4.1 4.2 5.1 5.2 6.1 6.2 9.1 9.2 10.1",
         ),
         pytest.param(
             {"policy": "none", "request": "none", "result": "remd"},
-            "1.1 1.2 2.1 2.2 2.3 3.1 3.2 3.3 3.10 4.2 5.1 10.1",
+            "1.1 2.1 2.2 2.3 3.1 3.2 3.3 3.10 4.2 5.1 10.1",
             marks=pytest.mark.release,
         ),
     ],
@@ -138,7 +138,7 @@ async def test_mixed_channels_are_tested_as_far_as_they_use_the_exchange(tmp_pat
         failures = [(row["id"], reason) for row in report["tried"] for _, reason in row["troubles"]]
         assert (result.code, failures) == (0, [])
         assert [row["id"] for row in report["tried"]] == tried.split()
-        assert len(report["tried"]) + len(report["not_applicable"]) == REQUIREMENT_COUNT + 1
+        assert len(report["tried"]) + len(report["not_applicable"]) == REQUIREMENT_COUNT
         assert await live_records(systems) == before
 
 

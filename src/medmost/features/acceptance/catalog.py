@@ -11,7 +11,6 @@ from medmost.domain.record import Side
 from medmost.features.acceptance import requirements
 from medmost.features.acceptance.requirements import CheckFunction, MakeFields, Requirement
 from medmost.features.acceptance.sandbox import AFFECTED_KINDS, Sandbox
-from medmost.features.checks.schemas import CheckFinding
 from medmost.mapping.compiler import KindMapping
 from medmost.systems.channels import EXCHANGE_CHANNELS
 from medmost.translation import Message, pgettext
@@ -167,13 +166,10 @@ AFTER = [
 ]
 
 
-def registry(
-    mappings: Mapping[str, KindMapping], channel_findings: Sequence[CheckFinding] = ()
-) -> Iterator[Requirement]:
+def registry(mappings: Mapping[str, KindMapping]) -> Iterator[Requirement]:
     """Yield all requirements in execution order.
 
-    IDs are stable, so reports from different runs can be compared. `channel_findings` are the results of
-    checking the federal channels, if the installation has any.
+    IDs are stable, so reports from different runs can be compared.
     """
     access, consents = BEFORE
     entered = [(side, kind, _with_known_references(kind, make, mappings)) for side, kind, make in ENTERED]
@@ -181,14 +177,6 @@ def registry(
         yield access
     else:
         yield msgspec.structs.replace(access, text=_("EMIAS responds and accepts the keys and tokens"))
-    if channel_findings:
-        yield Requirement(
-            "1.2",
-            _("The federal channels respond"),
-            _("send a request without personal data to each channel's address"),
-            _("each channel responds"),
-            requirements.check_channels(channel_findings),
-        )
     for number, (side, kind, make_fields) in enumerate(entered, 1):
         if kind == "visit" and side is Side.EMIAS:
             yield consents

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 
 import msgspec
 
@@ -14,7 +14,6 @@ from medmost.features.acceptance.isolation import DISCONNECTED
 from medmost.features.acceptance.sample_records import CHANGES, differing
 from medmost.features.acceptance.sandbox import MAX_RUN_SECONDS, MAX_WAIT_SECONDS, Sandbox
 from medmost.features.checks.connectivity import check
-from medmost.features.checks.schemas import CheckFinding
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.logging import correlation
 from medmost.systems.contract import complete_record
@@ -104,19 +103,6 @@ async def check_access(sandbox: Sandbox) -> list[Message]:
         for finding in report.findings
         if finding.severity == "problem"
     ]
-
-
-def check_channels(findings: Sequence[CheckFinding]) -> CheckFunction:
-    """Return a test that `medmost check` has found no problem with a federal channel."""
-
-    async def check(_sandbox: Sandbox) -> list[Message]:
-        return [
-            verbatim("{finding}").format(finding=finding)
-            for finding in findings
-            if finding.severity == "problem"
-        ]
-
-    return check
 
 
 async def check_requests(sandbox: Sandbox) -> list[Message]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 
 import msgspec
@@ -15,14 +15,13 @@ from medmost.features.acceptance.requirements import run_requirement
 from medmost.features.acceptance.sample_records import TestRecords
 from medmost.features.acceptance.sandbox import DELIVERY_TIMEOUT_SECONDS, open_sandbox
 from medmost.features.acceptance.schemas import InapplicableRequirement, RequirementResult, Texts
-from medmost.features.checks.schemas import CheckFinding
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
-READ_ONLY = ("1.1", "1.2", "4.1")
+READ_ONLY = ("1.1", "4.1")
 """The requirements that write nothing, and so are safe to test in production."""
 CLEAN = "10.1"
 
@@ -47,7 +46,6 @@ async def accept(
     systems: Mapping[Side, System],
     *,
     read_only: bool = False,
-    channel_findings: Sequence[CheckFinding] = (),
     timeout_seconds: float = DELIVERY_TIMEOUT_SECONDS,
     progress: Callable[[str, int, int | None], None] = lambda *__: None,
 ) -> AcceptanceReport:
@@ -58,9 +56,7 @@ async def accept(
     """
     tag = secrets.token_hex(4)
     protocol = AcceptanceReport(_now(context), tag, read_only=read_only)
-    requirements = [
-        item for item in registry(context.mappings, channel_findings) if not read_only or item.id in READ_ONLY
-    ]
+    requirements = [item for item in registry(context.mappings) if not read_only or item.id in READ_ONLY]
     async with open_sandbox(
         context, systems, TestRecords(tag, datetime.fromtimestamp(context.clock.now(), UTC)), timeout_seconds
     ) as sandbox:

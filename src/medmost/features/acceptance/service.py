@@ -9,7 +9,6 @@ from medmost.config.guesses import unconfirmed_error
 from medmost.domain.errors import Fatal
 from medmost.features.acceptance.runner import accept
 from medmost.features.acceptance.schemas import Acceptance, AcceptSystems
-from medmost.features.checks.federal_services import check_channels
 from medmost.features.common.service import append_journal_entry
 from medmost.operations.progress import Progress
 from medmost.store.controls import stages
@@ -35,10 +34,7 @@ async def accept_systems(app: App, request: AcceptSystems, progress: Progress) -
                     "first"
                 ).format(kinds=kinds),
             )
-    findings = await check_channels(app)
-    protocol = await accept(
-        app.context, app.systems, read_only=request.read_only, channel_findings=findings, progress=progress
-    )
+    protocol = await accept(app.context, app.systems, read_only=request.read_only, progress=progress)
     failed = [result.id for result in protocol.tried if not result.passed]
     entry = {"act": "accept", "tag": protocol.tag, "passed": protocol.passed, "failed": failed}
     entry |= {"actor": request.actor, "mapping": app.mapping_hash}

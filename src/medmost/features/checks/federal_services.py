@@ -42,15 +42,6 @@ async def check_services(app: App) -> list[CheckFinding]:
     ]
 
 
-async def check_channels(app: App) -> list[CheckFinding]:
-    """Check that each federal channel responds. REMD without an address is a problem at any stage."""
-    return [
-        *await _check_status_events(app),
-        *await _check_remd(app, needs_address=True),
-        *await _check_booking_services(app),
-    ]
-
-
 async def _check_insurance_register(app: App) -> list[CheckFinding]:
     register = create_ferzl_client(app.config)
     if register is None:

@@ -9,9 +9,11 @@ from __future__ import annotations
 
 from functools import cached_property
 
+from medmost.domain.marks import RESULT
 from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import BOTH, POLICY, Pair, Side
 from medmost.domain.states import Hold, Presence
+from medmost.store.controls import mapping_versions
 from medmost.store.records import cursors, pending_reads
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -74,6 +76,24 @@ class FirstPolls:
         if self._recovered_at is None or not self._work.context.kind(row.pair.kind).personal:
             return False
         return row.observed_at.get(Side.EMIAS.value, 0.0) < self._recovered_at <= self._work.now
+
+    def predates_mapping(self, row: PairRow) -> bool:
+        """Return whether a FHIR result for РЭМД was last stored before its mapping was approved.
+
+        The stored form lacks the result's orders and panels, so it can lack a code that the mapping now
+        withholds. A registered document cannot be withdrawn when verification finds that code later.
+        """
+        context = self._work.context
+        if row.pair.kind != RESULT or RESULT not in context.normalized_kinds:
+            return False
+        if context.kind(RESULT).channel != "remd":
+            return False
+        return row.observed_at.get(Side.EMIAS.value, 0.0) < self._results_approved_at <= self._work.now
+
+    @cached_property
+    def _results_approved_at(self) -> float:
+        version = mapping_versions.in_state(self._work.tx, "approved").get(RESULT)
+        return 0.0 if version is None else version.seen_at
 
     @cached_property
     def _finish_times(self) -> dict[tuple[str, str], float | None]:

@@ -12,8 +12,6 @@ from medmost.translation import Message
 from medmost.translation import gettext as _
 
 SERVICES: Final = "1.2.643.5.1.13.13.11.1070"
-OFFICIAL_CODE_DIGITS: Final = 7
-"""The length of every code in the dictionaries of tests and studies."""
 
 
 class Entry(NamedTuple):
@@ -69,22 +67,14 @@ class OwnCodes:
     def withheld_codes(
         self, services: Sequence[str], dictionaries: Mapping[str, Dictionary]
     ) -> tuple[str, ...]:
-        """Return the listed codes, those that the dictionaries assign to them, and the clinics' own codes."""
+        """Return the listed codes, those that the dictionaries assign to them, and the clinics' own codes.
+
+        A listed number applies in every code system. A number that only a dictionary assigns does not,
+        because a service has many tests, and a laboratory's own numbers could coincide with theirs.
+        """
         official = (*services, *assigned_codes(services, dictionaries))
         listed = CodeList(official)
         entries = [entry for entry in self.entries if entry.dictionary in (SERVICES, *ASSIGNING_DICTIONARIES)]
         local = {local_code(entry.scope, entry.own) for entry in entries if listed.includes(entry.official)}
-        mapped = {entry.own for entry in entries}
-        local |= {
-            local_code(ALL_CLINICS, code)
-            for code in services
-            if code.isdigit() and (code in mapped or _is_unofficial(code, dictionaries))
-        }
+        local |= {local_code(ALL_CLINICS, code) for code in services if code.isdigit()}
         return (*official, *sorted(local))
-
-
-def _is_unofficial(number: str, dictionaries: Mapping[str, Dictionary]) -> bool:
-    """Return whether a number is certainly not the code of an official test or study."""
-    return len(number) != OFFICIAL_CODE_DIGITS or all(
-        oid in dictionaries and dictionaries[oid].coding(number) is None for oid in ASSIGNING_DICTIONARIES
-    )

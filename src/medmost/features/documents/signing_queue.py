@@ -122,11 +122,15 @@ def _unchanged_draft(
     A file contains its creation time, so it must be rendered with the same time to be compared. A file whose
     signature РЭМД rejected is not reused: it has to be signed again, possibly with a newer certificate. A
     file that is waiting retains the contact details of its date, so that their change costs no signature.
+    For the same reason, a signed file retains its edition while that is valid.
     """
     for document in reversed(stored):
         if document.state is DocumentState.REFUSED and document.contents.by_doctor is None:
             continue
-        draft = drafts.build(tx, row, document.version, fields, document.made_at)
+        signed_edition = document.edition if document.state is DocumentState.SIGNED else None
+        draft = drafts.build(
+            tx, row, document.version, fields, document.made_at, signed_edition=signed_edition
+        )
         if draft.body == document.contents.file:
             return draft
         is_comparable = document.state in UNSENT and not draft.problems
@@ -224,7 +228,8 @@ def _discard_if_outdated(tx: Transaction, context: Context, drafts: DraftBuilder
     row = work.rows.get(document.pair)
     if row is None or row.pair.emias.version != document.made_from:
         return False
-    if _is_current(tx, context, drafts, row, document):
+    is_being_read = row.pair.emias.is_unread and not row.pair.emias.has_doc  # the delivery compares the file
+    if is_being_read or _is_current(tx, context, drafts, row, document):
         return False
     documents.delete(tx, [document.id])
     replan(work, row)

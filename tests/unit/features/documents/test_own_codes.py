@@ -13,12 +13,15 @@ from medmost.config import load_config
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.checks.federal_services import _check_own_codes
+from medmost.features.documents.cda.render import DataProblem
 from medmost.features.documents.cli import show_missing_data
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.features.documents.dictionaries.own_codes import OwnCodes
+from medmost.features.documents.drafts import DraftBuilder, missing_data_error
 from medmost.features.documents.schemas import CheckDocuments
 from medmost.features.documents.service import check_documents
 from medmost.mapping.load import with_in_person_services
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from medmost.systems.fhir.terminology import LOINC
 from support.config_files import ENVIRON, MAIN, SYSTEMS, write_config
@@ -31,14 +34,16 @@ from support.documents.clinic import (
     load_dictionaries,
     record,
     send_documents,
+    sign,
     sign_all,
+    signature,
     waiting,
 )
 from support.documents.fhir_laboratory import hemoglobin, laboratory, signed_report
 from support.documents.samples import NSI, codes_in, example, samples
 from support.fakes.remd import Register
 from support.memory.app import mappings
-from support.memory.fhir_clinic import CLINIC, coded, observation, ref
+from support.memory.fhir_clinic import CLINIC, MAPPINGS, coded, observation, ref
 
 BRANCH = f"{CLINIC}.0.77"
 OTHER = f"{CLINIC}1"
@@ -323,9 +328,144 @@ async def test_local_number_of_a_fhir_panel_itself_is_restricted(tmp_path: Path)
         assert await env.states("result") == {"withheld": 1}
 
 
-async def test_local_number_is_not_mistaken_for_a_listed_official_code(tmp_path: Path) -> None:
-    async with fhir_documents(fhir_panel(HIV_TEST), tmp_path, {}, (HIV_TEST,)) as env:
+async def test_local_number_is_not_mistaken_for_a_test_of_a_listed_service(tmp_path: Path) -> None:
+    async with fhir_documents(fhir_panel(HIV_TEST), tmp_path, {}, (HIV_SERVICE,)) as env:
         assert len(await waiting(env)) == 1
+
+
+def is_restricted_by(withheld: tuple[str, ...], code: str) -> bool:
+    """Return whether a stored FHIR result is restricted if only its own coding has the local `code`."""
+    stored = {"resourceType": "DiagnosticReport", "code": coded(code, "https://lab.example/tests")}
+    return with_in_person_services(MAPPINGS, withheld)["result"].read(Side.EMIAS, stored).restricted
+
+
+@pytest.mark.parametrize("dictionaries", [{}, WITH_HIV, samples() | WITH_HIV], ids=["none", "tests", "all"])
+@pytest.mark.parametrize("code", ["68", "5000101", ERYTHROCYTES, HIV_TEST])
+def test_listed_number_restricts_a_local_code_with_any_dictionaries(code: str, dictionaries: dict) -> None:
+    withheld = OwnCodes().withheld_codes([code], dictionaries)
+    assert (is_restricted_by(withheld, code), is_restricted_by(withheld, f"{code}1")) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("dictionary", "official", "is_restricted"),
+    [(NSI + "11.1070", HIV_SERVICE, True), (STUDIES, "7014145", True), (UNITS, "60", False)],
+)
+def test_entry_for_a_listed_service_or_study_restricts(dictionary, official, is_restricted) -> None:
+    withheld = OwnCodes({CLINIC: {dictionary: {"101": official}}}).withheld_codes([official], {})
+    assert is_restricted_by(withheld, "101") == is_restricted
+
+
+async def test_check_does_not_count_a_restricted_result(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as env:
+        await restart_with(env, tmp_path, {}, ("68",))
+        put(env, "panel", CLINIC, {}, {"code": "68", "name": "Антитела", "value": "обнаружены"})
+        put(env, "blood")
+        await deliver(env)
+        checked = await check(env, tmp_path)
+        assert (checked.whole, checked.lacking, checked.as_text, checked.codes) == (1, 0, [], "")
+
+
+def fhir_order(code: str):
+    order = {"resourceType": "ServiceRequest", "id": "s", "status": "completed", "intent": "order"}
+    order |= {"subject": ref("Patient/p"), "code": coded(code, "https://lab.example/tests")}
+    server = laboratory()
+    server.put(order, signed_report("Observation/o", basedOn=[ref("ServiceRequest/s")]))
+    return server
+
+
+def reject_every_document(patch: pytest.MonkeyPatch) -> None:
+    def reject(*_):
+        raise missing_data_error([DataProblem("", "нет кода", "no code")])
+
+    patch.setattr(DraftBuilder, "build", reject)
+
+
+@pytest.mark.parametrize(("place", "state"), [("heading", "refused"), ("order", "signed")])
+async def test_result_that_was_stored_without_a_newly_listed_code_is_not_registered(
+    tmp_path: Path, monkeypatch, place: str, state: str
+) -> None:
+    server = fhir_order("68") if place == "order" else fhir_panel("68", on_heading=True)
+    register = Register()
+    monkeypatch.setattr("medmost.systems.fhir.normalize.service_codes", lambda _: {})
+    if state == "refused":
+        reject_every_document(monkeypatch)
+    async with fhir_documents(server, tmp_path, {}, (HIV_SERVICE,), register) as env:
+        offered = await waiting(env)
+        assert len(offered) == (state == "signed")
+        for document in offered:
+            await sign(env, document, await signature(tmp_path, document.contents.file))
+        monkeypatch.undo()
+        env.context.clock.skipped_seconds += 1
+        await restart_with(env, tmp_path, {}, (HIV_SERVICE, "68"))
+        await deliver(env)
+        await env.synchronize()
+        await register.work()
+        assert (await env.states("result"), await waiting(env)) == ({"withheld": 1}, [])
+        assert not register.registered
+
+
+@pytest.mark.parametrize("is_signed_during_read", [False, True])
+async def test_reading_a_result_again_costs_no_signature(tmp_path: Path, is_signed_during_read) -> None:
+    register = Register()
+    async with fhir_documents(fhir_order("69"), tmp_path, {}, (HIV_SERVICE,), register) as env:
+        (document,) = await waiting(env)
+        signed = await signature(tmp_path, document.contents.file)
+        if not is_signed_during_read:
+            await sign(env, document, signed)
+        env.context.clock.skipped_seconds += 24 * 3600 if is_signed_during_read else 1
+        await restart_with(env, tmp_path, {}, (HIV_SERVICE, "68"))
+        await env.engine.deliverers[Side.GOSUSLUGI]._run_once()
+        rows = await env.database.read(lambda tx: env.context.load_pairs(tx, [document.pair]))
+        assert rows[document.pair].pair.emias.is_unread
+        if is_signed_during_read:
+            await sign(env, document, signed)
+        await env.synchronize()
+        await register.work()
+        assert list(register.registered.values()) == [document.contents.file]
+
+
+async def test_signed_correction_is_registered_after_it_is_read_again(tmp_path: Path, monkeypatch) -> None:
+    server = laboratory()
+    register = Register()
+    async with fhir_documents(server, tmp_path, {}, (HIV_SERVICE,), register) as env:
+        await sign_all(env, tmp_path)
+        await register.work()
+        server.put(hemoglobin(41))
+        await deliver(env)
+        (correction,) = await waiting(env)
+        await sign(env, correction, await signature(tmp_path, correction.contents.file))
+        counted = []
+        monkeypatch.setattr(UnitOfWork, "count_change", lambda *arguments: counted.append(arguments))
+        env.context.clock.skipped_seconds += 1
+        await restart_with(env, tmp_path, {}, (HIV_SERVICE, "68"))
+        await deliver(env)
+        await env.synchronize()
+        await register.work()
+        assert correction.contents.file in register.registered.values()
+        assert (await env.states("result"), await waiting(env), counted) == ({"level": 1}, [], [])
+
+
+async def test_signed_document_keeps_its_edition_when_a_dictionary_allows_another(tmp_path: Path) -> None:
+    register = Register()
+
+    def showing(edition: str, version: str) -> dict:
+        rows = [[number, number, number, str(number == edition).lower()] for number in ("75", "186")]
+        oid = NSI + "99.2.1253"
+        return {oid: Dictionary(oid, version, "Видимость", ["ID", "NAME", "doc_kind", "doc_visible"], rows)}
+
+    async with clinic(tmp_path, remd=register.at(tmp_path), editions={}) as env:
+        register.connect(env)
+        await load_dictionaries(env, showing("186", "8"))
+        put(env, "signed")
+        await deliver(env)
+        (document,) = await waiting(env)
+        await sign(env, document, await signature(tmp_path, document.contents.file))
+        await load_dictionaries(env, showing("75", "9"))
+        put(env, "new")
+        await deliver(env)
+        await register.work()
+        assert (document.edition, [later.edition for later in await waiting(env)]) == ("186", ["75"])
+        assert list(register.registered.values()) == [document.contents.file]
 
 
 async def test_new_entry_restricts_a_result_that_an_earlier_release_has_stored(tmp_path: Path) -> None:

@@ -334,8 +334,9 @@ async def test_local_number_is_not_mistaken_for_a_test_of_a_listed_service(tmp_p
 
 
 def is_restricted_by(withheld: tuple[str, ...], code: str) -> bool:
-    """Return whether a stored FHIR result is restricted if only its own coding has the local `code`."""
-    stored = {"resourceType": "DiagnosticReport", "code": coded(code, "https://lab.example/tests")}
+    """Return whether a stored FHIR result is restricted if only its second coding has the local `code`."""
+    stored = signed_report()
+    stored["code"]["coding"] += coded(code, "https://lab.example/tests")["coding"]
     return with_in_person_services(MAPPINGS, withheld)["result"].read(Side.EMIAS, stored).restricted
 
 

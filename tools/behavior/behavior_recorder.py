@@ -124,15 +124,21 @@ def _recording(name: str, *, has_real_time: bool) -> Iterator[None]:
     if has_real_time:
         text = REAL_TIME.sub("…", text)
     trace = gzip.compress(f"{name}\n{text}".encode(errors="backslashreplace"), 1)
-    (OUTPUT / f"{hashlib.sha256(name.encode()).hexdigest()}.gz").write_bytes(trace)
+    _trace_file(name).write_bytes(trace)
+
+
+def _trace_file(name: str) -> Path:
+    return OUTPUT / f"{hashlib.sha256(name.encode()).hexdigest()}.gz"
 
 
 def pytest_sessionstart() -> None:
     _start()
 
 
-def pytest_sessionfinish() -> None:
+def pytest_sessionfinish(session: pytest.Session) -> None:
     _finish()
+    if all(_trace_file(item.nodeid).exists() for item in getattr(session, "items", ())):
+        (OUTPUT / "complete").touch()
 
 
 @pytest.hookimpl(wrapper=True)

@@ -93,6 +93,8 @@ def record(tree: Path, output: Path, scenarios: Scenarios, measured: Iterable[Pa
     if scenarios.tests:
         command = [sys.executable, "-m", "pytest", "-p", RECORDER.stem, "--tb=line", *scenarios.tests]
         _run(command, tree, variables, PYTEST_FINISHED)
+        if not (output / "complete").exists():  # a timeout can end pytest with the exit code of a failed test
+            raise CannotCompare(f"pytest ended before its last test in {tree}")
     return _read_traces(output)
 
 

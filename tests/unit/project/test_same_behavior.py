@@ -43,6 +43,8 @@ def repository(tmp_path_factory):
     for name in COPIED:
         copy = shutil.copytree if (ROOT / name).is_dir() else shutil.copy
         copy(ROOT / name, directory / name)
+    (directory / "tests/test_exit.py").write_text("import os\n\ndef test_exit():\n    os._exit(1)\n")
+    (directory / "tests/test_pass.py").write_text("def test_pass():\n    pass\n")
     author = ("-c", "user.name=Test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false")
     for arguments in (("init", "-q"), ("add", "."), (*author, "commit", "-qm", "Base")):
         subprocess.run(["git", *arguments], cwd=directory, check=True)
@@ -96,6 +98,14 @@ def test_impossible_comparison_is_an_error(repository, arguments):
     result = same_behavior(repository, *arguments)
     assert result.returncode == 2
     assert "Traceback" not in result.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("test", "code"), [("tests/test_pass.py", 0), ("tests/test_exit.py", 2)])
+def test_only_a_complete_run_of_tests_is_compared(repository, test, code):
+    result = same_behavior(repository, "--seeds", "0", test)
+    assert result.returncode == code, result.stdout + result.stderr
+    assert ("ended before its last test" in result.stderr) == bool(code)
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,8 @@ from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.context import Context
 
 VISIT: Final = "visit"
+MOVED: Final = "Перенесена"
+"""The member of a stored record that marks a visit whose move was reported as a cancellation."""
 
 
 class CitizenVisits:
@@ -56,6 +58,23 @@ class CitizenVisits:
         state = row.pair.gosuslugi
         doc = self._context.mappings[VISIT].write(Side.GOSUSLUGI, (state.current or {}) | changes, state.doc)
         self._ingest(tx, state.ref or "", doc, state.version)
+
+    def confirm_again(self, tx: Transaction, row: PairRow) -> bool:
+        """Record that the citizen sees an existing visit again, so that its statuses are reported.
+
+        Return False if a move has yet to be reported, because that report would cancel the booking.
+        """
+        state = row.pair.gosuslugi
+        shown = state.current or {}
+        actual = row.pair.emias.current or {}
+        if any(shown.get(name) != actual.get(name) for name in ("starts_at", "organization_oid")):
+            return False
+        doc = dict(state.doc or {})
+        if doc.pop(MOVED, None):
+            if state.sent is not None:  # the result of the write in flight would restore the marker
+                return False
+            self._ingest(tx, state.ref or "", doc, state.version)
+        return True
 
     def _ingest(self, tx: Transaction, ref: str, doc: Doc, version: int) -> None:
         now = self._context.clock.now()

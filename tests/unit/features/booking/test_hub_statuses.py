@@ -202,6 +202,36 @@ async def test_moved_booking_is_canceled_at_its_booked_time_and_stays_canceled(b
     assert sent(transport, "Status", "Visit_Time") == [("CANCELED", at(env.context.clock, 24))]
 
 
+@pytest.mark.parametrize("moves", [[27], [27, 24]])
+async def test_moved_booking_that_is_booked_again_gets_its_statuses(tmp_path, moves) -> None:
+    transport = FakeTransport()
+    async with booking_env(tmp_path, ManualClock(), line=make_hub(transport)) as (env, hub):
+        await hub.identify(ANNA)
+        slots = await hub.free_times()
+        booking = (await hub.book(slots[0])).booking
+        for hours in moves:
+            await edit_visit(env, **new_time(env, hours))
+        assert (await hub.book(slots[moves[-1] - 24])).booking == booking
+        await edit_visit(env, status="CANCELLED")
+        assert sent(transport, "Status", "Visit_Time") == [
+            ("CANCELED", at(env.context.clock, hours)) for hours in (24, moves[-1])
+        ]
+        assert await env.states("visit") == {"level": 1}
+
+
+async def test_booking_is_not_confirmed_while_its_move_has_yet_to_be_reported(tmp_path) -> None:
+    transport = FakeTransport("<Status_Code>INTERNAL_ERROR</Status_Code>")
+    async with booking_env(tmp_path, ManualClock(), line=make_hub(transport)) as (env, hub):
+        await hub.identify(ANNA)
+        slots = await hub.free_times()
+        booking = (await hub.book(slots[0])).booking
+        await edit_visit(env, **new_time(env, 27))
+        assert (await hub.book(slots[3])).code == "INTERNAL_ERROR"
+        transport.content = "<Status_Code>SUCCESS</Status_Code>"
+        await pass_minutes(env, env.context.clock, Side.GOSUSLUGI, 3)
+        assert (await hub.book(slots[3])).booking == booking
+
+
 async def test_patient_who_is_seen_at_another_time_is_reported_as_served(booked) -> None:
     env, transport = booked
     await edit_visit(env, status="ARRIVED", **new_time(env, 23))

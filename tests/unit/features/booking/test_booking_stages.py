@@ -91,14 +91,24 @@ async def test_partial_rollout_splits_patients_between_services(tmp_path: Path) 
             assert was_forwarded(await hub.call("GetMOInfoExtended", session=patient)) == expected
 
 
-async def test_requests_for_referrals_and_services_are_forwarded_after_rollout(tmp_path: Path) -> None:
+async def test_unsupported_requests_are_forwarded_if_the_session_can_be_known(tmp_path: Path) -> None:
     async with booking_env(tmp_path) as (env, default_hub):
         hub = connect_hub(env, default_hub.client, forward=ExistingService())
         assert not was_forwarded(await hub.identify(ANNA))
         service = "<Service_Specialty><Specialty_Id>35</Specialty_Id></Service_Specialty>"
-        assert was_forwarded(await hub.call("GetMOInfoExtended", service))
-        assert was_forwarded(await hub.call("GetScheduleInfo", "<Room_OID>1.2.3</Room_OID>"))
+        queries = [
+            ("GetMOInfoExtended", service),
+            ("GetMOInfoExtended", "<Booking_Type>VACCINATION</Booking_Type>"),
+            ("GetScheduleInfo", "<Room_OID>1.2.3</Room_OID>"),
+        ]
+        for query in queries:  # the existing service has not seen medmost's session
+            assert (await hub.call(*query)).code == "UNDEFINED_ERROR"
+            assert was_forwarded(await hub.call(*query, session="other"))
+        assert was_forwarded(await hub.call("GetReferralInfo"))
+        assert was_forwarded(await hub.call("GetMOResourceInfo", f"{service}<Referral_Id>7</Referral_Id>"))
         assert was_forwarded(await hub.call("GetPatientInfo", "<Pass_referral>1</Pass_referral>"))
+        for query in queries:
+            assert was_forwarded(await hub.call(*query))
 
 
 async def test_unreachable_service_returns_try_later(tmp_path: Path) -> None:

@@ -15,6 +15,7 @@ import zeep
 from lxml import etree
 
 from medmost.features.booking.codes import load_codes
+from medmost.features.booking.posts import load_posts
 from medmost.features.booking.protocol import HubRequest, ResponseRenderer
 from medmost.systems.soap.envelope import IncomingCall, Templates, build_envelope, read_message
 from support.fakes import fer_schema
@@ -101,6 +102,31 @@ async def test_branch_without_optional_values_is_found_and_booked(identified):
     assert [visit["lpuOid"] for visit in visits(env)] == [OTHER_CLINIC]
 
 
+async def test_clinic_with_its_own_schedules_does_not_stand_for_its_branches(identified):
+    env, hub = identified
+    await open_branch(env)
+    own = {"schedule_id": "sch-3", "organization_oid": HEAD_OFFICE, "from_date": None, "to_date": None}
+    env.emias.put("schedule", record("schedule", **own))
+    await env.synchronize()
+    doctors = await call(hub, "GetMOResourceInfo", POSTS + within(HEAD_OFFICE) + DAYS)
+    assert doctors.all("MO_OID") == [HEAD_OFFICE]
+
+
+async def test_doctor_with_two_positions_is_listed_with_the_dates_of_each(identified):
+    env, hub = identified
+    code = next(code for code, post in load_posts().items() if post.id == "59")
+    second = {"schedule_id": "sch-9", "speciality_code": int(code), "from_date": None, "to_date": None}
+    env.emias.put("schedule", record("schedule", organization_oid=CLINIC, **second))
+    await env.synchronize()
+    posts = f"<Service_Posts>{POST}{POST.replace('110', '59')}</Service_Posts>"
+    resources = (await call(hub, "GetMOResourceInfo", posts + DAYS)).root.iter("{*}Resource")
+    has_dates = {
+        resource.findtext(".//{*}Post_Id"): resource.find("{*}Available_Dates") is not None
+        for resource in resources
+    }
+    assert has_dates == {"110": True, "59": False}
+
+
 async def test_doctor_without_free_days_is_listed_without_dates(identified):
     _, hub = identified
     past = DAYS.replace("2099", "2026")
@@ -152,6 +178,8 @@ async def test_rejected_booking_has_a_code_of_the_hub_and_repeats_the_slot(ident
         response = await call(hub, "CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>", session)
         assert (response.code, response.booking, response.first("Slot_Id")) == (code, "", slot)
         assert response.first("Comment")
+        if slot == taken:
+            assert response.first("Visit_Time") == times.first("VisitTime")
 
 
 async def test_slot_id_of_an_earlier_release_is_accepted_and_repeated(identified):

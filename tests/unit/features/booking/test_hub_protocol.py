@@ -17,7 +17,13 @@ from lxml import etree
 from medmost.features.booking.codes import load_codes
 from medmost.features.booking.posts import load_posts
 from medmost.features.booking.protocol import HubRequest, ResponseRenderer
-from medmost.systems.soap.envelope import IncomingCall, Templates, build_envelope, read_message
+from medmost.systems.soap.envelope import (
+    BUILTIN_TEMPLATES_DIR,
+    IncomingCall,
+    Templates,
+    build_envelope,
+    read_message,
+)
 from support.fakes import fer_schema
 from support.fakes.fer_hub import (
     ANNA,
@@ -220,6 +226,16 @@ def test_installations_files_from_an_earlier_release_still_reject(tmp_path: Path
     request = HubRequest(read_message(build_envelope("<CancelAppointmentRequest/>")))
     renderer = ResponseRenderer(Templates(tmp_path), load_codes(tmp_path))
     assert b"<R>OWN_not_found</R>" in renderer.render_rejection(request, "unknown_booking")
+
+
+def test_installations_own_code_is_also_used_for_bookings(tmp_path: Path):
+    table = (BUILTIN_TEMPLATES_DIR / "fer-codes.csv").read_text()
+    (tmp_path / "fer-codes.csv").write_text(
+        table.replace("SESSION_TIMED_OUT", "OWN").replace("APPOINT", "OWN")
+    )
+    statuses = load_codes(tmp_path).booking_statuses
+    assert statuses["session_over"].code == "OWN"
+    assert statuses["not_found"].code == statuses["slot_taken"].code == "APPOINT_TIME_IS_BUSY"
 
 
 class EndpointTransport(zeep.Transport):

@@ -23,6 +23,7 @@ class RejectionRule:
     reason: str
     when: Callable[[Doc], bool]
     times: int | None
+    field: str | None
 
 
 class Faults:
@@ -81,9 +82,11 @@ class Faults:
         reason: str = "Не принято",
         when: Callable[[Doc], bool] = lambda doc: True,
         times: int | None = None,
+        *,
+        field: str | None = None,
     ) -> None:
         """Reject the writes of `kind` whose document matches `when`, at most `times` times if it is set."""
-        self._rules.append(RejectionRule(kind, remote_code, reason, when, times))
+        self._rules.append(RejectionRule(kind, remote_code, reason, when, times, field))
 
     def accept_all_writes(self) -> None:
         self._rules.clear()
@@ -128,10 +131,10 @@ class Faults:
             if rule.kind == kind and rule.times != 0 and rule.when(doc):
                 if rule.times is not None:
                     rule.times -= 1
-                raise rejection(rule.remote_code, rule.reason)
+                raise rejection(rule.remote_code, rule.reason, rule.field)
 
 
-def rejection(remote_code: str, reason: str) -> Refused:
+def rejection(remote_code: str, reason: str, field: str | None = None) -> Refused:
     """Return a permanent rejection, with the meaning that the built-in system files assign to its code."""
     meanings = (shipped(name).errors.meaning(400, remote_code, reason) for name in ("emias", "gosuslugi"))
     means = next(filter(None, meanings), None)
@@ -141,5 +144,6 @@ def rejection(remote_code: str, reason: str) -> Refused:
         f"refused ({remote_code})",
         said=remote_code,
         reason=reason,
+        field=field,
         means=means,
     )

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
 import pytest
 
 from medmost.domain import routes
-from medmost.store.history import streaks
+from medmost.features.status.route_monitor import review_routes
+from medmost.store.history import incidents, streaks
+from medmost.systems.settings import FerSettings
 from support.fakes.fer_hub import ANNA, booking_env
 from support.memory.app import ManualClock
 
@@ -20,6 +25,24 @@ async def booked(tmp_path):
 
 async def failures(env):
     return (await env.database.read(lambda tx: streaks.of_route(tx, routes.BOOKINGS))).failures
+
+
+async def open_incidents(env):
+    """Review the routes as the server does, and return the codes of the open incidents of bookings."""
+    gosuslugi = SimpleNamespace(fer=FerSettings(), remd=SimpleNamespace(doctor_command=None))
+    config = SimpleNamespace(systems=SimpleNamespace(gosuslugi=gosuslugi), audit=SimpleNamespace(at=""))
+    notifier = SimpleNamespace(queued_addresses=AsyncMock(return_value=[]))
+    await review_routes(
+        SimpleNamespace(
+            database=env.database,
+            context=env.context,
+            config=config,
+            notifier=notifier,
+            wakeup=env.engine.wakeup,
+        )
+    )
+    ongoing = await env.database.read(lambda tx: incidents.ongoing(tx, [routes.BOOKINGS.name.value]))
+    return [incident.code for incident in ongoing]
 
 
 async def test_rejections_and_failures_count_until_a_success(booked):
@@ -43,10 +66,37 @@ async def test_repeated_attempts_to_cancel_one_visit_count(booked):
     assert await failures(env) == 3
 
 
-@pytest.mark.parametrize("code", ["SIM_SLOT_TAKEN", "SIM_UNKNOWN_REFERENCE"])
-async def test_taken_or_removed_slot_does_not_count(booked, code):
+@pytest.mark.parametrize("field", ["policyNumber", None])
+async def test_unknown_references_other_than_a_bookings_slot_open_an_incident(booked, field):
+    env, hub, booking, slots = booked
+    env.emias.reject_writes("visit", "SIM_UNKNOWN_REFERENCE", times=1, field="scheduleId")
+    await hub.cancel(booking)
+    env.emias.reject_writes("visit", "SIM_UNKNOWN_REFERENCE", field=field)
+    await hub.book(slots[0])
+    assert await open_incidents(env) == []
+    await hub.book(slots[1])
+    assert await open_incidents(env) == ["MM-SYS-REFUSED"]
+
+
+async def test_cancellation_of_a_visit_that_the_clinic_has_just_changed_does_not_count(booked):
+    env, hub, booking, _ = booked
+    env.emias.edit("visit", env.emias.refs("visit")[0], roomNumber="9")
+    assert (await hub.cancel(booking)).code != "SUCCESS"
+    assert await failures(env) == 0
+
+
+@pytest.mark.parametrize(
+    ("code", "field"),
+    [
+        ("SIM_SLOT_TAKEN", None),
+        ("SIM_DUPLICATE", None),
+        ("SIM_UNKNOWN_REFERENCE", "scheduleId"),
+        ("SIM_UNKNOWN_REFERENCE", "startTime"),
+    ],
+)
+async def test_taken_or_removed_slot_does_not_count(booked, code, field):
     env, hub, _, slots = booked
-    env.emias.reject_writes("visit", code)
+    env.emias.reject_writes("visit", code, field=field)
     assert (await hub.book(slots[0])).code != "SUCCESS"
     assert await failures(env) == 0
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -27,6 +28,8 @@ async def test_bookings_of_release_0_9_0_are_canceled_by_either_side(tmp_path: P
     receiver = StatusReceiver()
     async with simulator_process(tmp_path, people=10) as systems, receiver.served() as url:
         systems.environ |= BY_HUB | {"MEDMOST_SYSTEMS__GOSUSLUGI__FER__HUB_URL": url}
+        # Release 0.9.0 cannot load some of the current dictionaries, and booking needs none.
+        shutil.rmtree(systems.folder / "dictionaries")
         before = set(await visits(systems))
         environ = os.environ | systems.environ | {"MEDMOST_CONFIG": str(systems.folder)}
         environ["PYTHONPATH"] = str(tmp_path / "src")

@@ -63,8 +63,8 @@ def under_systemd(machine: Machine, portal: Portal, current: str, previous: str)
     def stop() -> None:
         service(block("backup", "Restore", "systemctl stop"))
 
-    def restore() -> None:
-        for text in ("medmost restore", "medmost sync"):
+    def restore(*texts: str) -> None:
+        for text in ("medmost restore", *texts):
             service(block("backup", "Restore", text))
 
     def back_up() -> None:
@@ -111,7 +111,7 @@ def under_systemd(machine: Machine, portal: Portal, current: str, previous: str)
     yield done("write reports, and back up")
 
     stop()
-    restore()
+    restore("medmost sync", "medmost audit")
     yield done("restore")
 
     unit = "deploy/systemd/medmost.service"
@@ -124,6 +124,7 @@ def under_systemd(machine: Machine, portal: Portal, current: str, previous: str)
     machine.shell(f"RELEASE={previous}\n{block('backup', 'Rollback', '--rollback')}")
     service("cp /srv/backup/previous.db /srv/backup/state.db")
     restore()
+    service(block("backup", "Rollback", "medmost sync"))
     yield done("roll back")
     machine.shell("systemctl disable --now medmost")
 
@@ -201,6 +202,8 @@ def under_compose(machine: Machine, current: str) -> Iterator[str]:
     yield done("freeze")
 
     compose(restore)
+    for text in ("exec medmost medmost sync", "exec medmost medmost audit"):
+        compose(block("backup", "With Compose", text))
     yield done("restore")
 
     compose("docker compose down --volumes")
@@ -220,5 +223,6 @@ def under_compose(machine: Machine, current: str) -> Iterator[str]:
 
     compose.select_image(PREVIOUS)
     compose(restore)
+    compose(block("backup", "With Compose", "run --rm medmost sync"))
     compose.expect_image(PREVIOUS)
     yield done("roll back")

@@ -126,6 +126,8 @@ async def test_backup_restore_and_upgrade(tmp_path: Path, database_urls: list[st
             continue
         if "systemctl stop" in block:
             script += "medmost pause slot --reason after-backup\n"
+        if block.endswith("systemctl start medmost\n"):  # the rollback's checks precede the start
+            script += "systemctl stop\n"
         if "pg_restore" in block:
             script += f"export DATABASE_URL={database_urls[1]} MEDMOST_STATE__URL={database_urls[1]}\n"
         script += block.replace("/srv/", f"{tmp_path}/")

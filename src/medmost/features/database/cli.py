@@ -89,13 +89,13 @@ def _move(config: Settings, to: str) -> int:
 
 @app.command("restored")
 def restored(config: Config = None, json: Json = False) -> None:
-    """Run after pg_restore: make the next polling cycle compare everything, and prevent reuse of pair IDs."""
+    """Run after pg_restore: make polling read the lost period again, and prevent reuse of pair IDs."""
     import asyncio
 
     asyncio.run(_restored(load_command_config(config)))
     if json:
         finish((0, {"ready": True}), json)
-    print_localized(_("Done. Start medmost run"))
+    print_localized(_("Next: repeat the lost restrictions, start the service and run medmost sync"))
 
 
 async def _restored(config: Settings) -> None:
@@ -232,4 +232,4 @@ def print_restored(result: dict[str, Any]) -> None:
         )
     elif withdrawals:
         print_localized(_("Consent withdrawals preserved: {withdrawals}").format(withdrawals=withdrawals))
-    print_localized(_("Next: medmost sync, then medmost audit"))
+    print_localized(_("Next: repeat the lost restrictions, start the service and run medmost sync"))

@@ -50,10 +50,10 @@ class RestoreSite(Site):
         self.run(scenario, as_service=True)
 
     # ------------------------------------------------------------ before the disaster
-    def take_backups(self):
-        """Synchronize the history, and back up every system in the next morning."""
+    def go_live(self, back_up_database):
+        """Synchronize the history, and back up medmost's database in the next morning."""
 
-        async def go_live():
+        async def steps():
             await self.succeed("sync")
             await self.link(*day.KNOWN_PATIENTS)
             await self.succeed("sync")
@@ -61,12 +61,16 @@ class RestoreSite(Site):
             await self.succeed("sync")
             self.loop.jump(MIDNIGHT + 8 * HOUR - time.time())
             await self.succeed("sync")
-            await self.succeed("backup", file=str(self.backups / "state.db"))
+            await back_up_database()
 
-        self.backups.mkdir()
         day.enter_history(self.clinic)
         self.loop.jump(HOUR)
-        self.run(go_live)
+        self.run(steps)
+
+    def take_backups(self):
+        """Go live, and back up every system."""
+        self.backups.mkdir()
+        self.go_live(lambda: self.succeed("backup", file=str(self.backups / "state.db")))
         shutil.copytree(self._directory, self.backups / "snapshot")
         self.restore_clinic = self.clinic.back_up()
         self.restore_portal = back_up(self.portal)
@@ -119,6 +123,15 @@ class RestoreSite(Site):
         await self.release_stops()
         await self.set_paused(False)
         await self.operate("sync")
+
+    async def finish_restore(self):
+        """Follow *Restore* from the start of the service. The backup has no audit, so the scope is sliced."""
+        await self.succeed("sync")
+        await self.link("new patient")
+        await self.expect(AFTER_THE_DAY, within=20 * MINUTE)
+        await self.succeed("audit", scope="sliced")
+        await self.succeed("journal.verify")
+        await self.confirm_recovery(AFTER_THE_DAY)
 
     # ------------------------------------------------------------ the oracle
     def differences(self, expected):

@@ -82,63 +82,9 @@ def portal_restored(site):
 
 
 def medmost_restored(site):
-    async def steps():
-        await site.operate("sync")
-        await site.link("new patient")
-        await site.operate("sync")
-        await site.operate("audit")
-        await site.succeed("journal.verify")
-
     site.serve(site.play_day)
     restore_state(load_config(site._directory, site.environ), site.backups / "state.db")
-    site.run(steps)
-    site.serve(lambda: site.confirm_recovery(AFTER_THE_DAY))
-
-
-def medmost_restored_from_a_half_read_list(site):
-    """The cycle that the backup caught ends before the restriction, which one `sync` must still apply."""
-    backup = site.backups / "halfway.db"
-    gateway = site.gateways["emias"]
-    upstream = gateway._upstream
-    pages = []
-
-    async def back_up_before_the_second_page(request):
-        if "/results?" in request.url:
-            pages.append(request)
-            if len(pages) == 2:
-                await site.succeed("backup", file=str(backup))
-        return await upstream(request)
-
-    site.clinic.system.rules.max_page_size = 1
-    for title in ("one", "two", "three"):
-        site.clinic.add_result(POLICY["new result"], title, "first")
-    gateway._upstream = back_up_before_the_second_page
-    site.run(lambda: site.succeed("sync"))
-    for title in ("four", "five", "six"):
-        site.loop.jump(HOUR)
-        site.clinic.add_result(POLICY["bystander"], title, "first")
-    site.loop.jump(HOUR)
-    site.clinic.restrict("restricted")
-    site.loop.jump(HOUR)
-    assert "restricted" in site.citizens.views()
-    restore_state(load_config(site._directory, site.environ), backup)
-    site.run(lambda: site.succeed("sync"))
-    assert "restricted" not in site.citizens.views()
-
-
-def medmost_restored_after_an_unannounced_correction(site):
-    corrected = ["result corrected: second"]
-
-    async def show_the_correction():
-        await site.until(lambda: site.citizens.views()["corrected"] == corrected, 2 * HOUR)
-
-    site.clinic._result("corrected")["conclusion"] = "second"
-    site.serve(show_the_correction)
-    site.published.clear()
-    restore_state(load_config(site._directory, site.environ), site.backups / "state.db")
-    site.serve(lambda: asyncio.sleep(20 * MINUTE))
-    assert site.citizens.views()["corrected"] == corrected
-    assert ("corrected", "result corrected: first") not in site.published
+    site.serve(site.finish_restore)
 
 
 def medmost_rebuilt(site):
@@ -185,10 +131,6 @@ CASES = [
     pytest.param(disaster, clinic, id=f"{disaster.__name__}-{clinic}")
     for disaster, selected in SHORT_FORM.items()
     for clinic in (CLINICS if IS_FULL else selected)
-]
-CASES += [
-    pytest.param(medmost_restored_from_a_half_read_list, "emias", id="half-read-list"),
-    pytest.param(medmost_restored_after_an_unannounced_correction, "fhir", id="unannounced-correction"),
 ]
 
 

@@ -69,7 +69,7 @@ class Gateway:
         if self._random.random() < condition.error_share:
             return await self._reject(condition.error)
         response = await self._upstream(request)
-        rows = _count_rows(request, response)
+        rows = count_rows(request, response)
         if 0 < condition.max_rows < (rows or 0):
             return await self._reject(504, 10)
         seconds = condition.seconds if rows is None else max(condition.seconds, condition.list_seconds)
@@ -107,7 +107,7 @@ def page_size(request):
     return next((int(value) for name, _, value in parameters if name.endswith(("size", "_count"))), None)
 
 
-def _count_rows(request, response):
+def count_rows(request, response):
     if page_size(request) in (None, 1) or response.status != 200:
         return None
     return max(

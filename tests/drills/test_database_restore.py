@@ -10,7 +10,7 @@ import asyncio
 import pytest
 
 from drills.database_backups import SqliteBackups
-from drills.harness import HOUR, IS_FULL, MINUTE
+from drills.harness import DAY, HOUR, IS_FULL, MINUTE
 from drills.restore_day import POLICY
 from drills.restore_site import RestoreSite
 from medmost.features.audit import sliced
@@ -122,6 +122,8 @@ def count_listed_after_a_restore(directory, clinic, history):
         site.go_live(backups.take)
         for number in range(history):
             site.clinic.add_result(POLICY["bystander"], f"old {number}", "first")
+        site.run(lambda: site.succeed("sync"))
+        site.loop.jump(31 * DAY)  # verification lists a FHIR server's last 30 days, also without a restore
         for title in ("older", "newest"):  # the overlap before each cursor has the same records in every run
             site.run(lambda: site.succeed("sync"))
             site.loop.jump(HOUR)

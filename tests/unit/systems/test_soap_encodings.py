@@ -84,16 +84,20 @@ def test_invalid_encoding_is_rejected_with_its_reason(body: bytes, headers: dict
         read_message(body, headers)
 
 
+def status_update(text: str) -> str:
+    visit = {"organization_oid": "1.2.3"}
+    values = {"system": text, "booking": text, "clinic": text, "doctor": None, "post": None}
+    return Templates().fill("fer-update", status="SUCCESS", visit=visit, **values)
+
+
 @given(st.text(st.characters(max_codepoint=0x30) | st.sampled_from("\ud800\ufffe\uffff<&")))
 def test_no_value_makes_a_message_ill_formed(text: str) -> None:
-    etree.fromstring(Templates().fill("fer-update", booking=text, status="DONE", comment=text).encode())
+    etree.fromstring(status_update(text).encode())
     etree.fromstring(fault(text))
 
 
 def test_forbidden_character_still_separates_words() -> None:
-    assert "Готово. Кабинет" in Templates().fill(
-        "fer-update", booking="1", status="", comment="Готово.\vКабинет"
-    )
+    assert "Готово. Кабинет" in status_update("Готово.\vКабинет")
 
 
 def test_error_names_the_actual_status() -> None:

@@ -26,6 +26,7 @@ import msgspec
 
 from simulation.database import memory_directory
 from simulation.faults import CALL_FAULTS
+from simulation.medmost_process import PATIENT_KEYS
 from simulation.runner import Plan, Simulation
 
 FLOWS: dict[str, tuple[str, ...]] = {
@@ -170,6 +171,7 @@ class ForkingSimulation(Simulation):
             part = self.path.with_name(self.path.name + tail)
             if part.exists():
                 shutil.copyfile(part, child_directory / part.name)
+        shutil.copyfile(self.directory / PATIENT_KEYS, child_directory / PATIENT_KEYS)
         database = self.process.database
         INHERITED_CONNECTIONS.extend(
             handle for handle in (database._writer, database._reader) if handle is not None
@@ -183,12 +185,14 @@ class ForkingSimulation(Simulation):
 
     def finish(self, problems: list[str]) -> None:
         """Send the child's result to the parent and exit."""
-        with os.fdopen(self.pipe, "w") as pipe:
-            pipe.write("\n".join(self.event_log) if self.event_log is not None else "")
-            pipe.write("; ".join(problems[:3]) or "ok")
-            pipe.write(SEPARATOR + self.second_kill)
-        shutil.rmtree(self.directory, ignore_errors=True)
-        os._exit(0)
+        try:
+            with os.fdopen(self.pipe, "w") as pipe:
+                pipe.write("\n".join(self.event_log) if self.event_log is not None else "")
+                pipe.write("; ".join(problems[:3]) or "ok")
+                pipe.write(SEPARATOR + self.second_kill)
+            shutil.rmtree(self.directory, ignore_errors=True)
+        finally:  # a parent that has timed out no longer reads the pipe
+            os._exit(0)
 
 
 INHERITED_CONNECTIONS: list[sqlite3.Connection] = []

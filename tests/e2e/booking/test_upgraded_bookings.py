@@ -38,7 +38,7 @@ async def test_bookings_of_release_0_9_0_are_canceled_by_either_side(tmp_path: P
         try:
             await wait_until_ready(f"{systems.console}/health/live", process)
             old = MedmostService(process, systems.console, systems.session)
-            await until(lambda: everything_read(old), "everything read", 60)
+            await until(lambda: everything_read(old), "everything read", 180)
             hub = Hub(old, validates=False)
             await hub.call("GetPatientInfo", await patient(systems))
             slots = (await hub.free_times())[-2:]

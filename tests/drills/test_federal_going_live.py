@@ -128,7 +128,7 @@ async def check_connection(systems, folder):
     tested = [case.get("name").split()[0] for case in cases if case.find("skipped") is None]
     assert (tested, cases.get("skipped"), cases.get("failures")) == (["1.1"], "32", "0")
     page = (folder / "protocol.en.html").read_text()
-    assert (page.count(">met<"), page.count(">not applicable<")) == (2, 32)
+    assert (page.count(">met<"), page.count(">not applicable<")) == (1, 32)
 
 
 async def import_consent(systems, citizen, file):

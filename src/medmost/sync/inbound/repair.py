@@ -160,9 +160,8 @@ def _can_reset(work: UnitOfWork, pair: Pair, side: Side) -> bool:
         return False
     if state.sent is None:
         return True
-    return state.sent.op != "create" and (
-        work.now >= state.sent.until or not work.is_in_flight(pair.id, side)
-    )
+    awaits_retry = state.sent.op == "put" and not work.is_in_flight(pair.id, side)
+    return awaits_retry or (state.sent.op != "create" and work.now >= state.sent.until)
 
 
 def _differing_fields(pair: Pair, fields: Sequence[str]) -> list[str]:

@@ -40,4 +40,5 @@ booking = Table(
     Column("seconds", Float),
     Index("booking_open", "pair", **where("outcome is null")),
     Index("booking_at", "at"),
+    Index("booking_pair", "pair"),
 )

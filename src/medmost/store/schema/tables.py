@@ -80,12 +80,13 @@ pair = Table(
     # On SQLite, this index omits the live keys, which `pair_key` covers. On PostgreSQL, it contains all keys.
     Index("pair_any_key", "kind", "key_index", sqlite_where=text("key_live = 0")),
     Index("pair_patient", "patient_index"),
-    Index("pair_state", "kind", "state"),
+    Index("pair_state_id", "kind", "state", "id"),
     Index("pair_unread", "id", **where("state = 'behind' AND behind = ''")),  # a body must still be read
     Index("pair_expires", "expires_at", **where("expires_at is not null")),
     # An audit in slices divides each list by modification time.
     Index("pair_g_modified", "kind", "g_modified", **where("g_modified is not null")),
     Index("pair_e_modified", "kind", "e_modified", **where("e_modified is not null")),
+    Index("pair_e_undated", "kind", **where("e_modified is null")),
     # Covering indexes for SQLite. Queries for in-sync records do not have to read the table, in which a
     # single row fills a page.
     *(

@@ -134,5 +134,6 @@ policy_check = Table(
     Column("told_at", Float),  # when an operator was notified
     Index("policy_check_next", "next_at"),
     Index("policy_check_pair", "pair"),
+    Index("policy_check_request", "request", **where("request is not null")),
     Index("policy_check_told", "told_at"),
 )

@@ -32,6 +32,13 @@ def test_command_list_imports_no_heavy_modules() -> None:
     assert result.stdout.strip() == "[]"
 
 
+def test_operations_do_not_compile_the_patterns_of_consent_periods() -> None:
+    code = "import sys, medmost.bootstrap, medmost.dispatch; print(*sys.modules)"
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert "medmost.features.links.row_dates" in result.stdout.split()
+    assert "medmost.domain.consent_periods" not in result.stdout.split()
+
+
 FULL_PROGRAM = typer.main.get_command(app)
 
 

@@ -17,7 +17,6 @@ from typing import Any, Final
 
 from medmost.domain.consent_dates import OPEN_LIMIT, without_dates
 from medmost.domain.consent_papers import TEXT_KEYS, wording
-from medmost.domain.consent_periods import read_period
 from medmost.domain.identity import name_key
 from medmost.files.spreadsheets import is_error_value
 
@@ -134,6 +133,8 @@ def is_affirmative_status(text: str) -> bool:
 
 def is_current(text: str, today: date) -> bool:
     """Return whether a text states no term, or a readable term that it does not place outside `today`."""
+    from medmost.domain.consent_periods import read_period  # slow to import
+
     period = read_period(text)
     return not period.is_unreadable and period.includes(today)
 

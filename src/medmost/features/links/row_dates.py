@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import unicodedata
 from datetime import date
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from medmost.domain.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE
 from medmost.domain.consent_dates import latest_date, states_no_date
 from medmost.domain.consent_papers import paper_day, paper_key, signing_day, wording
-from medmost.domain.consent_periods import Period, misread_period, read_period
 from medmost.domain.errors import Refused
 from medmost.domain.values import parse
 from medmost.features.links.consent_wording import is_affirmative_status, is_current, is_denial, is_withdrawal
 from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
+
+if TYPE_CHECKING:
+    from medmost.domain.consent_periods import Period
 
 NOT_IN_EFFECT: Final = "MM-LINK-CONSENT"
 OUTSIDE_PERIOD: Final = _("the consent has expired or has not started yet")
@@ -54,6 +56,8 @@ def account_of(row: Row) -> str:
 
 def listed_consent(row: Row, today: date) -> ListedConsent:
     """Return the row's consent. Raises Refused if it has ended or a date is invalid."""
+    from medmost.domain.consent_periods import read_period  # slow to import
+
     if not states_no_date(cell(row, "withdrawn_on")):
         raise Refused(NOT_IN_EFFECT, _("the list shows this consent as withdrawn"), field="withdrawn_on")
     if (status := cell(row, "status")) and (is_denial(status) or not is_current(status, today)):
@@ -93,6 +97,8 @@ def listed_consent(row: Row, today: date) -> ListedConsent:
 
 def misread_terms(row: Row, consent: dict[str, Any]) -> dict[str, Any]:
     """Return the last day and the age limit that result only from taking another period for the term."""
+    from medmost.domain.consent_periods import misread_period  # slow to import
+
     columns = [cell(row, "expires_on"), *(row.get("terms") or ())]
     periods = [misread_period(text, is_term=True) for text in columns]
     ambiguous = (misread_period(text, is_term=True) for __, text in row.get("ambiguous_terms") or ())
@@ -133,6 +139,8 @@ def _other_terms(row: Row, start: date | None, today: date) -> list[Period]:
     A date that may be the policy's never becomes the consent's last day, but it rejects the row if it has
     passed. A policy has no duration, so that is always the consent's.
     """
+    from medmost.domain.consent_periods import read_period  # slow to import
+
     periods = [read_period(text, is_term=True) for text in row.get("terms") or ()]
     for header, text in row.get("ambiguous_terms") or ():
         period = read_period(text, is_term=True)

@@ -83,6 +83,11 @@ def validate_limits(config: Config, group: str, values: Mapping[str, Any]) -> ms
     return limits
 
 
+def values_of(limits: msgspec.Struct) -> dict[str, Any]:
+    """Return the limits that are set. An override that omits an optional limit keeps the configured one."""
+    return {name: value for name, value in msgspec.structs.asdict(limits).items() if value is not None}
+
+
 def _check_poll(poll: PollLimits) -> None:
     if not MIN_POLL_SECONDS <= poll.min <= poll.max <= MAX_POLL_SECONDS:
         minimum = MIN_POLL_SECONDS // 60
@@ -95,14 +100,16 @@ def _check_poll(poll: PollLimits) -> None:
 
 
 def _check_safety_stops(safety_stops: SafetyStopSettings) -> None:
-    for name in safety_stops.__struct_fields__:
+    for name, value in values_of(safety_stops).items():
         maximum = 100 if name.endswith("percent") else MAX_RECORDS
-        if not 0 <= getattr(safety_stops, name) <= maximum:
+        if not 0 <= value <= maximum:
             raise _invalid_limit(
                 _("brakes.{name} must be between 0 and {maximum}").format(name=name, maximum=maximum)
             )
     if safety_stops.deletes_most < safety_stops.deletes_least:
         raise _invalid_limit(_("the upper limit for deletions is below the lower limit"))
+    if safety_stops.changes_most is not None and safety_stops.changes_most < safety_stops.changes_least:
+        raise _invalid_limit(_("the upper limit for changes is below the lower limit"))
 
 
 def _check_system(system: SystemRateLimits, configured: int) -> None:
@@ -135,7 +142,7 @@ def apply_overrides(config: Config, changes: Mapping[str, msgspec.Struct]) -> Co
     """Return a copy of `config` with the overrides applied."""
     replace = msgspec.structs.replace
     for group, values in changes.items():
-        limits = msgspec.structs.asdict(values)
+        limits = values_of(values)
         if group in ("poll", "brakes"):
             config = replace(config, **{group: replace(getattr(config, group), **limits)})
         else:

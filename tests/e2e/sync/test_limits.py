@@ -8,8 +8,11 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
+from medmost.config.limits import apply_overrides, validate_limits
+from medmost.config.settings import SafetyStopSettings
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import BOTH, Side
 from medmost.domain.safety_stops import Limit
@@ -20,7 +23,7 @@ from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import drift
 from medmost.sync.drift.held_fields import record_finding, release_fields
 from medmost.sync.engine.engine import Engine
-from medmost.sync.engine.live_settings import LiveSettings, Override, store_override
+from medmost.sync.engine.live_settings import LiveSettings, Override, limits_of, store_override
 from medmost.sync.engine.schedule import PollInterval
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -76,6 +79,25 @@ async def test_changed_limits_apply_immediately_and_persist(harness: ConsoleEnv)
     assert engine.schedule.poll_interval == PollInterval(360, 450)
     assert (await harness.operate("limits.reset", place="poll", actor="senior"))[0] == 0
     assert engine.schedule.poll_interval == PollInterval(300, 900)
+
+
+async def test_maximum_of_changes_is_optional(harness: ConsoleEnv) -> None:
+    limits = harness.backend.context.limits
+    async with harness.browser("senior") as client:
+        assert (await sends(client, "brakes", **SAFETY_STOPS))[0] == 303
+        assert limits.changes.of(1_000_000) == 400_000
+        assert (await client.request("GET", "/api/v1/schedule"))[1]["brakes"] == SAFETY_STOPS
+        assert (await sends(client, "brakes", **SAFETY_STOPS, changes_most=700))[0] == 303
+        _, page = await sends(client, "brakes", **SAFETY_STOPS, changes_most=8)
+    assert "MM-LIMIT-VALUE" in page
+    assert 'name="changes_most"' in page
+    assert limits.changes.of(1_000_000) == 700
+
+
+def test_override_without_a_maximum_of_changes_keeps_the_configured_one() -> None:
+    config = msgspec.structs.replace(CONFIG, brakes=SafetyStopSettings(changes_most=700))
+    override = validate_limits(config, "brakes", SAFETY_STOPS)
+    assert limits_of(apply_overrides(config, {"brakes": override})).changes == Limit(40, 9, 700)
 
 
 async def test_every_worker_applies_changed_limit(fresh_postgresql: FreshDatabase) -> None:

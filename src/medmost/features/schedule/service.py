@@ -58,7 +58,7 @@ async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
     return Schedule(
         kinds={kind: {side.value: poll_times(side, kind) for side in BOTH} for kind in app.context.mappings},
         poll=msgspec.to_builtins(config.poll),
-        brakes=msgspec.to_builtins(config.brakes),
+        brakes=limits.values_of(config.brakes),
         systems={
             side.value: SystemLimits(
                 address=system.base_url,
@@ -100,7 +100,7 @@ async def set_limits(app: App, request: SetLimits) -> PlaceLimits:
     """
     section = request.place
     reason = mask_user_text(request.reason[:500])
-    values = msgspec.to_builtins(limits.validate_limits(app.config, section, request.values))
+    values = limits.values_of(limits.validate_limits(app.config, section, request.values))
     change = Override(values=values, by=request.actor, at=app.context.clock.now(), why=reason)
 
     def write(tx: Transaction) -> None:

@@ -48,6 +48,7 @@ LIMIT_LABELS: Final = Choices(
         "deletes_most": Label("Max deletions per cycle"),
         "changes_percent": Label("Changes per cycle, % of records"),
         "changes_least": Label("Changes always allowed"),
+        "changes_most": Label("Max changes per cycle"),
     }
 )
 
@@ -136,7 +137,7 @@ def _parse_limits(section: str, form: FormMultiDict) -> dict[str, Any]:
     if section == "poll":
         return {name: _minutes_to_seconds(text) for name, text in values.items()}
     if section == "brakes":
-        return values
+        return values | {"changes_most": values["changes_most"] or None}  # shown only if it is set
     windows = [str(window) for window in form.getall("window", [])]
     start = form.get("begin")
     end = form.get("end")

@@ -71,7 +71,7 @@ def limits_of(config: Config) -> Limits:
     safety_stops = config.brakes
     return Limits(
         deletes=Limit(safety_stops.deletes_percent, safety_stops.deletes_least, safety_stops.deletes_most),
-        changes=Limit(safety_stops.changes_percent, safety_stops.changes_least),
+        changes=Limit(safety_stops.changes_percent, safety_stops.changes_least, safety_stops.changes_most),
         windows=limits.windows_of(config),
     )
 

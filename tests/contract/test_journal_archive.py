@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -24,8 +24,10 @@ from medmost.store import retention
 from medmost.store.backends import postgresql_partitions
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.history import journal
+from medmost.store.history.journal_chain import ChainPage
 from medmost.store.history.months import Month
 from medmost.store.sizes import sizes
+from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import RetentionPeriods
 from support.console.server import CONFIG, app_of
 from support.databases import FreshDatabase
@@ -100,6 +102,77 @@ async def test_archives_are_verified_after_their_months_are_deleted(app: App, tm
     ):
         december.write_bytes(b"".join(changed))
         assert fault in faults(december)
+
+
+def write_between_pages(
+    app: App, monkeypatch: pytest.MonkeyPatch, work: Callable[[Transaction], object]
+) -> list[ChainPage]:
+    """Commit `work` and a new entry after each page of two entries. Return the list of the pages read."""
+    pages = []
+    read_long = app.database.read_long
+
+    async def read_then_write(read: Any) -> Any:
+        result = await read_long(read)
+        if isinstance(result, ChainPage):
+            pages.append(result)
+            now = app.context.clock.now()
+            await app.database.write(work)
+            await app.database.write(lambda tx: journal.append(tx, "main", now, {"act": "test"}, []))
+            await app.database.write(lambda tx: journal.checkpoint(tx, app.context.cipher, now))
+        return result
+
+    monkeypatch.setattr(journal, "PAGE", 2)
+    monkeypatch.setattr(app.database, "read_long", read_then_write)
+    return pages
+
+
+def purge_before_january(app: App) -> Callable[[Transaction], int]:
+    return partial(retention.purge_journal, cipher=app.context.cipher, before=MONTHS[2].start)
+
+
+@pytest.mark.parametrize(
+    ("tampering", "fault"),
+    [
+        ("SELECT 1", ""),
+        ("DELETE FROM journal WHERE writer = 'main-2' AND seq = 7", "entry 7 was removed"),
+        ("UPDATE journal SET entry = '{}' WHERE writer = 'main-2' AND seq = 7", "entry 7 was changed"),
+        ("DELETE FROM journal WHERE writer = 'main-2'", "the log was truncated"),
+    ],
+)
+async def test_verification_tells_concurrent_retention_from_tampering(
+    app: App, monkeypatch: pytest.MonkeyPatch, tampering: str, fault: str
+) -> None:
+    purge = purge_before_january(app)
+    pages = write_between_pages(app, monkeypatch, lambda tx: (purge(tx), tx.execute(tampering)))
+    faults = (await does(app, "journal.verify"))["broken"]
+    assert [fault in text for text in faults] == ([True] if fault else [])
+    assert pages[1].start[0] > pages[0].entries[-1][0]  # the second page had a newer snapshot
+
+
+@pytest.mark.parametrize(("month", "entries"), [("", 7), ("2090-11", 0), ("2091-01", 6)])
+async def test_export_is_valid_if_retention_overtakes_it(
+    app: App, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, month: str, entries: int
+) -> None:
+    pages = write_between_pages(app, monkeypatch, purge_before_january(app))
+    file = tmp_path / "export"
+    exported = await does(app, "journal.write", file=str(file), month=month)
+    result = verify_files([file], [read_public((await does(app, "journal.key")).encode())])
+    assert (result.broken, result.entries, exported["entries"]) == ([], entries, entries)
+    assert len(pages) > 2
+
+
+@pytest.mark.parametrize("app", ["postgresql"], indirect=True)
+async def test_duplicate_in_another_partition_is_found_at_the_end_of_a_page(
+    app: App, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    duplicate = (
+        "INSERT INTO journal (writer, seq, at, entry, hash) "
+        "SELECT writer, seq, ?, entry, hash FROM journal WHERE writer = 'main-2' AND seq = 2"
+    )
+    await app.database.write(lambda tx: tx.execute(duplicate, (app.database.now(),)))
+    monkeypatch.setattr(journal, "PAGE", 2)
+    [fault] = (await does(app, "journal.verify"))["broken"]
+    assert "entry 2 was added" in fault
 
 
 async def test_each_month_gets_a_partition_until_retention_empties_it(

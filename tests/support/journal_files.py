@@ -6,6 +6,7 @@ import sqlite3
 from pathlib import Path
 from typing import Any
 
+import msgspec
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
@@ -14,6 +15,7 @@ from medmost.crypto.signing_key import LocalSigningKey, as_pem, read_public
 from medmost.features.journal import checkpoints
 from medmost.features.journal.checkpoints import Checkpoint, key_fingerprint
 from medmost.features.journal.export import JournalFile, VerificationResult, verify_files
+from medmost.store.history import journal
 
 CIPHER = Cipher(bytes(range(32)))
 
@@ -38,8 +40,13 @@ def sign(
 
 
 def export_journal(tx: sqlite3.Connection, directory: Path) -> Path:
-    file = JournalFile(directory / "journal.txt")
-    file.write_entries(tx)
+    """Export a journal of one page for each writer, without adding a checkpoint."""
+    statement = msgspec.json.decode(
+        checkpoints.current_statement(tx, CIPHER, 0.0, 1095), type=checkpoints.Statement
+    )
+    file = JournalFile(directory / "journal.txt", statement)
+    for chain_range in file.start():
+        file.add_page(journal.read_page(tx, CIPHER, chain_range))
     file.finish(checkpoints.created_after(tx, 0.0))
     return file.path
 

@@ -13,7 +13,6 @@ import pytest
 from medmost import dispatch
 from medmost.features.exports import service, views
 from medmost.features.exports.schemas import Export
-from medmost.features.journal import anchoring
 from medmost.features.journal.schemas import ListJournal, VerifyJournal
 from medmost.features.status.collect import status
 from medmost.store.database import READER, Reader
@@ -107,19 +106,3 @@ async def test_export_is_built_on_another_thread(
     assert response.content
     assert set(threads) == {"_cell", builder}
     assert threading.current_thread() not in threads.values()
-
-
-async def test_journal_is_exported_on_the_long_reader(
-    env: MemoryEnv, readers: set[Reader], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    app = operator_app(env, tmp_path)
-    app.config.journal = SimpleNamespace(stamps="")
-    monkeypatch.setattr(anchoring, "journal_key", lambda _: None)
-    monkeypatch.setattr(anchoring, "_sign", stop_before_signing)
-    with pytest.raises(InterruptedError):
-        await anchoring.CheckpointService(app).create_checkpoint(lambda _: None)
-    assert Reader.LONG in readers
-
-
-def stop_before_signing(*_: object) -> None:
-    raise InterruptedError

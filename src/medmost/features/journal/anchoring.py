@@ -29,7 +29,6 @@ from medmost.features.journal.checkpoints import Checkpoint, key_fingerprint
 from medmost.features.journal.rfc3161 import StampUnavailable, request_timestamp
 from medmost.features.notifications.state import Event
 from medmost.store.history.journal_chain import ConfirmedHead
-from medmost.store.transaction import Transaction
 from medmost.translation import EMPTY, Message
 from medmost.translation import gettext as _
 
@@ -107,12 +106,8 @@ class CheckpointService:
         public_key, signature = await asyncio.to_thread(_sign, self._key, statement.encode())
         return Checkpoint(statement=statement, key=key_fingerprint(public_key), signature=signature)
 
-    async def create_checkpoint(
-        self, on_snapshot: Callable[[Transaction], None] | None = None, *, always_stamp: bool = False
-    ) -> NewCheckpoint:
+    async def create_checkpoint(self, *, always_stamp: bool = False) -> NewCheckpoint:
         """Sign the current state of the journal. The first checkpoint of each day is also timestamped.
-
-        `on_snapshot` is called in the same transaction, so it reads exactly the entries that are signed.
 
         Raises:
             KeyUnavailable: If the signing key cannot be used.
@@ -121,16 +116,10 @@ class CheckpointService:
         now = app.context.clock.now()
         no_stamp = None
         last_created_at, last_stamped_at = await app.database.read(checkpoints.last_times)
-
-        def build_statement(tx: Transaction) -> str:
-            if on_snapshot is not None:
-                on_snapshot(tx)
-            return checkpoints.current_statement(
-                tx, app.context.cipher, now, int(app.context.retention.journal)
-            )
-
-        read = app.database.read if on_snapshot is None else app.database.read_long
-        statement = await read(build_statement)
+        keep_days = int(app.context.retention.journal)
+        statement = await app.database.read(
+            lambda tx: checkpoints.current_statement(tx, app.context.cipher, now, keep_days)
+        )
         public_key, signature = await asyncio.to_thread(_sign, self._key, statement.encode())
         stamp = b""
         if self._settings.stamps and (always_stamp or last_stamped_at // DAY != now // DAY):

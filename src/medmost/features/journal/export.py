@@ -11,6 +11,7 @@ adjacent months, an export and external checkpoints, also after the database has
 from __future__ import annotations
 
 import os
+from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -31,8 +32,7 @@ from medmost.features.journal.checkpoints import (
 from medmost.features.journal.rfc3161 import stamped_at, verify_timestamp
 from medmost.files.access import inherit_owner
 from medmost.store.history import journal
-from medmost.store.history.journal_chain import ChainCheck, format_utc_time
-from medmost.store.transaction import Transaction
+from medmost.store.history.journal_chain import ChainCheck, ChainPage, ChainRange, format_utc_time
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -66,30 +66,51 @@ class VerificationResult(msgspec.Struct, kw_only=True):
 
 
 class JournalFile:
-    """An export file. It is written under a temporary name and renamed when it is complete."""
+    """An export file. It is written under a temporary name and renamed when it is complete.
 
-    def __init__(self, path: Path) -> None:
+    Call `start`, then `add_page` with the pages of each range in order, then `finish`.
+
+    Attributes:
+        statement: The description of the file's entries. It changes if retention deletes unread entries.
+    """
+
+    def __init__(self, path: Path, statement: Statement) -> None:
         self.path = path
-        self.entries = 0
+        self.statement = statement
         self._temp_path = path.with_name(path.name + ".new")
+        self._counts = Counter[str]()
+        self._offsets: dict[str, int] = {}  # the position of each writer's first line
+        self._last_seqs = {writer: seq for writer, (seq, __) in statement.deleted.items()}
 
-    def write_entries(self, tx: Transaction) -> None:
-        self._write(journal.entries(tx))
+    @property
+    def entries(self) -> int:
+        return self._counts.total()
 
-    def write_month(self, tx: Transaction, statement: Statement) -> None:
-        """Write exactly the entries that the statement of a month describes."""
-        self._write(
-            entry
-            for writer, (last, __) in statement.heads.items()
-            for entry in journal.entries_between(tx, writer, statement.deleted.get(writer, (0, ""))[0], last)
-        )
+    def start(self) -> list[ChainRange]:
+        """Create the empty file, and return the ranges that belong in it."""
+        os.close(os.open(self._temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600))
+        ranges = []
+        for writer, (last, __) in self.statement.heads.items():
+            # A full export includes forged entries before the start of a chain, so that they are detected.
+            after = self._last_seqs.get(writer, 0) if self.statement.month else -journal.MAX_SEQ
+            ranges.append(ChainRange(writer, after, last))
+        return ranges
 
-    def _write(self, entries: Iterable[tuple[str, int, str, bytes]]) -> None:
-        descriptor = os.open(self._temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        with os.fdopen(descriptor, "wb") as file:
-            for *__, entry, digest in entries:
+    def add_page(self, page: ChainPage) -> None:
+        writer = page.writer
+        start = min((page.start[0], page.start[1].hex()), self.statement.heads[writer])
+        with self._temp_path.open("ab") as file:
+            offset = self._offsets.setdefault(writer, file.tell())
+            if start[0] > self._last_seqs.get(writer, 0):
+                # Retention has deleted unread entries. A chain must have no gap, so it now starts after them.
+                file.truncate(offset)
+                self._counts[writer] = 0
+                deleted = self.statement.deleted | {writer: start}
+                self.statement = msgspec.structs.replace(self.statement, deleted=deleted)
+            for seq, entry, digest in page.entries:
                 file.write(b"%s %s\n" % (digest.hex().encode(), entry.encode()))
-                self.entries += 1
+                self._last_seqs[writer] = max(seq, start[0])
+        self._counts[writer] += len(page.entries)
 
     def finish(self, checkpoints: Iterable[Checkpoint]) -> None:
         """Append the checkpoints and rename the file. The last one must cover exactly these entries."""

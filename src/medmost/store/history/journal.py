@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextvars import ContextVar
 from typing import Any, NamedTuple
 
@@ -20,6 +20,8 @@ from medmost.crypto.cipher import Cipher
 from medmost.store.history.journal_chain import (
     START,
     ChainCheck,
+    ChainPage,
+    ChainRange,
     ConfirmedHead,
     chain,
     format_utc_time,
@@ -227,16 +229,30 @@ def checkpoint(tx: Transaction, cipher: Cipher, at: float) -> None:
 
 
 def verify(tx: Transaction, cipher: Cipher, outside: Iterable[ConfirmedHead] = ()) -> list[Message]:
-    """Verify the chains and their checkpoints, and return the faults. The list is empty if they are intact.
+    """Verify a small journal in one transaction, and return the faults. The list is empty if it is intact."""
+    check, ranges = start_verification(tx, cipher, outside)
+    while ranges:
+        page = read_page(tx, cipher, ranges.pop(0))
+        check.add_page(page)
+        if page.rest:
+            ranges.append(page.rest)
+    return check.finish()
 
+
+def start_verification(
+    tx: Transaction, cipher: Cipher, outside: Iterable[ConfirmedHead]
+) -> tuple[ChainCheck, list[ChainRange]]:
+    """Verify the checkpoints. Return the check, and the ranges whose pages must be added to it.
+
+    The ranges end at the current heads, so later transactions can read them while entries are appended.
     `outside` contains the chain heads from checkpoints that were stored externally.
     """
     faults: list[Message] = []
-    heads = [*outside]
+    confirmed = [*outside]
     for at, body, signature in tx.execute("SELECT at, heads, signature FROM checkpoint ORDER BY at"):
         if cipher.signed(body.encode(), signature, at):
             signed_heads = json.loads(body).items()
-            heads += [
+            confirmed += [
                 ConfirmedHead(at, writer, seq, bytes.fromhex(digest))
                 for writer, (seq, digest) in signed_heads
             ]
@@ -245,10 +261,9 @@ def verify(tx: Transaction, cipher: Cipher, outside: Iterable[ConfirmedHead] = (
             faults.append(
                 _("the checkpoint of {when} was changed or was signed with another key").format(when=when)
             )
-    check = ChainCheck(chain_starts(tx, cipher), heads)
-    for writer, seq, entry, digest in entries(tx):
-        check.add_entry(writer, seq, entry.encode(), digest)
-    return faults + check.finish()
+    check = ChainCheck(chain_starts(tx, cipher), confirmed)
+    check.faults[:0] = faults
+    return check, [ChainRange(writer, -MAX_SEQ, seq) for writer, (seq, __) in heads(tx).items()]
 
 
 def last_before(tx: Transaction, cipher: Cipher, at: float) -> dict[str, tuple[int, bytes]]:
@@ -268,26 +283,20 @@ def last_before(tx: Transaction, cipher: Cipher, at: float) -> dict[str, tuple[i
     return cuts
 
 
-def entries(tx: Transaction) -> Iterator[tuple[str, int, str, bytes]]:
-    """Yield the writer, sequence number, text and hash of every entry, in order for each writer."""
-    for (writer,) in tx.execute(_WRITERS).fetchall():
-        yield from entries_between(tx, writer, -MAX_SEQ, MAX_SEQ)
-
-
-def entries_between(
-    tx: Transaction, writer: str, after: int, last: int
-) -> Iterator[tuple[str, int, str, bytes]]:
-    """Yield a writer's entries that follow the sequence number `after`, up to and including `last`.
-
-    Entries are fetched in pages because the PostgreSQL driver would load the entire result into memory.
-    """
-    query = (
-        "SELECT seq, entry, hash FROM journal WHERE writer = ? AND seq > ? AND seq <= ? ORDER BY seq LIMIT ?"
-    )
-    while rows := tx.execute(query, (writer, after, last, PAGE)).fetchall():
-        for seq, entry, digest in rows:
-            yield writer, seq, entry, digest
-        after = rows[-1][0]
+def read_page(tx: Transaction, cipher: Cipher, remaining: ChainRange) -> ChainPage:
+    """Return the first page of a range, with the signed start of its chain in the same snapshot."""
+    writer = remaining.writer
+    select = "SELECT seq, entry, hash FROM journal WHERE writer = ?"
+    query = f"{select} AND seq > ? AND seq <= ? ORDER BY seq LIMIT ?"
+    rows = tx.execute(query, (*remaining, PAGE)).fetchall()
+    rest = None
+    if len(rows) == PAGE:
+        # A forged entry in another partition can repeat the last number, and the next page would skip it.
+        last_seq = rows[-1][0]
+        rows = [row for row in rows if row[0] < last_seq]
+        rows += tx.execute(f"{select} AND seq = ?", (writer, last_seq)).fetchall()
+        rest = remaining._replace(after=last_seq)
+    return ChainPage(writer, chain_starts(tx, cipher).get(writer, (0, START)), rows, rest)
 
 
 INCIDENTS = "incidents"

@@ -26,6 +26,29 @@ class ConfirmedHead(NamedTuple):
     hash: bytes
 
 
+class ChainRange(NamedTuple):
+    """A writer's entries that follow the sequence number `after`, up to and including `last`."""
+
+    writer: str
+    after: int
+    last: int
+
+
+class ChainPage(NamedTuple):
+    """The first entries of a range, as one transaction has read them.
+
+    Attributes:
+        start: The sequence number and hash of the last entry that retention had deleted at that time.
+        entries: The sequence number, text and hash of each entry.
+        rest: The remainder of the range, or None if this is its last page.
+    """
+
+    writer: str
+    start: tuple[int, bytes]
+    entries: list[tuple[int, str, bytes]]
+    rest: ChainRange | None
+
+
 def chain(previous: bytes, text: bytes) -> bytes:
     """Return the hash of an entry that follows the entry with the hash `previous`."""
     return hashlib.sha256(previous + text).digest()
@@ -73,6 +96,13 @@ class ChainCheck:
             state = self._chains[writer] = _Chain(0, START)
         return state
 
+    def add_page(self, page: ChainPage) -> None:
+        state = self._chain(page.writer)
+        if page.start[0] > state.seq:  # retention has deleted entries before they were checked
+            self._advance(state, *page.start)
+        for seq, text, digest in page.entries:
+            self.add_entry(page.writer, seq, text.encode(), digest)
+
     def add_entry(self, writer: str, seq: int, text: bytes, digest: bytes) -> None:
         state = self._chain(writer)
         self.entries += 1
@@ -92,6 +122,10 @@ class ChainCheck:
                     writer=writer, seq=seq
                 )
             )
+        self._advance(state, seq, digest)
+
+    def _advance(self, state: _Chain, seq: int, digest: bytes) -> None:
+        """Continue the chain from an entry, and compare the entry with its checkpoint if it has one."""
         state.seq = seq
         state.hash = digest
         head = state.heads.pop(seq, None)

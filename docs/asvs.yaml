@@ -277,9 +277,9 @@ V5.4.1 V5.4.2:
 V6.1.1:
   ru: >-
     Лимиты попыток входа и защита от блокировки чужой учётной записи описаны в разделе
-    [«Пользователи»](users.md).
-  en: "[Users](users.md) documents the sign-in limits and why an attacker cannot lock a user out."
-  page: users.md
+    [«Безопасность»](security.md).
+  en: "[Security](security.md) documents the sign-in limits and why an attacker cannot lock a user out."
+  page: security.md
   says: {ru: После пяти неверных паролей, en: After five wrong passwords}
 V6.1.2:
   ru: Слова, которые почти не повышают стойкость пароля, перечислены в разделе [«Пользователи»](users.md).

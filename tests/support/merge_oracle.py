@@ -1,4 +1,4 @@
-"""An independent implementation of the merge rules in docs/en/matching.md. It does not import medmost.
+"""An independent implementation of the merge rules in docs/dev/merge.md. It does not import medmost.
 
 The result for a field is looked up in small tables by its changes on both sides. The result for a record
 combines those of its fields. Sides, owners and styles are plain strings.

@@ -1,7 +1,7 @@
 """Three-way merge of the two records of a pair (rule: change-per-field).
 
 `merge` is the entry point. It calls `merge_fields` if both sides have the record, and `_merge_presence`
-otherwise. docs/en/matching.md lists the rules as a table. Only `update_baselines` modifies the pair. The slot
+otherwise. docs/dev/merge.md lists the rules as a table. Only `update_baselines` modifies the pair. The slot
 and status of an appointment have their own rules (`domain.appointments.table`).
 
 The baseline of a field (`SideState.baseline`) is the value that a side had when the field was last in sync.

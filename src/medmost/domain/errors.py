@@ -6,6 +6,7 @@
     ├── Refused      hold for manual review: the system rejected the request permanently (4xx)
     └── Fatal        stop: the configuration, credentials or state are invalid
         └── Unusable  the state database failed: work stops and the stored rows remain
+            └── StatementTimeout  one statement took too long: only its job, command or request fails
 
 Every error has a stable code (``MM-…``) and a message in Russian and English. Messages never contain personal
 data. They identify an object by its kind and a masked key.
@@ -113,4 +114,11 @@ class Unusable(Fatal):
 
     It must never be handled as a failure of a remote system. A command that encounters it exits. A server
     process reopens the database if the failure is temporary (`server.recovering`), and otherwise exits.
+    """
+
+
+class StatementTimeout(Unusable):
+    """A statement that the database server has canceled.
+
+    Its transaction was rolled back, and the database remains usable for other work (`store.timeouts`).
     """

@@ -166,6 +166,7 @@ EVENT_LABELS: Final = Choices(
         "fer-forward": Label("the existing booking service keeps failing"),
         "fer-address": Label("FER calls from an address that is not allowed"),
         "ferzl": Label("policy checks in FERZL keep failing"),
+        "jobs": Label("a background job keeps timing out"),
         "scheduled-audit": Label("the scheduled audit has failed"),
         "notifications": Label("notifications are not delivered"),
     }

@@ -46,6 +46,10 @@ _TEXTS: Final[dict[str, tuple[Message, Message]]] = {
         _("Citizens' sign-ins"),
         _("Run medmost check, and search the log for “citizen request failed”."),
     ),
+    RouteName.JOBS: (
+        _("A background job"),
+        _("Search the log for MM-STATE-TIMEOUT to find the job. The PostgreSQL log has its slow statement."),
+    ),
     RouteName.AUDIT: (_("The scheduled audit"), _("Remove the cause, and then run medmost audit.")),
     RouteName.NOTIFICATIONS: (
         _("Delivery of notifications"),

@@ -15,6 +15,7 @@ from medmost.app import App
 from medmost.domain.errors import MedmostError, Transient, Unusable
 from medmost.domain.record import Side
 from medmost.sleep import sleep_unless_stopped
+from medmost.store.timeouts import TimeoutGuard
 
 log = structlog.get_logger()
 MAX_STANDBY_SECONDS: Final = 15.0
@@ -58,9 +59,12 @@ async def run_job(app: App, job: Job, stop: asyncio.Event) -> None:
     Raises:
         MedmostError: An error that no retry can fix, such as a failure of the state database.
     """
+    timeouts = TimeoutGuard(app.database, app.context.clock)
     try:
         while not stop.is_set():
-            seconds = await _run_step(app, job)
+            seconds = await timeouts.attempt(job.name, partial(_run_step, app, job))
+            if seconds is None:
+                seconds = MAX_STANDBY_SECONDS
             if job.wakes_on:
                 await app.wakeup.wait(job.wakes_on, seconds)
             else:

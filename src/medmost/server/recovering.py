@@ -37,8 +37,11 @@ _ALWAYS_RETRIED: Final = (
     "MM-STATE-ROLLBACK",
     "MM-STATE-STANDBY",
 )
-_RETRIED_ONCE_STARTED: Final = ("MM-STATE-SERVER", "MM-STATE-WRITE")
-"""At the first start, these usually mean a wrong address, password or privilege, so the process exits."""
+_RETRIED_ONCE_STARTED: Final = ("MM-STATE-SERVER", "MM-STATE-WRITE", "MM-STATE-TIMEOUT")
+"""At the first start, these usually mean a wrong address, password or privilege, so the process exits.
+
+A timeout arrives here only from work without which the process must not write, such as renewing its leases.
+"""
 Open = Callable[[Config], contextlib.AbstractAsyncContextManager[App]]
 Serve = Callable[[App, asyncio.Event], Awaitable[None]]
 

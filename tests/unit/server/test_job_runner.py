@@ -27,7 +27,8 @@ def process(*, reachable=True, in_maintenance=False, leads=True):
     leaders = SimpleNamespace(leader_for=lambda _: SimpleNamespace(is_leader=is_leader))
     return SimpleNamespace(
         engine=SimpleNamespace(reachable={Side.EMIAS: reachable}, leaders=leaders),
-        context=SimpleNamespace(in_maintenance=maintenance),
+        context=SimpleNamespace(in_maintenance=maintenance, clock=None),
+        database=None,
         wakeup=Wakeup(),
     )
 

@@ -70,6 +70,8 @@ EventKind = Literal[
     "scheduled-audit-ok",
     "notifications",
     "notifications-ok",
+    "jobs",
+    "jobs-ok",
 ]
 """The type of an event. `reachable` and the `-ok` events end the incident that their counterpart started.
 

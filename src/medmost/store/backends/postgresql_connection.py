@@ -12,7 +12,7 @@ import psycopg
 from psycopg import errors
 from psycopg.conninfo import conninfo_to_dict
 
-from medmost.domain.errors import Unusable
+from medmost.domain.errors import StatementTimeout, Unusable
 from medmost.store.backends import postgresql_arrays
 from medmost.translation import gettext as _
 
@@ -265,6 +265,14 @@ def as_unusable(error: psycopg.Error, *, disconnected: bool = False) -> BaseExce
             _(
                 "the PostgreSQL server cannot write to the database ({words}): "
                 "check the free space on its disk"
+            ).format(words=_error_summary(error)),
+        )
+    if isinstance(error, errors.QueryCanceled) and not disconnected:
+        return StatementTimeout(
+            "MM-STATE-TIMEOUT",
+            _(
+                "a database statement took too long or was canceled ({words}): "
+                "retry, and if it fails again, find the statement in the PostgreSQL log"
             ).format(words=_error_summary(error)),
         )
     if disconnected or isinstance(

@@ -30,6 +30,7 @@ from medmost.store.leader import Leaders, Leadership, SoleProcess
 from medmost.store.poll_leases import PollLeases
 from medmost.store.records import cursors, deliveries, pairs, wakeups
 from medmost.store.retention import DAY
+from medmost.store.timeouts import TimeoutGuard
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import housekeeping
 from medmost.sync.engine.backlog import BacklogReader
@@ -124,31 +125,40 @@ class Engine:
             context, database, self.leaders.leader_for("clock"), self.schedule.clock_set_back
         )
         self.running = False
+        self._timeouts = TimeoutGuard(database, context.clock)
         self._environment_guard = environment_guard or EnvironmentGuard(context, database, systems)
 
     async def run(self, stop: asyncio.Event, roles: Collection[str] = ALL) -> None:
         """Run the loops for `roles` until `stop` is set.
 
-        Polling, housekeeping and remapping restart after an unexpected exception. Any other exception stops
-        all loops and is propagated. Pending work remains in the database.
+        Polling, housekeeping and remapping restart after an unexpected exception, and a statement timeout
+        affects only its own loop. Any other exception stops all loops and is propagated. Pending work remains
+        in the database.
         """
-        housekeeping_loop = failures.restarting(
-            partial(self._housekeeping_loop, stop, may_lead="schedule" in roles), stop
+
+        def restarting(name: str, loop: partial[Coroutine[Any, Any, None]]) -> Coroutine[Any, Any, None]:
+            return self._timeouts.keep_running(name, partial(failures.restarting, loop, stop), stop)
+
+        housekeeping_loop = restarting(
+            "housekeeping", partial(self._housekeeping_loop, stop, may_lead="schedule" in roles)
         )
         loops = [cancel_on_stop(housekeeping_loop, stop), self._wake_on_stop(stop)]
         loops.append(self.leaders.run_until(stop, delivers="deliver" in roles, polls="poll" in roles))
-        loops.append(failures.restarting(partial(remap.run, self.context, self.database, stop), stop))
-        loops += [cancel_on_stop(backlog.run(stop), stop) for backlog in self._backlogs.values()]
+        loops.append(restarting("remap", partial(remap.run, self.context, self.database, stop)))
+        loops += [
+            cancel_on_stop(restarting(f"backlog.{side}", partial(backlog.run, stop)), stop)
+            for side, backlog in self._backlogs.items()
+        ]
         if "deliver" in roles:
             loops += [deliverer.run(stop) for deliverer in self.deliverers.values()]
         if "poll" in roles:
             loops += [
-                cancel_on_stop(failures.restarting(partial(loop, side, stop), stop), stop)
+                cancel_on_stop(restarting(f"{name}.{side}", partial(loop, side, stop)), stop)
                 for side in BOTH
-                for loop in (self._poll_loop, self._watch_loop)
+                for name, loop in (("poll", self._poll_loop), ("watch", self._watch_loop))
             ]
             if self._quick_reads.is_enabled:
-                quick_reads = failures.restarting(partial(self._quick_reads.run, stop), stop)
+                quick_reads = restarting("quick_reads", partial(self._quick_reads.run, stop))
                 loops.append(cancel_on_stop(quick_reads, stop))
             self.schedule.start()
         if self.relay is not None and "relay" in roles:
@@ -364,7 +374,11 @@ class Engine:
         self, side: Side, kind: str, leadership: Leadership, on_page: ProgressCallback
     ) -> None:
         started_at = self.context.clock.now()
-        result = await self._poll_kind(side, kind, leadership, on_page)
+        poll = partial(self._poll_kind, side, kind, leadership, on_page)
+        result = await self._timeouts.attempt(f"poll.{side}.{kind}", poll)
+        if result is None:
+            self.schedule.postpone(side, kind)
+            return
         seconds = self.context.clock.now() - started_at
         overloaded = self.systems[side].health().overloaded
         if result.new:
@@ -389,7 +403,7 @@ class Engine:
             await self._clock_monitor.check()
             await self.outage_monitor.check(side)
             if side in self.pending_reads and self.reachable[side]:
-                await self._read_pending_records(side)
+                await self._attempt_pending_reads(side)
             await self.wakeup.wait(f"watch.{side}", WATCH_SECONDS)
 
     # ------------------------------------------------------------ housekeeping
@@ -399,24 +413,41 @@ class Engine:
         If `may_lead` is true, this process can also become the leader that runs the shared housekeeping.
         """
         leader = self.leaders.leader_for("schedule")
+        attempt = self._timeouts.attempt
+        purge = partial(housekeeping.run_housekeeping, self.context, self.database, leader, self._timeouts)
+        monotonic = asyncio.get_running_loop().time
         next_check = 0.0
         while not stop.is_set():
             if (now := self.context.clock.now()) >= next_check:
                 await self.database.check()
                 next_check = now + DAY
-            await housekeeping.checkpoint(self.context, self.database)
+            await attempt("checkpoint", partial(housekeeping.checkpoint, self.context, self.database))
+            has_backlog = False
             if is_leader := may_lead and await leader.is_leader():
-                await housekeeping.run_housekeeping(self.context, self.database, leader)
-                if await apply_end_dates(self.context, self.database):
+                has_backlog = await purge()
+                if await attempt("end_dates", partial(apply_end_dates, self.context, self.database)):
                     self.wakeup.notify("deliver.gosuslugi", "deliver.emias")
-            await self._environment_guard.check()
-            if is_leader and await self.freshness.check(self.outage_monitor.available_since()):
-                self.wakeup.notify("notify")
-            if is_leader and await check_waiting_bookings(self.context, self.database):
-                self.wakeup.notify("notify")
-            for side in BOTH if is_leader else ():
-                await self._read_pending_records(side)
-            await sleep_unless_stopped(stop, CHECKPOINT_SECONDS)
+            await attempt("environment", self._environment_guard.check)
+            if is_leader:
+                await self._run_leader_checks()
+            # A large purge uses the time between two checkpoints.
+            next_round = monotonic() + CHECKPOINT_SECONDS
+            while has_backlog and monotonic() < next_round and not stop.is_set():
+                has_backlog = await purge()
+            await sleep_unless_stopped(stop, max(0.0, next_round - monotonic()))
+
+    async def _run_leader_checks(self) -> None:
+        attempt = self._timeouts.attempt
+        if await attempt("freshness", partial(self.freshness.check, self.outage_monitor.available_since())):
+            self.wakeup.notify("notify")
+        if await attempt("waiting_bookings", partial(check_waiting_bookings, self.context, self.database)):
+            self.wakeup.notify("notify")
+        for side in BOTH:
+            await self._attempt_pending_reads(side)
+
+    async def _attempt_pending_reads(self, side: Side) -> None:
+        if await self._timeouts.attempt(f"reads.{side}", partial(self._read_pending_records, side)) is None:
+            self.pending_reads.add(side)
 
     async def _read_pending_records(self, side: Side, requested: set[tuple[str, str]] | None = None) -> bool:
         """Run pending single-record reads for one side, and return whether more may remain.

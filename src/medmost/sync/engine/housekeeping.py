@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import partial
 
 import structlog
@@ -16,34 +16,40 @@ from medmost.store.history import clinic_activity, journal
 from medmost.store.leader import Leader, Leadership
 from medmost.store.records import deliveries, pairs
 from medmost.store.retention import DAY
+from medmost.store.timeouts import TimeoutGuard
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.pruning import prune_batch
 from medmost.sync.pairs.causes import classify_next_batch
 from medmost.sync.pairs.clinics import index_next_batch, prepare_clinics
 from medmost.sync.pairs.context import Context
 
-MAX_PRUNE_BATCHES = 200
-"""The maximum number of batches per kind in one round of housekeeping."""
+STEP_SECONDS = 5.0
+"""The time after which a step starts no further batch in the same round."""
 
 
-async def run_housekeeping(context: Context, database: Database, leadership: Leadership) -> None:
-    """Purge expired data, one batch per transaction, while this process holds the leader lease."""
+async def run_housekeeping(
+    context: Context, database: Database, leadership: Leadership, timeouts: TimeoutGuard | None = None
+) -> bool:
+    """Run one round of purges, one batch per transaction, while this process holds the leader lease.
+
+    Return whether a step has run out of time. With `timeouts`, a statement timeout ends only its own step.
+    """
     now = context.clock.now()
     periods = context.retention
     journal_cutoff = now - periods.journal * DAY
+    monotonic = asyncio.get_running_loop().time
+    has_backlog = False
+
+    async def run_step(name: str, step: Callable[[], Awaitable[None]]) -> None:
+        await (step() if timeouts is None else timeouts.attempt(f"housekeeping.{name}", step))
 
     async def in_batches(purge: Callable[[Transaction], int]) -> None:
+        nonlocal has_backlog
+        deadline = monotonic() + STEP_SECONDS
         while await database.write(lambda tx: purge(tx) if leadership.holds(tx) else 0):
-            continue
-
-    await prepare_clinics(context, database)
-    await database.write(lambda tx: clinic_activity.start_counting(tx, now))
-    await in_batches(lambda tx: classify_next_batch(tx, context))
-    await in_batches(lambda tx: task_notes.purge(tx, now - periods.decided * DAY))
-    await in_batches(lambda tx: _purge_expired_pairs(tx, context.elapsed_time()))
-    for kind in context.horizons:
-        await _prune(context, database, leadership, kind)
-    await in_batches(lambda tx: retention.purge_journal(tx, context.cipher, journal_cutoff))
+            if monotonic() >= deadline:
+                has_backlog = True
+                return
 
     def purge_old(tx: Transaction) -> int:
         retention.purge_checkpoints(tx, now, journal_cutoff)
@@ -52,15 +58,20 @@ async def run_housekeeping(context: Context, database: Database, leadership: Lea
             for policy in retention.SIMPLE
         )
 
-    await in_batches(purge_old)
-    await in_batches(lambda tx: index_next_batch(tx, context))
-
-
-async def _prune(context: Context, database: Database, leadership: Leadership, kind: str) -> None:
-    """Prune a limited number of batches, so that a new horizon does not delay other housekeeping."""
-    for _ in range(MAX_PRUNE_BATCHES):
-        if not await database.write(lambda tx: leadership.holds(tx) and prune_batch(tx, context, kind)):
-            return
+    await run_step("listed_clinics", partial(prepare_clinics, context, database))
+    await run_step("activity", lambda: database.write(lambda tx: clinic_activity.start_counting(tx, now)))
+    batches: dict[str, Callable[[Transaction], int]] = {
+        "causes": lambda tx: classify_next_batch(tx, context),
+        "notes": lambda tx: task_notes.purge(tx, now - periods.decided * DAY),
+        "expired_pairs": lambda tx: _purge_expired_pairs(tx, context.elapsed_time()),
+        **{f"horizon.{kind}": partial(prune_batch, context=context, kind=kind) for kind in context.horizons},
+        "journal": lambda tx: retention.purge_journal(tx, context.cipher, journal_cutoff),
+        "retention": purge_old,
+        "clinics": lambda tx: index_next_batch(tx, context),
+    }
+    for name, batch in batches.items():
+        await run_step(name, partial(in_batches, batch))
+    return has_backlog
 
 
 async def checkpoint(context: Context, database: Database) -> None:

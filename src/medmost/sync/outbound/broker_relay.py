@@ -23,6 +23,7 @@ from medmost.sleep import sleep_unless_stopped
 from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.records import broker_marks, deliveries
+from medmost.store.timeouts import TimeoutGuard
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.broker_consumer import MIN_RECONNECT_SECONDS
 from medmost.sync.pairs.context import Context
@@ -53,7 +54,10 @@ class Relay:
 
     async def run(self, stop: asyncio.Event) -> None:
         """Publish references for both sides until `stop` is set."""
-        await asyncio.gather(*(self._loop(side, stop) for side in BOTH))
+        timeouts = TimeoutGuard(self._database, self._context.clock)
+        await asyncio.gather(
+            *(timeouts.keep_running(f"relay.{side}", partial(self._loop, side, stop), stop) for side in BOTH)
+        )
 
     async def _loop(self, side: Side, stop: asyncio.Event) -> None:
         attempts = 0

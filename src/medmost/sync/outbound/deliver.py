@@ -13,7 +13,7 @@ from functools import partial
 import structlog
 
 from medmost import failures
-from medmost.domain.errors import MedmostError
+from medmost.domain.errors import MedmostError, StatementTimeout
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import SendResult
 from medmost.domain.traffic.bulkheads import SlotsSnapshot
@@ -21,6 +21,7 @@ from medmost.domain.traffic.priorities import Priority, Rotation
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
 from medmost.store.records import deliveries, pairs, refs
+from medmost.store.timeouts import TimeoutGuard
 from medmost.store.transaction import Transaction
 from medmost.sync.drift.schema_check import SchemaCheck
 from medmost.sync.outbound.broker_consumer import BrokerFeed, ClaimFilter
@@ -93,13 +94,17 @@ class Deliverer:
         """Process deliveries until `stop` is set, then wait for the requests in flight."""
         feed_task = None if self._feed is None else asyncio.create_task(self._feed.run(stop))
         self._feed_running = feed_task is not None
-        try:
+
+        async def deliver() -> None:
             while not stop.is_set():
                 self.wakeup.reset(self.topic)
                 if not await self._commit_and_dispatch():
                     await self.wakeup.wait(self.topic, IDLE_SECONDS)  # a new result also ends the wait
                 if feed_task is not None and feed_task.done() and not stop.is_set():
                     feed_task.result()  # the feed ended before `stop`, which is a bug, so raise its error
+
+        try:
+            await TimeoutGuard(self.database, self.context.clock).keep_running(self.topic, deliver, stop)
         finally:
             self._feed_running = False
             if feed_task is not None:
@@ -125,8 +130,10 @@ class Deliverer:
 
         Return whether the caller should run another iteration immediately.
         """
-        if self._task_error is not None:
-            raise self._task_error
+        if (error := self._task_error) is not None:
+            if isinstance(error, StatementTimeout):  # its delivery is claimed again when the lease expires
+                self._task_error = None
+            raise error
         # Collect more results for this commit, but wait no longer than the last commit took.
         has_few_results = 0 < len(self._results) < self._commit_batch_size
         if self._in_flight and has_few_results and not self._may_defer_commit():
@@ -284,6 +291,9 @@ class Deliverer:
             self._taken = []
             try:
                 started, obsolete, due_sides, claimed = await self.database.write(work)
+            except StatementTimeout:
+                self._results[:0] = results  # the next commit stores them
+                raise
             except MedmostError:
                 raise
             except Exception as error:

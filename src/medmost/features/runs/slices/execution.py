@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
-from medmost.domain.errors import Fatal, MedmostError, Transient, Unusable
+from medmost.domain.errors import Fatal, MedmostError, StatementTimeout, Transient, Unusable
 from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.store import Selection, Slice
 from medmost.store.clock import StoreClock
@@ -30,9 +30,9 @@ async def execute_next(database: Database, clock: StoreClock, selection: Selecti
     try:
         await execute(claimed)
         claimed.state = "done"
-    except Unusable:
-        raise
     except MedmostError as error:
+        if isinstance(error, Unusable) and not isinstance(error, StatementTimeout):
+            raise
         claimed.state = "failed"
         claimed.result["error"] = [error.code, error.ru, error.en, isinstance(error, Transient)]
     finally:

@@ -6,6 +6,8 @@ from typing import Any
 
 import msgspec
 
+from medmost.store.transaction import Transaction
+
 
 class RecordFilter(msgspec.Struct, frozen=True, kw_only=True):
     """Filter criteria for a list of records.
@@ -28,6 +30,25 @@ class RecordFilter(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def matches_all(self) -> bool:
         return not self.clinic and self.assigned_to is None and self.older is None
+
+    def candidates(self, tx: Transaction, first: int, limit: int) -> list[int] | None:
+        """Return the next pair IDs that can match, from `first`. Return None if no index lists them."""
+        if self.assigned_to:
+            owned = f" UNION {self.owned[0]}" if self.owned[0] else ""
+            query = (
+                f"SELECT pair FROM (SELECT pair FROM assignment WHERE person = ?{owned}) AS assigned "
+                "WHERE pair >= ? ORDER BY pair"
+            )
+            values = [self.assigned_to, *self.owned[1], first]
+        elif self.clinic:
+            query = (  # see `pairs.state_query` for the list
+                "SELECT pair FROM record_clinic WHERE organization IN (?) AND pair >= ? "
+                "ORDER BY organization, pair"
+            )
+            values = [self.clinic, first]
+        else:
+            return None
+        return [id_ for (id_,) in tx.execute(f"{query} LIMIT {limit:d}", values)]
 
     def where(self, pair: str, since: str = "") -> tuple[str, list[Any]]:
         """Return SQL conditions to append to a WHERE clause, each prefixed with AND, and their parameters.

@@ -82,8 +82,8 @@ async def test_record_cost_is_independent_of_database_size(tmp_path: Path) -> No
     [
         lambda tx: pairs.ids_in_states(tx, ["policy", "visit"], ["level", "behind"], 10),
         lambda tx: pairs.open_ids(tx, "policy", 0, 10),
-        lambda tx: pairs.ids_at_side(tx, "policy", "emias", 0, 10),
-        lambda tx: pairs.ids_of_policies(tx, 0, 10, linked=False),
+        lambda tx: pairs.page_at_side(tx, "policy", "emias", 0, 10).ids,
+        lambda tx: pairs.page_of_policies(tx, 0, 10, linked=False).ids,
         lambda tx: paired_refs(tx, "policy", 0, 10)[0],
     ],
 )

@@ -109,10 +109,9 @@ async def _find_in_kind(app: App, kind: str, since_ms: int) -> list[LostRecord]:
             return await read_current(context, database, system, kind, ref)
 
     lost = []
-    after = 0
-    list_ids = partial(pair_queries.ids_changed_since, kind=kind, since_ms=since_ms, limit=PAGE)
-    while ids := await database.read(partial(list_ids, after=after)):
-        after = ids[-1]
+    changed = await database.read_long(partial(pair_queries.ids_changed_since, kind=kind, since_ms=since_ms))
+    for start in range(0, len(changed), PAGE):
+        ids = changed[start : start + PAGE]
         candidates = await database.read(partial(_candidates, context=context, ids=ids, since_ms=since_ms))
         page_refs = [ref for item in candidates for ref in (item.ref, *item.previous_refs) if ref]
         records = dict(zip(page_refs, await asyncio.gather(*map(read, page_refs)), strict=True))

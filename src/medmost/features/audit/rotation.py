@@ -14,9 +14,9 @@ from typing import Final
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.record import Side
 from medmost.features.audit import coverage
+from medmost.store.database import Database
 from medmost.store.history import journal
-from medmost.store.records import pair_queries
-from medmost.store.transaction import Transaction
+from medmost.store.records import pair_counts
 
 DAYS_PER_SPARE_NIGHT: Final = 15
 """A rotation ends one night early for so many of its days, so that a missed night does not make it late."""
@@ -47,42 +47,47 @@ class Rotation:
     def _nights(self) -> int:
         return self.days - self.days // DAYS_PER_SPARE_NIGHT
 
-    def ranges(self, tx: Transaction) -> list[tuple[int, int]]:
+    async def ranges(self, database: Database) -> list[tuple[int, int]]:
         """Return the rotating range and the range of the recent changes."""
-        recent_ms = max(self.since_ms, coverage.recent_since(tx, self.kind, self.side, self.until_ms))
-        start_ms = coverage.rotation_start(tx, self.kind, self.side)
+        recent_ms = await database.read(
+            lambda tx: coverage.recent_since(tx, self.kind, self.side, self.until_ms)
+        )
+        recent_ms = max(self.since_ms, recent_ms)
+        start_ms = await database.read(lambda tx: coverage.rotation_start(tx, self.kind, self.side))
         if not self.since_ms <= start_ms < recent_ms:
             start_ms = self.since_ms
-        share = self._share(tx, start_ms, recent_ms)
+        share = await self._share(database, start_ms, recent_ms)
         end_after = partial(
-            pair_queries.end_after, tx, self.kind, self.side, since_ms=start_ms, until_ms=recent_ms
+            pair_counts.end_after, database, self.kind, self.side, since_ms=start_ms, until_ms=recent_ms
         )
         # The range extends to the next record, because a part without records can be due too.
-        end_ms = end_after(size=share + 1)
+        end_ms = await end_after(size=share + 1)
         if end_ms < recent_ms:
-            end_ms = max(end_after(size=share), end_ms - 1)
+            end_ms = max(await end_after(size=share), end_ms - 1)
         return [(start_ms, end_ms), (recent_ms, self.until_ms)]
 
-    def _share(self, tx: Transaction, start_ms: int, recent_ms: int) -> int:
-        count = partial(pair_queries.count_between, tx, self.kind, self.side)
-        even_share = count(self.since_ms, self.until_ms) / self._nights
+    async def _share(self, database: Database, start_ms: int, recent_ms: int) -> int:
+        count = partial(pair_counts.count_between, database, self.kind, self.side)
+        even_share = await count(self.since_ms, self.until_ms) / self._nights
         sample_ms = int(GROWTH_SAMPLE_DAYS * DAY_SECONDS * 1000)
-        daily_changes = count(self.until_ms - sample_ms, self.until_ms) / GROWTH_SAMPLE_DAYS
+        daily_changes = await count(self.until_ms - sample_ms, self.until_ms) / GROWTH_SAMPLE_DAYS
         max_share = MAX_SHARES * even_share + MAX_GROWTH_DAYS * daily_changes
-        return math.ceil(max(1, even_share, min(self._needed_share(tx, start_ms, recent_ms), max_share)))
+        needed_share = await self._needed_share(database, start_ms, recent_ms)
+        return math.ceil(max(1, even_share, min(needed_share, max_share)))
 
-    def _needed_share(self, tx: Transaction, start_ms: int, recent_ms: int) -> float:
+    async def _needed_share(self, database: Database, start_ms: int, recent_ms: int) -> float:
         """Return the share that reaches each range by its last night, also those of the next rotation."""
-        installed_at = journal.first_entry_at(tx) or self.now
+        installed_at = await database.read(journal.first_entry_at) or self.now
+        verified = await database.read(lambda tx: coverage.ranges(tx, self.kind, self.side))
         nights_to_end = self._nights
         remaining = 0
         share = 0.0
-        for since_ms, until_ms, verified_at in coverage.ranges(tx, self.kind, self.side):
+        for since_ms, until_ms, verified_at in verified:
             age_days = (self.now - (verified_at or installed_at)) / DAY_SECONDS
             nights = self._nights + 1 - math.ceil(age_days - START_TOLERANCE_DAYS)
             if until_ms > start_ms:
                 part = (max(since_ms, start_ms), min(until_ms, recent_ms))
-                remaining += pair_queries.count_between(tx, self.kind, self.side, *part)
+                remaining += await pair_counts.count_between(database, self.kind, self.side, *part)
                 share = max(share, remaining / max(1, nights))
             elif until_ms > self.since_ms:
                 nights_to_end = min(nights_to_end, nights - 1)

@@ -38,13 +38,14 @@ class LocalRecords:
         while True:
 
             def load_page(tx: Transaction, after: int = after) -> tuple[int, list[Observation]]:
-                ids = pairs.ids_at_side(tx, kind, Side.GOSUSLUGI.value, after, PAGE)
+                ids, last = pairs.page_at_side(tx, kind, Side.GOSUSLUGI.value, after, PAGE)
                 rows = pairs.by_ids(tx, self._cipher, ids).values()
                 items = [_observation(kind, row.pair.gosuslugi) for row in rows]
-                return (ids[-1] if ids else 0), [item for item in items if item is not None]
+                return last or 0, [item for item in items if item is not None]
 
             after, observations = await self._database.read(load_page)
-            yield Page(tuple(observations), {})
+            if observations or not after:
+                yield Page(tuple(observations), {})
             if not after:
                 return
 

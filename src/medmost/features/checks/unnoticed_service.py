@@ -120,9 +120,9 @@ def _problems(groups: list[Age], needed: Mapping[tuple[str, str], float]) -> Ite
         if age.overdue:
             yield _("the oldest record was last verified {time} ago").format(time=_duration(age.seconds))
         elif age.limit_seconds is not None and seconds > time_for_reading(age.limit_seconds):
-            yield _("a pass takes {time}, but only {available} of that time is available for it").format(
-                time=_duration(seconds), available=_duration(time_for_reading(age.limit_seconds))
-            )
+            yield _(
+                "a pass takes about {time}, but only {available} of that time is available for it"
+            ).format(time=_duration(seconds), available=_duration(time_for_reading(age.limit_seconds)))
 
 
 def _fitting_days(

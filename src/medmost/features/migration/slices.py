@@ -22,7 +22,7 @@ from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.execution import execute_all
 from medmost.features.runs.slices.store import Selection, Slice
 from medmost.store.records import cursors
-from medmost.store.records.pair_queries import count_at_side
+from medmost.store.records.pair_queries import any_at_side
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.inbound.poll import PollLeaseLost, PollResult, ProgressCallback
 from medmost.sync.inbound.ranges import RangePoller
@@ -63,7 +63,7 @@ async def read_list(
         recent.mark_read(side, kind)
     else:
         # A list whose records are known needs a complete polling cycle, which also detects an emptied system.
-        is_first = unread and not await app.database.read(partial(count_at_side, side=side, kind=kind))
+        is_first = unread and not await app.database.read(partial(any_at_side, side=side, kind=kind))
         await reader.start(entire_list if is_first else poll, may_resume=unread)
     if not await reader.execute():
         finish = partial(_finish, parts=await reader.refresh(), kind=kind, side=side)

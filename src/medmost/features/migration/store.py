@@ -9,6 +9,9 @@ from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, Priority, last
 from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS, TRIAL_WAIT_REASONS, WaitReason
 from medmost.store.transaction import Transaction
 
+PAGE_SIZE: Final = 4000
+_MIN_RANK: Final = -(2**62)
+_PENDING: Final = ("due", "in_flight", "waiting", "awaiting_answer")
 _HELD: Final = (
     *TRIAL_WAIT_REASONS,
     WaitReason.HELD_FIELD,
@@ -22,12 +25,27 @@ _HELD: Final = (
 
 def count_recent(tx: Transaction, kinds: Sequence[str], read_at: float) -> int:
     """Count the pending deliveries to Gosuslugi, except for old history and changes after `read_at`."""
-    query = (
-        "SELECT COUNT(*) FROM delivery WHERE state IN ('due', 'in_flight', 'waiting', 'awaiting_answer') "
-        f"AND side = 'gosuslugi' AND kind IN ({','.join('?' * len(kinds))}) "
-        "AND rank <= ? AND (rank >= ? OR first_at <= ?) "
+    return sum(_count_in_state(tx, kind, state, read_at) for kind in set(kinds) for state in _PENDING)
+
+
+def _count_in_state(tx: Transaction, kind: str, state: str, read_at: float) -> int:
+    """Count in pages, because a city's recent deliveries are too many for one statement."""
+    following = (
+        "FROM delivery WHERE state = ? AND side = 'gosuslugi' AND kind = ? AND rank <= ? "
+        "AND (rank, pair) > (?, ?) ORDER BY rank, pair"
+    )
+    count_query = (
+        f"SELECT COUNT(*) FROM (SELECT state, rank, first_at, reason {following} LIMIT {PAGE_SIZE}) AS page "
+        "WHERE (rank >= ? OR first_at <= ?) "
         f"AND NOT (state = 'waiting' AND ({' OR '.join(['reason LIKE ?'] * len(_HELD))}))"
     )
-    ranks = (last_rank(Priority.RECENT_HISTORY, read_at), FIRST_HISTORY_RANK)
-    values = (*kinds, *ranks, read_at, *(f"{reason}%" for reason in _HELD))
-    return int(tx.execute(query, values).fetchone()[0])
+    end_query = f"SELECT rank, pair {following} LIMIT 1 OFFSET {PAGE_SIZE - 1}"
+    counted = (FIRST_HISTORY_RANK, read_at, *(f"{reason}%" for reason in _HELD))
+    total = 0
+    position: Sequence[int] | None = (_MIN_RANK, 0)
+    while position is not None:
+        page = (state, kind, last_rank(Priority.RECENT_HISTORY, read_at), *position)
+        count = tx.execute(count_query, (*page, *counted))
+        position = tx.execute(end_query, page).fetchone()
+        total += count.fetchone()[0]
+    return total

@@ -70,18 +70,6 @@ def of_pairs(tx: Transaction, pairs: Sequence[int]) -> dict[int, str]:
     return dict(query_in(tx, "SELECT pair, organization FROM record_clinic WHERE pair IN (?…)", (), pairs))
 
 
-def pair_ids(
-    tx: Transaction, organization: str, kind: str, states: Sequence[str], *, after: int, limit: int
-) -> list[int]:
-    """Return the IDs above `after` of a clinic's pairs, oldest first. No other clinic's row is read."""
-    query = (
-        "SELECT id FROM record_clinic CROSS JOIN pair WHERE organization = ? AND record_clinic.pair > ? "
-        f"AND pair.id = record_clinic.pair AND kind = ? AND state IN ({','.join('?' * len(states))}) "
-        "ORDER BY record_clinic.pair LIMIT ?"
-    )
-    return [id_ for (id_,) in tx.execute(query, (organization, after, kind, *map(str, states), limit))]
-
-
 def organizations(tx: Transaction, limit: int, *, only_listed: bool = False) -> list[str]:
     """Return the distinct OIDs of clinics that have indexed records or double-entry comparisons.
 

@@ -67,10 +67,10 @@ def prune(tx: Transaction, kind: str, first_day: int, *, keep_gosuslugi: bool = 
     for side, column in ((Side.EMIAS, 4), (Side.GOSUSLUGI, 2)):
         if any(row[column] == Presence.HERE for row in rows):
             mark_incomplete(tx, kind, side)
-    pruned = [(id_,) for id_ in ids if id_ not in retained]
-    tx.executemany("DELETE FROM former_key WHERE pair = ?", pruned)
-    tx.executemany("UPDATE comparison SET body = NULL, patient_index = NULL WHERE pair = ?", pruned)
-    pairs.delete(tx, [id_ for (id_,) in pruned])
+    pruned = [id_ for id_ in ids if id_ not in retained]
+    query_in(tx, "DELETE FROM former_key WHERE pair IN (?…)", (), pruned)
+    query_in(tx, "UPDATE comparison SET body = NULL, patient_index = NULL WHERE pair IN (?…)", (), pruned)
+    pairs.delete(tx, pruned)
     return len(ids)
 
 

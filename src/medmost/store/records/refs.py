@@ -177,10 +177,13 @@ def save(
         )
 
 
-def delete_side(tx: Transaction, kind: str, side: str) -> None:
-    """Delete all refs of one kind and side, so that new records can reuse the IDs."""
+def delete_batch(tx: Transaction, kind: str, side: str, limit: int) -> int:
+    """Delete refs of one kind and side, so that new records can reuse the IDs. Return their number."""
     lock_exclusive(tx)
-    tx.execute("DELETE FROM alias WHERE kind = ? AND side = ?", (kind, side))
+    query = "SELECT ref FROM alias WHERE kind = ? AND side = ? ORDER BY ref LIMIT ?"
+    refs = [ref for (ref,) in tx.execute(query, (kind, side, limit))]
+    query_in(tx, "DELETE FROM alias WHERE kind = ? AND side = ? AND ref IN (?…)", (kind, side), refs)
+    return len(refs)
 
 
 def add_previous_keys(tx: Transaction, rows: Sequence[tuple[str, bytes, int]]) -> None:

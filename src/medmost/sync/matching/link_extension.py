@@ -59,12 +59,12 @@ def search_next_batch(tx: Transaction, context: Context) -> bool:
     if not position:
         return False
     phase, _, after = position.partition(" ")
-    ids = pairs.ids_of_policies(tx, int(after), BATCH_SIZE, linked=phase == "linked")
+    ids, last = pairs.page_of_policies(tx, int(after), BATCH_SIZE, linked=phase == "linked")
     work = WorkingSet(tx, context)
     work.load(ids)
     compare_policies(tx, context, [work.rows[id_] for id_ in ids])
     next_phase = {"linked": "all 0", "all": ""}[phase]
-    next_position = f"{phase} {ids[-1]}" if ids else next_phase
+    next_position = next_phase if last is None else f"{phase} {last}"
     settings.set_setting(tx, SEARCH, next_position)
     return bool(next_position)
 

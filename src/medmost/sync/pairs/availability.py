@@ -108,6 +108,6 @@ def _clear_offers(tx: Transaction) -> None:
 
 def _index_batch(tx: Transaction, cipher: Cipher, kind: str, after: int) -> int | None:
     """Index the next batch of pairs. Return the last pair ID, or None if no pairs remain."""
-    ids = pairs.ids_at_side(tx, kind, Side.EMIAS.value, after, BATCH_SIZE)
+    ids, last = pairs.page_at_side(tx, kind, Side.EMIAS.value, after, BATCH_SIZE)
     index_offers(tx, pairs.by_ids(tx, cipher, ids).values())
-    return ids[-1] if ids else None
+    return last

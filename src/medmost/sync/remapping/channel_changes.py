@@ -18,7 +18,7 @@ from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.history import journal
-from medmost.store.records import cursors, deliveries, pairs, refs
+from medmost.store.records import cursors, deliveries, pair_queries, pairs, refs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
@@ -41,7 +41,7 @@ def verify_channels(tx: Transaction, context: Context, channels: Mapping[str, st
         stored = settings.setting(tx, f"channel.{kind}") or EXCHANGE
         if configured == stored or {configured, stored} <= EXCHANGE_CHANNELS:
             continue
-        if pairs.ids_at_side(tx, kind, Side.GOSUSLUGI.value, 0, 1):
+        if pair_queries.any_at_side(tx, Side.GOSUSLUGI, kind, include_deleted=True):
             raise _channel_changed_error(kind, stored, configured)
         settings.set_setting(tx, f"channel.{kind}", configured)
         cursors.delete_cursor(tx, Side.GOSUSLUGI.value, kind)
@@ -66,16 +66,16 @@ async def reset_channel(context: Context, database: Database, kind: str, actor: 
     The records themselves remain in both systems. An interrupted call can be resumed by calling this function
     again. Raise `Fatal` (MM-CHANNEL-BUSY) if the kind is not stopped or still has a request in flight.
     """
-    total = after = 0
-    while True:
-        last_id, count = await database.write(partial(_reset_batch, context=context, kind=kind, after=after))
-        total = total + count
-        after = last_id
-        if not count:
-            break
+    total = 0
+    after: int | None = 0
+    while after is not None:
+        after, count = await database.write(partial(_reset_batch, context=context, kind=kind, after=after))
+        total += count
+    delete_refs = partial(refs.delete_batch, kind=kind, side=Side.GOSUSLUGI.value, limit=BATCH)
+    while await database.write(delete_refs) == BATCH:
+        continue
 
     def finish(tx: Transaction) -> None:
-        refs.delete_side(tx, kind, Side.GOSUSLUGI.value)
         cursors.delete_cursor(tx, Side.GOSUSLUGI.value, kind)
         entry = {"act": "channel.forget", "kind": kind, "forgotten": total, "actor": actor}
         journal.append(tx, context.writer, context.clock.now(), entry, [])
@@ -84,8 +84,8 @@ async def reset_channel(context: Context, database: Database, kind: str, actor: 
     return total
 
 
-def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tuple[int, int]:
-    """Clear the Gosuslugi side of one batch of pairs. Return the last pair ID and the batch size."""
+def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tuple[int | None, int]:
+    """Clear the Gosuslugi side of one page of pairs. Return its last ID and the number of cleared pairs."""
     if stages.stages(tx)[kind].stage != Stage.STOPPED or deliveries.any_in_flight(
         tx, kind, Side.GOSUSLUGI.value
     ):
@@ -95,7 +95,7 @@ def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tu
                 "stop the data type (medmost stage set {kind} stopped) and wait for its requests to finish"
             ).format(kind=kind),
         )
-    ids = pairs.ids_at_side(tx, kind, Side.GOSUSLUGI.value, after, BATCH)
+    ids, last = pairs.page_at_side(tx, kind, Side.GOSUSLUGI.value, after, BATCH)
     work = UnitOfWork(tx, context, "channel.forget")
     work.load(ids)
     for row in (work.rows[id_] for id_ in ids):
@@ -107,4 +107,4 @@ def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tu
         replan(work, row)
     if ids:
         finish(work, forgotten=len(ids))
-    return (ids[-1] if ids else after), len(ids)
+    return last, len(ids)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from random import Random
 
 from medmost.domain.record import FieldKey
-from medmost.store.records import clinics as record_clinics
+from medmost.store.filters import RecordFilter
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -29,13 +29,11 @@ def pairs_with_field(
     With `clinic`, only its pairs are read, once the pairs from before an upgrade have been indexed.
     """
     is_indexed = bool(clinic) and is_index_complete(tx)
+    scope = RecordFilter(clinic=clinic if is_indexed else "")
     size = PROBE_SCAN_BATCH_SIZE
     after = 0
     for _ in range(MAX_PROBE_SCAN_PAIRS // size):
-        if is_indexed:
-            ids = record_clinics.pair_ids(tx, clinic, key.kind, STATES_WITH_VALUES, after=after, limit=size)
-        else:
-            ids = pairs.ids_in_states(tx, [key.kind], STATES_WITH_VALUES, size, after=after)
+        ids = pairs.ids_in_states(tx, [key.kind], STATES_WITH_VALUES, size, after=after, record_filter=scope)
         rows = pairs.by_ids(tx, context.cipher, ids).values()
         own = (row for row in rows if clinic in ("", owning_clinic(row.pair)))
         yield [row for row in own if has_field(context, key, path, row)]

@@ -9,7 +9,7 @@ from typing import Final
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.record import Side
 from medmost.domain.traffic.pass_costs import PassCost, ReportShape, cost_of_reports, cost_of_standalone
-from medmost.store.records import memberships, pair_queries, pairs, upcoming
+from medmost.store.records import memberships, pair_counts, pair_queries, pairs, upcoming
 from medmost.store.records.pairs import PairRow
 from medmost.store.records.passes import load_passes
 from medmost.store.transaction import Transaction
@@ -64,9 +64,9 @@ class CostEstimate:
     def _listing(self, tx: Transaction, kind: str, since_ms: int) -> PassCost:
         definition = self._definitions[kind]
         if since_ms and definition.lists_changes:
-            count = pair_queries.count_since(tx, kind, Side.EMIAS, since_ms)
+            count = pair_counts.estimate_changed(tx, kind, since_ms)
         else:
-            count = pair_queries.count_at_side(tx, Side.EMIAS, kind)
+            count = pair_counts.estimate_in_emias(tx, kind)
         if definition.fhir and self._kinds.get(REPORT) == kind:
             return self._reports(tx, kind, since_ms, count)
         single_reads = count if definition.list.rows == "short" else 0
@@ -77,9 +77,11 @@ class CostEstimate:
         """Return the cost of FHIR results. Only the pass over all of them lists the Observations."""
         seen = max(load_passes(tx, kind, "all").rows_per_page, load_passes(tx, kind, "recent").rows_per_page)
         page_size = seen or min(self._page_size, FHIR_PAGE_SIZE)
-        linked = pair_queries.count_to_verify(tx, kind, since_ms)
+        linked = pair_counts.estimate_changed(tx, kind, since_ms, pair_queries.TO_VERIFY)
         shape = self._shape(tx, kind)
-        standalone = len(pair_queries.refs_with_prefix(tx, kind, STANDALONE_PREFIX, since_ms))
+        standalone = pair_counts.estimate_changed(
+            tx, kind, since_ms, pair_queries.has_prefix(STANDALONE_PREFIX)
+        )
         if since_ms:
             reports = max(0, count - standalone)
             linked_reports = linked * reports / max(count, 1)
@@ -134,7 +136,7 @@ class CostEstimate:
             is_per_record = 2 * distinct >= len(docs)  # like a slot, and unlike a doctor
             reads: float = count if is_per_record else min(distinct, count)
             if (polled := self._kinds.get(config.of)) is not None:
-                listed = pair_queries.count_at_side(tx, Side.EMIAS, polled)
+                listed = pair_counts.estimate_in_emias(tx, polled)
                 reads = min(reads, 2 * max(self._pages(tx, polled, listed), 1))
             total += reads
         return total

@@ -1,5 +1,6 @@
 """The rotation of the nightly audit verifies every range in time, while its list grows and shrinks."""
 
+import asyncio
 import sqlite3
 
 import pytest
@@ -7,7 +8,7 @@ import pytest
 from medmost.domain.record import Side
 from medmost.features.audit import coverage
 from medmost.features.audit.rotation import Rotation
-from medmost.store.records.pair_queries import count_between
+from medmost.store.records.pair_counts import count_between
 
 DAY = 86400
 DAY_MS = DAY * 1000
@@ -24,6 +25,9 @@ class Records:
             self.work()
         coverage.mark_verified(tx, *LIST, since_ms=0, until_ms=self.day * DAY_MS, at=self.day * DAY)
 
+    async def read(self, work):
+        return work(self.tx)
+
     def work(self, horizon_days=9999):
         self.tx.executemany(
             "INSERT INTO pair VALUES ('result', ?)", [(self.day * DAY_MS + 9 * n,) for n in range(20)]
@@ -37,11 +41,11 @@ class Records:
         rotation = Rotation(
             kind="result", side=Side.EMIAS, days=days, now=now, since_ms=0, until_ms=now * 1000
         )
-        share, recent = rotation.ranges(self.tx)
+        share, recent = asyncio.run(rotation.ranges(self))
         coverage.set_rotation_start(self.tx, *LIST, share[1] if share[1] < recent[0] else 0)
         for since_ms, until_ms in (share, recent):
             coverage.mark_verified(self.tx, *LIST, since_ms=since_ms, until_ms=until_ms, at=now)
-        return count_between(self.tx, *LIST, *share)
+        return asyncio.run(count_between(self, *LIST, *share))
 
     def age_days(self):
         return self.day - min(at for _, _, at in coverage.ranges(self.tx, *LIST)) / DAY

@@ -123,8 +123,11 @@ def migrate_free_text(tx: Transaction, cipher: Cipher) -> None:
 
 def delete_free_text(tx: Transaction, cipher: Cipher, patients: Collection[bytes]) -> None:
     """Delete the free text from every proposal that affects one of the patients."""
-    for row in tx.execute(f"SELECT {_COLUMNS} FROM bulk ORDER BY id").fetchall():
+    query = f"SELECT {_COLUMNS} FROM bulk WHERE id > ? ORDER BY id LIMIT 1"  # a proposal can be large
+    after = 0
+    while patients and (row := tx.execute(query, (after,)).fetchone()):
         proposal = _from_row(cipher, row)
+        after = proposal.id
         if not set(patients).isdisjoint(_affected_patients(tx, proposal)):
             proposal.words = multi_patient.encrypt(cipher, (), {})
             update_body(tx, cipher, proposal)

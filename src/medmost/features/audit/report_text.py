@@ -16,6 +16,7 @@ Labels = Mapping[str, Message]
 _LABELS: Final[dict[str, Message]] = {
     "title": _("Audit of Gosuslugi and EMIAS"),
     "healthy": _("The systems agree: no unknown differences"),
+    "connecting": _("The audit is incomplete: the records of newly connected clinics are still being queued"),
     "unhealthy": _("New differences were found"),
     "started": _("Started"),
     "finished": _("Finished"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import Final
 
 from medmost.app import App
@@ -20,18 +21,19 @@ from medmost.features.clinics.schemas import (
 from medmost.features.common.clinic_names import clinic_names
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.pairs.clinics_service import MAX_CLINICS
-from medmost.store.controls import clinic_connections
+from medmost.store.controls import clinic_connections, connection_scans
 from medmost.store.controls.clinic_connections import LATER_KINDS, OTHERS, Connections, Proposal
 from medmost.store.history import clinic_activity
 from medmost.store.records import clinics
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.pairs.clinics import REVIEW_STATES
-from medmost.sync.rereads.due_pairs import recheck_next_batch
+from medmost.sync.rereads.connections import plan_next_batch
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
 DEPARTMENT_SEPARATOR: Final = ".0."
 """In the federal register, this separates the OID of an organization from the number of its department."""
+MAX_BATCHES_WITHOUT_SERVICE: Final = 50
 _UNCOPIED_STATES: Final = (PairState.BEHIND, *(s for s in REVIEW_STATES if s != PairState.WITHHELD))
 _NO_CLINIC_FIELD: Final = _(
     "The mapping of {kind} does not read the clinic (organization_oid), so all of its records follow "
@@ -74,7 +76,8 @@ async def connect_clinics(app: App, request: ConnectClinics) -> ConnectionChange
                     connected.append(oid)
                 elif proposal is own_proposal:
                     proposed.append(oid)
-            clinic_connections.recheck_withheld(tx, kind, connected)
+            if connected and kind != LATER_KINDS:
+                connection_scans.start_connection(tx, kind, connected)
             _record(tx, app, "clinics.proposed", proposed, actor=request.actor, kind=kind)
             _record(tx, app, "clinics.connect", connected, actor=request.actor, kind=kind)
         return _save(tx, app, connections, oids, request.kind)
@@ -96,8 +99,8 @@ async def disconnect_clinics(app: App, request: DisconnectClinics) -> Connection
         connections, oids = _load_for_change(tx, app, request.clinics)
         for kind in kinds:
             table = connections[kind]
-            if any(map(table.is_connected, oids)):
-                clinic_connections.recheck_uncopied(tx, kind, _UNCOPIED_STATES)
+            if kind != LATER_KINDS and any(map(table.is_connected, oids)):
+                connection_scans.start_disconnection(tx, kind, oids, _UNCOPIED_STATES)
             changed = [oid for oid in oids if table.entries.get(oid, True) or oid in table.proposals]
             for oid in changed:
                 table.entries[oid] = False
@@ -107,6 +110,10 @@ async def disconnect_clinics(app: App, request: DisconnectClinics) -> Connection
 
     change = await app.database.write(write)
     await _start_rechecks(app)
+    # The disconnection already applies, but the status and audits report the clinic's records as queued.
+    is_unfinished = partial(connection_scans.is_disconnecting, kinds=kinds)
+    while not app.engine.running and await app.database.read(is_unfinished):
+        await plan_next_batch(app.context, app.database)
     return change
 
 
@@ -129,7 +136,7 @@ def _selected_kinds(app: App, kind: str | None) -> list[str]:
 def _load_for_change(tx: Transaction, app: App, requested: Sequence[str]) -> tuple[Connections, list[str]]:
     """Return the connections and the validated OIDs.
 
-    The lock makes other writers finish first, so the rechecks cover every pair that they have planned.
+    The lock makes other writers finish first, so the scans cover every pair that they have planned.
     """
     lock_exclusive(tx)
     connections = clinic_connections.load(tx)
@@ -177,13 +184,10 @@ def _save(
 
 
 async def _start_rechecks(app: App) -> None:
-    """Plan the first batch of pairs again, or all of them if no service will.
-
-    The engine of this process continues with the others, and so does the housekeeping of any process.
-    """
-    while await app.database.write(lambda tx: recheck_next_batch(tx, app.context)) and not app.engine.running:
-        continue
-    app.context.schema_watch.to_read.add(Side.EMIAS)
+    """Plan the first pairs again. Any service continues with the others, and so do `sync` and `migrate`."""
+    for _batch in range(1 if app.engine.running else MAX_BATCHES_WITHOUT_SERVICE):
+        if not await plan_next_batch(app.context, app.database):
+            break
     app.wakeup.notify("deliver.gosuslugi")
 
 

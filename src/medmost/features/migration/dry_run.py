@@ -34,6 +34,7 @@ from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.rereads import connections
 from medmost.systems.adapter.patients import DIRECTORY
 from medmost.systems.contract import System
 from medmost.systems.http.context_vars import set_temporarily
@@ -118,6 +119,7 @@ async def _build_plan(
     progress: Progress,
 ) -> Plan:
     plan = Plan(read=dict.fromkeys(BOTH, 0))
+    await connections.plan_all(context, scratch)
     first_new_id = await scratch.read(pairs.next_id)
     for kind in kinds:
         for side in BOTH:

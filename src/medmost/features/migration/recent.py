@@ -16,6 +16,7 @@ from medmost.features.common.service import append_journal_entry
 from medmost.features.migration.store import count_recent
 from medmost.features.runs import store as runs
 from medmost.features.runs.progress import RunTracker
+from medmost.store.controls import connection_scans
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import timed_read
 from medmost.store.records import pairs
@@ -93,7 +94,12 @@ class RecentRecords:
         return pause_seconds
 
     def _count_pending(self, tx: Transaction, read_at: float) -> int | None:
-        """Count the recent deliveries that need no user. Return None if no such kind is being written."""
+        """Count the recent deliveries that need no user.
+
+        Return None if no such kind is being written, or a connected clinic's records are not all queued.
+        """
+        if connection_scans.connecting_kinds(tx).intersection(self.kinds):
+            return None
         stages = kind_stages.stages(tx)
         if not any(stages[kind].stage.share for kind in self.kinds):
             return None

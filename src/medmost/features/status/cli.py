@@ -87,10 +87,30 @@ def _print_excluded(result: Status) -> None:
         "not_connected": _("Records not counted because their clinic is not connected: {count}")
     }
     totals = {name: sum(getattr(counts, name) for counts in result.kinds.values()) for name in notes}
-    totals["withheld"] -= totals["not_connected"]
+    # During a connection, the restricted records cannot be told from those that are about to be queued.
+    settled = [counts for counts in result.kinds.values() if not counts.connecting]
+    totals["withheld"] = sum(counts.withheld - counts.not_connected for counts in settled)
+    margins = {
+        "withheld": sum(counts.not_connected_margin for counts in settled),
+        "not_connected": sum(counts.not_connected_margin for counts in result.kinds.values()),
+    }
     for name, note in notes.items():
-        if totals[name]:
+        if margin := margins.get(name):
+            print_localized(note.format(count=localized(_describe_estimate(totals[name], margin))))
+        elif totals[name]:
             print_localized(note.format(count=totals[name]))
+    if kinds := [display_name(name) for name, counts in result.kinds.items() if counts.connecting]:
+        message = _(
+            "The records of newly connected clinics are still being queued: {kinds}. "
+            "If the service is stopped, run medmost sync"
+        )
+        print_localized(message.format(kinds=", ".join(kinds)), style="yellow")
+
+
+def _describe_estimate(count: int, margin: int) -> Message:
+    if count <= margin:
+        return _("fewer than {count}").format(count=count + margin)
+    return _("about {count}").format(count=count)
 
 
 def _print_connection(connection: Connection, code: str | None = None) -> None:

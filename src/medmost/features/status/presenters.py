@@ -83,6 +83,7 @@ class KindView(msgspec.Struct, frozen=True, kw_only=True):
     share: float  # 0…100
     percent: str
     behind: int
+    connecting: bool
     held: list[tuple[str, str, int]]  # state, label, count
     held_sum: int
     aside: int
@@ -166,7 +167,8 @@ def build_overview(
 def _is_everything_in_sync(status: Status) -> bool:
     """Return whether every kind has been polled recently, and nothing is held, queued or left to do."""
     has_work = status.tasks.open or status.tasks.waiting or any(structs.astuple(status.deliveries))
-    return not has_work and all(
+    is_connecting = any(kind.connecting for kind in status.kinds.values())
+    return not (has_work or is_connecting) and all(
         kind.level == _exchanged(kind) and kind.freshness_seconds is not None and not kind.stale
         for kind in status.kinds.values()
     )
@@ -345,6 +347,7 @@ def _kind_view(name: str, status: KindStatus, lang: Lang, titles: Titles) -> Kin
         share=in_sync * 1000 // exchanged / 10 if exchanged > 0 else 100,
         percent=_percent(in_sync, exchanged, lang),
         behind=status.behind,
+        connecting=status.connecting,
         held=held,
         held_sum=sum(count for _, _, count in held),
         aside=pairs - exchanged,

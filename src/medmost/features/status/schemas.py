@@ -46,7 +46,8 @@ class KindStatus(Struct, kw_only=True):
     `named` contains the references of the records that need an operator, by state. `stale` lists the systems
     whose last successful poll is too old. `unreadable_keys` contains the first references of the records
     that make every create in their system search for a duplicate first. `not_connected` is the part of
-    `withheld` whose clinic is not connected.
+    `withheld` whose clinic is not connected. If `not_connected_margin` is not 0, that number is an estimate
+    with this likely error. `connecting` means that `withheld` may still include a connected clinic's records.
     """
 
     stage: str
@@ -70,6 +71,8 @@ class KindStatus(Struct, kw_only=True):
     stale: list[str]
     unreadable_keys: dict[str, list[str]] = {}
     not_connected: int = 0
+    not_connected_margin: int = 0
+    connecting: bool = False
 
 
 class Deliveries(Struct, kw_only=True):
@@ -140,11 +143,13 @@ class Status(Struct, kw_only=True):
 
 
 def is_in_sync(status: Status) -> bool:
-    """Return whether no delivery is pending and no pair is out of date or blocked.
+    """Return whether no delivery or clinic's connection is pending, and no pair is out of date or blocked.
 
     Conflicts, invalid records and foreign records are ignored, because they are expected to wait for an
     operator.
     """
+    if any(kind.connecting for kind in status.kinds.values()):
+        return False
     no_deliveries = not any(structs.astuple(status.deliveries))
     return no_deliveries and not any(
         getattr(kind, state) for kind in status.kinds.values() for state in BLOCKING

@@ -19,6 +19,7 @@ from medmost.store.database import timed_read
 from medmost.store.records import deliveries
 from medmost.sync.inbound.poll import PollResult
 from medmost.sync.remapping.end_dates import apply_end_dates
+from medmost.sync.rereads import connections
 from medmost.systems.http.page_sizes import PageTimeout
 
 
@@ -78,7 +79,7 @@ async def until_delivered(app: App) -> None:
 async def deliver_all(
     app: App, poll_results: dict[tuple[Side, str], PollResult], progress: Progress
 ) -> SyncResult:
-    """Deliver until the engine is idle, and report progress in the meantime.
+    """Finish any pending connection of a clinic, deliver until the engine is idle, and report progress.
 
     Return the number of records that were polled, the polling errors by kind and side, and the resulting
     status.
@@ -95,6 +96,9 @@ async def deliver_all(
 
     reporter = asyncio.create_task(report_progress())
     try:
+        if await connections.plan_all(app.context, app.database):
+            app.wakeup.notify("deliver.gosuslugi")
+            await app.engine.read_single_records()
         await until_delivered(app)
     finally:
         reporter.cancel()

@@ -1,8 +1,7 @@
 """Plan or read the pairs whose time has come (`store.records.rechecks`).
 
-These are retained slots that have passed, records that wait for a policy, closed pairs with an open task, the
-records of a clinic that was connected or disconnected, and the appointments that an earlier release left for
-an operator.
+These are retained slots that have passed, records that wait for a policy, closed pairs with an open task, and
+the appointments that an earlier release left for an operator.
 """
 
 from __future__ import annotations
@@ -24,6 +23,12 @@ def recheck_next_batch(tx: Transaction, context: Context) -> bool:
     """Process a batch of due entries, and return whether there was one."""
     if not (entries := rechecks.take_due(tx, context.clock.now())):
         return False
+    recheck(tx, context, entries)
+    return True
+
+
+def recheck(tx: Transaction, context: Context, entries: list[tuple[int, str]]) -> None:
+    """Plan each pair again or, if its entry names a side, request a read of its record there."""
     work = UnitOfWork(tx, context, "read")
     work.load({id_ for id_, _ in entries})
     for id_, side in entries:
@@ -37,7 +42,6 @@ def recheck_next_batch(tx: Transaction, context: Context) -> bool:
             _reopen_rejection(row.pair, context.kind(row.pair.kind))
             replan(work, row)
     finish(work)
-    return True
 
 
 def _reopen_rejection(pair: Pair, kind: Kind) -> None:

@@ -14,13 +14,13 @@ from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.domain.safety_stops import ChangeType
 from medmost.store import settings
-from medmost.store.controls import clinic_connections, safety_stops, stages
+from medmost.store.controls import clinic_connections, connection_scans, safety_stops, stages
 from medmost.store.controls.clinic_connections import OTHERS, Connections, KindConnections
 from medmost.store.transaction import Transaction
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.outbound import send_guard
 from medmost.sync.pairs.context import Context
-from medmost.sync.rereads.due_pairs import recheck_next_batch
+from medmost.sync.rereads.connections import plan_all
 from medmost.sync.rereads.patient_links import close_link
 from medmost.systems.http.pacing import Caller, calling_as
 from support.memory.app import MemoryEnv
@@ -101,7 +101,7 @@ def test_waiting_history_obeys_a_new_control(tmp_path: Path, control: str) -> No
         stages.set_stage(tx, "result", "full")
         settings.pause_system(tx, "gosuslugi", False)
         clinic_connections.save(tx, Connections())
-        clinic_connections.recheck_withheld(tx, "result", [OTHERS])
+        connection_scans.start_connection(tx, "result", [OTHERS])
 
     async def scenario() -> None:
         async with limited_env(tmp_path, LimitedApi(60)) as (env, target):
@@ -115,7 +115,7 @@ def test_waiting_history_obeys_a_new_control(tmp_path: Path, control: str) -> No
             assert results(env, Side.GOSUSLUGI) == sent
             assert 0 < len(sent) < 30
             await env.database.write(undo)
-            await env.database.write(lambda tx: recheck_next_batch(tx, env.context))
+            await plan_all(env.context, env.database)
             await release_stops(env)
             await asyncio.sleep(120)
             assert results(env, Side.GOSUSLUGI) == results(env, Side.EMIAS)

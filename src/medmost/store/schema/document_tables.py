@@ -39,7 +39,7 @@ document = Table(
     Index("document_pair", "pair"),
     Index("document_patient", "patient_index"),
     Index("document_any_doctor", "doctor_index"),
-    Index("document_state", "state"),
+    Index("document_state_id", "state", "id"),
     Index("document_changed", "state", "changed_at"),
     Index("document_doctor", "state", "doctor_index"),
 )

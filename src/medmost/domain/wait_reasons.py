@@ -50,7 +50,7 @@ class WaitReason(DescribedEnum):
     SLOT_TAKEN = ("slot", _("the appointment slot is still taken"))
     HELD_FIELD = (
         "drift",
-        _("a field is on hold because the system does not return it"),
+        _("a field is held because the system does not return it"),
     )
     STOP = ("stop", _("a safety stop holds this change"))
     DRAFT = ("draft", _("the system file or a mapping has unconfirmed guesses"))

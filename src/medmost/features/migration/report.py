@@ -48,7 +48,7 @@ _LABELS: Final[dict[str, Message]] = {
     "invalid": pgettext("runs", "Do not match the mapping"),
     "foreign": _("Not in the source system"),
     "no_consent": _("No consent"),
-    "withheld": _("Restricted, or the clinic is not connected"),
+    "withheld": _("Withheld from the patient, or the clinic is not connected"),
     "alone": _("Valid in one system only"),
     "unread": _("Not read yet"),
 }

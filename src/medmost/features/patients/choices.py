@@ -27,11 +27,11 @@ _EXPLANATIONS: Final = {
     "link_waiting": (Label("the link awaits verification in EMIAS"), _AUTOMATIC),
     "suspended": (Label("a link is suspended"), Label("A consent officer reviews it under “Consents”.")),
     "paused": (
-        Label("sending is paused"),
-        Label("An operator can end the pause, safety stop or field hold."),
+        Label("sending is paused, or a safety stop or field hold applies"),
+        Label("An operator can end a pause or safety stop. A shift lead can end a field hold."),
     ),
     "waiting": (
-        Label("the rollout does not include this record yet"),
+        Label("the rollout stage does not include this record yet"),
         Label("A shift lead can advance the rollout stage."),
     ),
     "coming": (Label("queued for sending"), _AUTOMATIC),
@@ -61,7 +61,7 @@ _EXPLANATIONS: Final = {
     "not_connected": (Label("the clinic is not connected"), _COPY),
     "horizon": (Label("older than the history horizon"), _COPY),
     "restricted": (
-        Label("restricted by the clinic, or to be communicated in person"),
+        Label("withheld from the patient: restricted by the clinic, or to be communicated in person"),
         Label("Only the clinic can disclose it. Do not tell the citizen its contents."),
     ),
 }

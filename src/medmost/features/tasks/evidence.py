@@ -48,7 +48,7 @@ RECORD_FILTER_LABELS: Final = Choices(
     {
         "held": Label("all held records"),
         "gap": Label("records sent with a gap"),
-        "withheld": Label("withheld records"),
+        "withheld": Label("records withheld from the patient"),
         "accepted": Label("accepted as they are"),
         "resolved": Label("conflicts resolved by an operator"),
         "decided": Label("conflicts resolved automatically"),

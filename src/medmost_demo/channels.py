@@ -178,7 +178,7 @@ async def _documents(app: App) -> dict[str, int]:
 async def _has_checked_policies(app: App) -> bool:
     now = app.context.clock.now()
     return await app.database.read(
-        lambda tx: not policy_checks.unscheduled_links(tx, 1) and not policy_checks.due(tx, now)
+        lambda tx: not policy_checks.new_links(tx, 1) and not policy_checks.due(tx, now)
     )
 
 

@@ -19,6 +19,7 @@ from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.owners import related_numbers
+from medmost.sync.pairs.policy_changes import expedite_checks
 from medmost.sync.pairs.policy_identity import snapshot
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.stops import safety_stops
@@ -81,6 +82,8 @@ def _save(work: UnitOfWork, **entry: object) -> None:
     if withdrawn := [row.pair.id for row in rows if _loses_documents(work, row)]:
         documents.delete_unsent(work.tx, withdrawn)
     work.save(**entry)
+    if work.context.uses_ferzl:
+        expedite_checks(work.tx, work.context.cipher, [row.pair for row in rows if row.pair.is_policy])
 
 
 def _loses_documents(work: UnitOfWork, row: PairRow) -> bool:

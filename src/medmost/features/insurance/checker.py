@@ -14,7 +14,8 @@ from medmost.domain import routes
 from medmost.domain.errors import Fatal, MedmostError, Refused, Transient, Unusable
 from medmost.features.insurance.client import DeferredResponse, FerzlClient
 from medmost.features.insurance.results import apply_response, records_to_read, store_token
-from medmost.features.insurance.schedule import PolicyQuery, find_link_changes, next_query, schedule_checks
+from medmost.features.insurance.schedule import PolicyQuery, next_query, schedule_new_links, sweep_next_page
+from medmost.store.channels.policy_checks import DAY
 from medmost.store.database import Database
 from medmost.store.history import streaks
 from medmost.sync.inbound.poll import Poller
@@ -23,6 +24,8 @@ from medmost.sync.pairs.context import Context
 log = structlog.get_logger()
 IDLE_POLL_SECONDS: Final = 30.0
 """Seconds between checks for due queries."""
+SWEEP_PAGES: Final = 10
+"""The pages of the daily sweep per `IDLE_POLL_SECONDS`, which is enough for about 28 million links."""
 RECHECK_SECONDS: Final = 600.0
 MAX_BACKOFF_SECONDS: Final = 3600.0
 """The maximum delay between queries, in seconds. The delay doubles with each consecutive failure."""
@@ -54,12 +57,14 @@ class PolicyChecker:
         self._base_delay_seconds = 60.0 / per_minute
         self._failures = 0
         self._planned_at = 0.0
+        self._swept_at: float | None = None
         self._is_idle = True
 
     async def run_next_query(self) -> bool:
         """Send the next query or poll for a deferred response. Return False if nothing is due."""
         await self._schedule_checks()
-        query = await self._database.write(partial(next_query, context=self._context))
+        while (query := await self._database.write(partial(next_query, context=self._context))) == "again":
+            continue
         self._is_idle = query is None
         if query is None:
             await self._recheck_after_failure()
@@ -95,12 +100,20 @@ class PolicyChecker:
 
     async def _schedule_checks(self) -> None:
         now = self._context.clock.now()
-        if not 0 <= now - self._planned_at < IDLE_POLL_SECONDS:
-            changes = await self._database.read(find_link_changes)
-            await self._database.write(
-                lambda tx: schedule_checks(tx, self._context, self._check_interval, changes)
-            )
-            self._planned_at = now
+        if 0 <= now - self._planned_at < IDLE_POLL_SECONDS:
+            return
+        await self._database.write(lambda tx: schedule_new_links(tx, self._context, self._check_interval))
+        # A new process sweeps too, because ФЕРЗЛ may have been disabled until now.
+        if self._swept_at is None or self._swept_at // DAY != now // DAY:
+            await self._continue_sweep(now)
+        self._planned_at = now
+
+    async def _continue_sweep(self, now: float) -> None:
+        sweep = partial(sweep_next_page, context=self._context, every=self._check_interval)
+        for _ in range(SWEEP_PAGES):
+            if not await self._database.write(sweep):
+                self._swept_at = now
+                return
 
     async def _run_query(self, query: PolicyQuery) -> None:
         """Send a query and process the response. Errors from ФЕРЗЛ and EMIAS propagate to the caller."""

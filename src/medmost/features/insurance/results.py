@@ -13,7 +13,7 @@ from medmost.domain.insurance import (
 )
 from medmost.domain.reasons import is_held
 from medmost.domain.record import POLICY
-from medmost.features.insurance.schedule import FETCH_INTERVAL_SECONDS, digest_of, snapshot_policy
+from medmost.features.insurance.schedule import FETCH_INTERVAL_SECONDS, snapshot_policy
 from medmost.store.channels import policy_checks
 from medmost.store.channels.policy_checks import PolicyCheck
 from medmost.store.history import events, journal
@@ -24,6 +24,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.matching.link_extension import extend_confirmed_link
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.policy_changes import digest_of, expedite_checks
 
 DIFFERS: Final = "MM-FERZL-DIFFERS"
 UNKNOWN_STATUS: Final = "MM-FERZL-STATUS"
@@ -80,6 +81,7 @@ def apply_response(
             snapshot_policy(context, check, new_policy)
             comparison = compare_policy(new_policy.pair.emias.current or {}, person)
     _store_finding(tx, context, check, comparison=comparison, person=person, interval_seconds=every)
+    expedite_checks(tx, context.cipher, [row.pair])  # the policy may have changed during the query
     entry = {"act": "policy.answer", "finding": comparison.finding.value}
     journal.append(tx, context.writer, context.clock.now(), entry, [row.pair.id])
     return comparison.finding

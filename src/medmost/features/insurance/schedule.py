@@ -1,22 +1,24 @@
 """Schedule ФЕРЗЛ queries.
 
-Every linked patient is checked periodically, and sooner after a change, but at most once a day.
+Every linked patient is checked periodically, and sooner after a change, but at most once a day. The engine
+reacts to changed policies (`sync.pairs.policy_changes`). A daily sweep finds the changes that were stored by
+a process without ФЕРЗЛ.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, Literal
 from uuid import uuid4
 
 import msgspec
 
-from medmost.crypto.cipher import Cipher
 from medmost.domain.consent import Suspension
 from medmost.domain.identity import ATTRIBUTES
 from medmost.domain.reasons import is_held
 from medmost.domain.record import POLICY
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import Presence
+from medmost.store import settings
 from medmost.store.channels import policy_checks
 from medmost.store.channels.policy_checks import DAY, PolicyCheck
 from medmost.store.controls import stages
@@ -25,12 +27,15 @@ from medmost.store.records import links, pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.policy_changes import expedite_checks, policy_digest
 
 FETCH_INTERVAL_SECONDS: Final = 60.0
 """Seconds between polls for a deferred response."""
 SCHEDULE_BATCH_SIZE: Final = 1000
 _MIN_RETRY_SECONDS: Final = 5.0
-_COMPARED_FIELDS: Final = ("policy_number", "status", "clinic_oid")
+MAX_POSTPONED_CHECKS: Final = 100
+"""The number of links without a usable policy that one transaction passes over."""
+_SWEPT_UNTIL: Final = "ferzl.swept_until"
 _POLICY_NUMBER_LENGTH: Final = 16
 """The length of a policy number that the registry accepts. Temporary certificate numbers are shorter."""
 
@@ -46,61 +51,51 @@ class PolicyQuery(msgspec.Struct, frozen=True, kw_only=True):
     token: str | None = None
 
 
-class LinkChanges(msgspec.Struct, frozen=True):
-    """The changes since checks were last scheduled.
-
-    Attributes:
-        linked: The links without a scheduled check, each with its creation time.
-        changed: The links whose policy has a different version in EMIAS.
-    """
-
-    linked: list[tuple[int, float]]
-    changed: list[int]
+def schedule_new_links(tx: Transaction, context: Context, every: float) -> None:
+    """Schedule checks for newly linked patients. Every patient is checked within `every` seconds."""
+    _schedule_first_checks(tx, context, every, policy_checks.new_links(tx, SCHEDULE_BATCH_SIZE))
 
 
-def find_link_changes(tx: Transaction) -> LinkChanges:
-    """Scan all linked patients for changes. This is read-only, so it does not block writers."""
-    return LinkChanges(
-        policy_checks.unscheduled_links(tx, SCHEDULE_BATCH_SIZE),
-        policy_checks.changed(tx, SCHEDULE_BATCH_SIZE),
-    )
+def sweep_next_page(tx: Transaction, context: Context, every: float) -> bool:
+    """Correct the schedule of the next page of links. Return False at the end of the sweep."""
+    page = policy_checks.links_after(tx, int(settings.setting(tx, _SWEPT_UNTIL) or 0), SCHEDULE_BATCH_SIZE)
+    if not page:
+        settings.delete(tx, _SWEPT_UNTIL)
+        return False
+    first = page[0][0]
+    last = page[-1][0]
+    checks = policy_checks.of_link_range(tx, first, last)
+    scheduled = {check.link for check in checks}
+    _schedule_first_checks(tx, context, every, [(link, at) for link, at in page if link not in scheduled])
+    changed = context.load_pairs(tx, policy_checks.changed_policies(tx, first, last))
+    expedite_checks(tx, context.cipher, [row.pair for row in changed.values()])
+    policy_checks.expedite_conflicted(tx, [check.pair for check in checks if check.pair], ATTRIBUTES)
+    settings.set_setting(tx, _SWEPT_UNTIL, str(last))
+    return True
 
 
-def schedule_checks(tx: Transaction, context: Context, every: float, news: LinkChanges) -> None:
-    """Schedule checks for newly linked patients, and move checks forward for changed policies.
-
-    `every` is the interval in seconds within which every patient is checked. A link that is more than a day
-    old gets a random time within that interval.
-    """
+def _schedule_first_checks(
+    tx: Transaction, context: Context, every: float, new: list[tuple[int, float]]
+) -> None:
+    """Make new links due now. A link that is more than a day old gets a random time within `every`."""
     now = context.clock.now()
-    policy_checks.schedule_first_checks(
-        tx,
-        [
-            (link, now if now - created_at < DAY else now + every * context.jitter())
-            for link, created_at in news.linked
-        ],
-    )
-    checks = policy_checks.of_links(tx, news.changed)
-    rows = context.load_pairs(tx, [check.pair for check in checks if check.pair is not None])
-    changed_links = []
-    for check in checks:
-        row = rows.get(check.pair or 0)
-        if row is None:
-            continue
-        check.version = row.pair.emias.version
-        if _policy_digest(context, row) != check.shown:
-            changed_links.append(check.link)
-    policy_checks.save(tx, checks)
-    policy_checks.expedite(tx, changed_links)
-    policy_checks.expedite_conflicted(tx, ATTRIBUTES)
+    times = [
+        (link, now if now - created_at < DAY else now + every * context.jitter()) for link, created_at in new
+    ]
+    policy_checks.schedule_first_checks(tx, times)
 
 
-def next_query(tx: Transaction, context: Context) -> PolicyQuery | None:
-    """Return the next due query, or None. The query is recorded before it is sent."""
+def next_query(tx: Transaction, context: Context) -> PolicyQuery | Literal["again"] | None:
+    """Return the next due query, or None. The query is recorded before it is sent.
+
+    Return "again" if the search must continue in another transaction.
+    """
     now = context.clock.now()
     if stages.stages(tx)[POLICY].stage == Stage.STOPPED:
         return None
-    while (check := policy_checks.due(tx, now)) is not None:
+    for _ in range(MAX_POSTPONED_CHECKS):
+        if (check := policy_checks.due(tx, now)) is None:
+            return None
         if check.request and check.token and now < (check.asked_at or 0.0) + DAY:
             check.next_at = now + FETCH_INTERVAL_SECONDS
             policy_checks.save(tx, [check])
@@ -115,7 +110,7 @@ def next_query(tx: Transaction, context: Context) -> PolicyQuery | None:
             policy_checks.save(tx, [check])
             continue
         return _record_query(tx, context, check, row, number)
-    return None
+    return "again"
 
 
 def _retry_delay(tx: Transaction, context: Context, link: int) -> float:
@@ -167,14 +162,4 @@ def snapshot_policy(context: Context, check: PolicyCheck, row: PairRow) -> None:
     """Record which policy a check refers to, with its EMIAS version and a digest of its fields."""
     check.pair = row.pair.id
     check.version = row.pair.emias.version
-    check.shown = _policy_digest(context, row)
-
-
-def _policy_digest(context: Context, row: PairRow) -> str:
-    policy = row.pair.emias.current or {}
-    return digest_of(context.cipher, "|".join(str(policy.get(name)) for name in _COMPARED_FIELDS))
-
-
-def digest_of(cipher: Cipher, text: str) -> str:
-    """Return a keyed digest that stays the same after a key rotation."""
-    return cipher.stable_index(cipher.blind("policy check", text)).hex()
+    check.shown = policy_digest(context.cipher, row.pair)

@@ -46,13 +46,20 @@ _RESCHEDULE = "UPDATE policy_check SET next_at = asked_at + ? WHERE next_at > as
 _DIFFERENCES_SQL = ", ".join(f"'{finding}'" for finding in sorted(DIFFERENCES))
 
 
-def unscheduled_links(tx: Transaction, limit: int) -> list[tuple[int, float]]:
-    """Return the active links without a scheduled check, as (link ID, creation time)."""
-    query = (
-        "SELECT id, created_at FROM link WHERE state = 'active' AND NOT EXISTS "
-        "(SELECT 1 FROM policy_check WHERE policy_check.link = link.id) ORDER BY id LIMIT ?"
-    )
-    return [(int(id_), float(at)) for id_, at in tx.execute(query, (limit,))]
+def new_links(tx: Transaction, limit: int) -> list[tuple[int, float]]:
+    """Return the active links that follow the last one with a check, as (link ID, creation time).
+
+    Links are created under the exclusive lock, so they are committed in the order of their IDs.
+    """
+    last = tx.execute("SELECT MAX(link) FROM policy_check").fetchone()[0] or 0
+    query = "SELECT id, created_at FROM link WHERE id > ? AND state = 'active' ORDER BY id LIMIT ?"
+    return [(int(id_), float(at)) for id_, at in tx.execute(query, (last, limit))]
+
+
+def links_after(tx: Transaction, after: int, limit: int) -> list[tuple[int, float]]:
+    """Return a page of links in any state, as (link ID, creation time)."""
+    query = "SELECT id, created_at FROM link WHERE id > ? ORDER BY id LIMIT ?"
+    return [(int(id_), float(at)) for id_, at in tx.execute(query, (after, limit))]
 
 
 def schedule_first_checks(tx: Transaction, times: Iterable[tuple[int, float]]) -> None:
@@ -76,38 +83,38 @@ def by_request_id(tx: Transaction, request: str) -> PolicyCheck | None:
     return next(iter(select_rows(tx, PolicyCheck, "policy_check", clause, (request,))), None)
 
 
-def changed(tx: Transaction, limit: int) -> list[int]:
-    """Return the links whose policy version in EMIAS has changed since the last query."""
+def of_link_range(tx: Transaction, first: int, last: int) -> list[PolicyCheck]:
+    return select_rows(tx, PolicyCheck, "policy_check", "WHERE link BETWEEN ? AND ?", (first, last))
+
+
+def changed_policies(tx: Transaction, first: int, last: int) -> list[int]:
+    """Return the policies of a range of links whose version in EMIAS has changed since the last query."""
     query = (
-        "SELECT link FROM policy_check JOIN pair ON pair.id = policy_check.pair "
-        "WHERE pair.e_version != policy_check.version ORDER BY link LIMIT ?"
+        "SELECT pair FROM policy_check WHERE link BETWEEN ? AND ? "
+        "AND version != (SELECT e_version FROM pair WHERE pair.id = policy_check.pair)"
     )
-    return [row[0] for row in tx.execute(query, (limit,))]
+    return [row[0] for row in tx.execute(query, (first, last))]
 
 
-def of_links(tx: Transaction, links: Iterable[int]) -> list[PolicyCheck]:
-    """Return the checks of these links."""
-    query = f"SELECT {_COLUMNS} FROM policy_check WHERE link IN (?…)"
-    return _to_checks(query_in(tx, query, (), sorted(set(links))))
+def expedite_changed(tx: Transaction, policies: Iterable[tuple[int, int, str]]) -> None:
+    """Move checks forward to one day after their last query, if it was about other values.
+
+    Each policy is given as (pair ID, EMIAS version, digest).
+    """
+    query = f"{_RESCHEDULE} AND pair = ? AND version != ? AND shown != ?"
+    tx.executemany(query, [(DAY, DAY, *policy) for policy in policies])
 
 
-def expedite(tx: Transaction, links: Iterable[int]) -> None:
-    """Move the checks of these links forward to one day after their last query."""
-    tx.executemany(f"{_RESCHEDULE} AND link = ?", [(DAY, DAY, link) for link in links])
-
-
-def expedite_conflicted(tx: Transaction, fields: Collection[str]) -> None:
-    """Move checks forward for policies with an open conflict in `fields` that is newer than the query."""
-    conflicted = (
-        "SELECT pair FROM conflict WHERE state = 'open' AND kind = 'policy' "
-        f"AND field IN ({','.join('?' * len(fields))})"
-    )
+def expedite_conflicted(tx: Transaction, pairs: Iterable[int], fields: Collection[str]) -> None:
+    """Move checks forward for these policies if they have an open conflict in `fields`, and a new one."""
     last_conflict = (
         "SELECT MAX(opened_at) FROM conflict WHERE conflict.pair = policy_check.pair AND state = 'open'"
     )
-    tx.execute(
-        f"{_RESCHEDULE} AND pair IN ({conflicted}) AND asked_at < ({last_conflict})", (DAY, DAY, *fields)
+    query = (
+        f"{_RESCHEDULE} AND asked_at < ({last_conflict}) "
+        f"AND ({last_conflict} AND field IN ({','.join('?' * len(fields))})) IS NOT NULL AND pair IN (?…)"
     )
+    query_in(tx, query, (DAY, DAY, *fields), sorted(pairs))
 
 
 def expedite_patient(tx: Transaction, patient: bytes) -> None:

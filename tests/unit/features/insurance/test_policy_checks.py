@@ -14,6 +14,8 @@ import pytest
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.insurance import RegisteredPerson, RegisterFinding, compare_policy
 from medmost.domain.record import BOTH, Side
+from medmost.features.insurance import checker as checker_module
+from medmost.features.insurance import schedule
 from medmost.features.insurance.checker import IDLE_POLL_SECONDS, PolicyChecker
 from medmost.features.insurance.client import DeferredResponse
 from medmost.features.insurance.results import NOTIFY_AFTER_SECONDS, apply_response
@@ -84,7 +86,7 @@ async def clinic(directory: Path, *linked: str, **options: Any) -> AsyncIterator
     """Yield a clinic in which Anna and Boris have policies in EMIAS. The policies in `linked` are linked."""
     clock = ManualClock()
     register = Register()
-    async with memory_env(directory, clock=clock, **options) as env:
+    async with memory_env(directory, clock=clock, uses_ferzl=True, **options) as env:
         checker = PolicyChecker(
             env.context,
             env.database,
@@ -168,6 +170,54 @@ async def test_identity_conflict_is_checked_early(tmp_path: Path) -> None:
         await env.backend.synchronize()
         assert (await env.backend.states("policy")).get("conflict") == 1
         assert await env.run_checks(1) == [ANNA]
+
+
+@pytest.mark.parametrize("change", ["status", "conflict"])
+@pytest.mark.parametrize("found_by", ["engine", "sweep"])
+@pytest.mark.parametrize("backend", ["sqlite", pytest.param("postgresql", marks=pytest.mark.slow)])
+async def test_engine_and_sweep_each_find_a_change(tmp_path, monkeypatch, request, backend, found_by, change):
+    database = None
+    if backend == "postgresql":
+        database = await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open()
+    if found_by == "engine":
+        monkeypatch.setattr(checker_module, "SWEEP_PAGES", 0)
+    async with clinic(tmp_path, ANNA, database=database) as env:
+        assert await env.run_checks() == [ANNA]
+        if found_by == "sweep":
+            monkeypatch.setattr("medmost.sync.commit.expedite_checks", lambda *_: None)
+        env.clock.at += 60
+        emias = env.backend.emias
+        if change == "conflict":
+            env.backend.gosuslugi.edit("policy", env.backend.gosuslugi.refs("policy")[0], Имя="Алина")
+            emias.edit("policy", emias.refs("policy")[0], firstName="Полина")
+        else:
+            emias.edit("policy", emias.refs("policy")[0], status="CLOSED")
+        await env.backend.synchronize()
+        assert await env.run_checks(1) == [ANNA]
+        assert await env.run_checks(1) == []
+
+
+async def test_sweep_continues_in_pages_and_finds_a_link_without_a_check(tmp_path, monkeypatch):
+    async with clinic(tmp_path, ANNA, BORIS, NEW) as env:
+        await env.run_checks()
+        database = env.backend.database
+        await database.write(lambda tx: tx.execute("DELETE FROM policy_check WHERE link = 2").rowcount)
+        monkeypatch.setattr(schedule, "SCHEDULE_BATCH_SIZE", 1)
+        monkeypatch.setattr(checker_module, "SWEEP_PAGES", 1)
+        for days, found in ((1, 0), (0, 1)):
+            await env.run_checks(days)
+            assert len(await database.read(lambda tx: policy_checks.of_link_range(tx, 2, 2))) == found
+
+
+async def test_link_after_an_erasure_is_checked_without_a_sweep(tmp_path, monkeypatch):
+    monkeypatch.setattr(checker_module, "SWEEP_PAGES", 0)
+    monkeypatch.setattr(schedule, "MAX_POSTPONED_CHECKS", 1)
+    async with clinic(tmp_path, NEW, ANNA) as env:  # the first link has no policy
+        assert await env.run_checks() == [ANNA]
+        patient = patient_index(env.backend.context.cipher, ANNA)
+        await env.backend.database.write(lambda tx: erasure.delete_rows(tx, [patient]))
+        await env.backend.link(BORIS)  # SQLite can reuse the ID of the erased link
+        assert await env.run_checks() == [BORIS]
 
 
 async def test_rejection_of_the_patient_triggers_an_early_check(tmp_path: Path) -> None:

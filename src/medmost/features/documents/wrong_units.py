@@ -56,11 +56,18 @@ async def wrong_units(
     return found
 
 
+def mark_as_searched(tx: Transaction) -> None:
+    settings.set_setting(tx, SETTING, msgspec.json.encode(_Search(done=True)).decode())
+
+
 def _next_batch(tx: Transaction, cipher: Cipher, own_codes: OwnCodes, search: _Search) -> _Search:
-    batch = documents.submitted(tx, cipher, search.after, BATCH_SIZE)
+    batch = documents.page(tx, cipher, search.after, BATCH_SIZE)
+    sent = [
+        document for document in batch if document.state in (DocumentState.SENT, DocumentState.REGISTERED)
+    ]
     return _Search(
         after=batch[-1].id if batch else search.after,
-        found=(*search.found, *(document.id for document in batch if _mistakes(document, own_codes))),
+        found=(*search.found, *(document.id for document in sent if _mistakes(document, own_codes))),
         done=len(batch) < BATCH_SIZE,
     )
 

@@ -148,10 +148,9 @@ def registered(
     return _read(tx, cipher, clause, (kind, since, after, limit))
 
 
-def submitted(tx: Transaction, cipher: Cipher, after: int, limit: int) -> list[StoredDocument]:
-    """Return the sent and registered documents with an ID greater than `after`, oldest first."""
-    clause = "WHERE id > ? AND state || '' IN ('sent', 'registered') ORDER BY id LIMIT ?"  # by primary key
-    return _read(tx, cipher, clause, (after, limit))
+def page(tx: Transaction, cipher: Cipher, after: int, limit: int) -> list[StoredDocument]:
+    """Return the documents with an ID greater than `after`, oldest first."""
+    return _read(tx, cipher, "WHERE id > ? ORDER BY id LIMIT ?", (after, limit))
 
 
 def known_uids(tx: Transaction, uids: Sequence[str]) -> set[str]:

@@ -32,7 +32,8 @@ def apply_horizons(tx: Transaction, context: Context) -> None:
             continue
         settings.set_setting(tx, f"horizon.days.{kind}", str(days))
         if not previous:
-            settings.set_setting(tx, _undated_setting(kind), "0")
+            has_pairs = bool(pairs.ids_in_states(tx, [kind], list(PairState), 1))
+            settings.set_setting(tx, _undated_setting(kind), "0" if has_pairs else "")
             settings.set_setting(tx, f"horizon.since.{kind}", str(context.clock.now()))
         elif not days or days > previous:
             cursors.rewind_kind(tx, kind)

@@ -72,7 +72,7 @@ async def test_wrong_units_are_listed_until_a_correction_is_registered(
         show_missing_data(await check_documents(app, CheckDocuments()))
         assert [CLINIC, "Г/л", "г/л"] in [line.split()[2:] for line in capsys.readouterr().out.splitlines()]
 
-        monkeypatch.delattr(documents, "submitted")  # the files are searched only once
+        monkeypatch.delattr(documents, "page")  # the files are searched only once
         app.drafts.own_codes = OwnCodes({CLINIC: {NSI + "11.1358": {"Ммоль/л": "195", "/мкл": "307"}}})
         env.emias.edit("result", refs[0], conclusion="Исправлено")
         await register_all()

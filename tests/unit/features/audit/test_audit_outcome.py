@@ -125,7 +125,7 @@ async def test_restricted_record_is_never_printed_as_in_sync(
         await env.synchronize()
         _, result, text = await audit(env, tmp_path, repair=False)
         assert printed_counts(result, text) == [1, 1, 0, 0]
-        assert "restricted or their clinic is not connected: 1" in text
+        assert "withheld or their clinic is not connected: 1" in text
 
 
 @pytest.mark.parametrize(

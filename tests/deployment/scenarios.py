@@ -14,7 +14,8 @@ from pathlib import Path
 from deployment.images import CURRENT, PREVIOUS
 from deployment.machine import Machine, StepFailed, wait_until
 from deployment.portal import Portal
-from support.e2e.guides import read_guide, shell_blocks
+from support.documented_commands import shell_blocks
+from support.e2e.guides import read_guide
 
 PASSWORD = "correct horse battery staple\n"
 SITE_PACKAGES = "/usr/local/lib/python3.11/site-packages"

@@ -86,8 +86,8 @@ async def insured_adult(systems):
 
 
 def manual_block(section):
-    """Return a TOML section as *Going live* prints it."""
-    page = (ROOT / "docs/en/going-live.md").read_text(encoding="utf-8")
+    """Return a TOML section as *Going live* or *Federal services* prints it."""
+    page = "".join((ROOT / f"docs/en/{name}.md").read_text("utf-8") for name in ("going-live", "federal"))
     return re.search(rf"```toml\n({re.escape(section)}[^`]+)", page)[1]
 
 

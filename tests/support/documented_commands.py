@@ -14,13 +14,17 @@ PROGRAMS = ("medmost", "medmost-stand")
 WRAPPERS = ("sudo", "exec", "nohup", "time")
 
 
+def shell_blocks(text: str) -> list[str]:
+    """Return the commands of each `sh` or `console` block, without prompts and output."""
+    return [
+        block if syntax == "sh" else "".join(re.findall(r"(?m)^ *\$ (.*\n)", block))
+        for syntax, block in re.findall(r"```(sh|console)\n(.*?)```", text, re.DOTALL)
+    ]
+
+
 def shell_lines(page: Path) -> list[str]:
     """Return the lines of the page's shell blocks."""
-    return [
-        line
-        for block in re.findall(r"```sh\n(.*?)```", page.read_text("utf-8"), re.DOTALL)
-        for line in logical_lines(block)
-    ]
+    return [line for block in shell_blocks(page.read_text("utf-8")) for line in logical_lines(block)]
 
 
 def logical_lines(block: str) -> Iterator[str]:

@@ -13,6 +13,8 @@ import pytest
 from tools.ports import free_port
 
 from stand.http_browser import Visitor, new_session
+from support.documented_output import assert_start_screen
+from support.e2e.guides import read_guide
 from support.e2e.processes import Process, until
 
 pytestmark = pytest.mark.slow
@@ -49,6 +51,7 @@ async def test_showcase_citizen_sees_records_only_after_linking(tmp_path: Path) 
         assert re.findall(".*[А-я].*", re.sub(r"«[^»]*»", "", output)) == [
             "По-русски: MEDMOST_LANG=ru medmost demo"
         ]
+        assert_start_screen(read_guide("quick-start"), output.replace("medmost demo", "make demo"))
         staff, showcase, *others = re.findall(r"(\S+) / Demo-", output)
         assert (staff, others) == ("operator", ["registrar", "operator"])
         linked = re.findall(r"(moskvich\d+) /", (tmp_path / "demo" / "logins.txt").read_text())[0]

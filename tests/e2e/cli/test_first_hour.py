@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import re
 import signal
 from contextlib import suppress
 from pathlib import Path
@@ -12,7 +11,9 @@ from pathlib import Path
 import pytest
 from tools.ports import free_port
 
-from support.e2e.guides import read_guide, run_shell, shell_blocks
+from support.documented_commands import shell_blocks
+from support.documented_output import assert_start_screen
+from support.e2e.guides import read_guide, run_shell
 from support.e2e.processes import until
 from support.paths import ROOT
 
@@ -24,11 +25,6 @@ def _outside_make(monkeypatch: pytest.MonkeyPatch) -> None:
     """Remove the options and variables of `make test`, which the guide's `make demo` would inherit."""
     for name in ("MAKEFLAGS", "MFLAGS", "MAKEOVERRIDES", "MAKELEVEL", "ARGS"):
         monkeypatch.delenv(name, raising=False)
-
-
-def static_text(screen: str) -> list[str]:
-    """Return the words of the start screen, without the addresses, paths and accounts that vary."""
-    return [word for word in screen.split() if not re.search(r"/|moskvich|Demo-", word)]
 
 
 async def test_demo_output_matches_guide(tmp_path: Path) -> None:
@@ -52,9 +48,7 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
             return text if "Ctrl-C" in text else None
 
         lines = await until(read_banner, "the addresses", 120)
-        documented = re.findall(r"```text\n(.*?)```", read_guide("quick-start", "ru"), re.DOTALL)[0]
-        expected = static_text(documented)
-        assert static_text(lines)[-len(expected) :] == expected
+        assert_start_screen(read_guide("quick-start", "ru"), lines)
     finally:
         with suppress(ProcessLookupError):
             os.killpg(demo.pid, signal.SIGINT)

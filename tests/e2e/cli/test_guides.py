@@ -2,6 +2,9 @@
 
 Only ports and directories are substituted. A shell function replaces systemd. The blocks that install a
 release or use Docker would change this host, so only `make test-deploy` runs them.
+
+The rehearsal also verifies the output that the manual shows. Its steps print the examples of *Going live*.
+The examples of every other page then run as written in the same installation, so a new page needs no test.
 """
 
 from __future__ import annotations
@@ -19,8 +22,11 @@ import psycopg
 import pytest
 from tools.ports import free_port
 
-from support.e2e.guides import read_guide, run_shell, shell_blocks
+from support.documented_commands import shell_blocks
+from support.documented_output import examples, stale_examples
+from support.e2e.guides import guide_names, read_guide, record_commands, recorded_output, run_shell
 from support.e2e.processes import simulator_process
+from support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 SYSTEMD = """
@@ -34,6 +40,15 @@ systemctl() {
   fi
 }
 """
+CHECKED_ELSEWHERE = ("quick-start", "adapt-emias")
+"""Pages whose examples run in `test_demo.py`, `test_first_hour.py` and `systems/test_adapt_guide.py`."""
+PREPARATIONS = {
+    "registration": "medmost init unregistered; export MEDMOST_CONFIG=$PWD/unregistered",
+    "change-mapping": "mkdir kinds-new; cat > kinds-new/policy.yaml <<END\n"
+    + re.findall(r"```yaml\n(.*?)```", read_guide("change-mapping"), re.DOTALL)[0]
+    + "END",
+}
+"""Shell code that creates the state that a page's examples assume. Each page has its own subshell."""
 
 
 def reader_environment() -> dict[str, str]:
@@ -61,31 +76,59 @@ def test_going_live_has_the_steps_of_the_rehearsal(lang: str) -> None:
     assert steps("going-live") == steps("rehearsal") != []
 
 
+def examples_script(name: str, transcript: Path) -> str:
+    """Return shell code that records a page's examples. Exit code 1 means that there are findings."""
+    commands = [f"{{ {example.command}\n}} || [ $? = 1 ]" for example in examples(read_guide(name))]
+    return "\n".join(["(", PREPARATIONS.get(name, ""), record_commands(transcript), *commands, ")\n"])
+
+
 @pytest.mark.timeout(900)
-async def test_rehearsal_reaches_full_operation(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("lang", "with_trial"), [("en", False), ("ru", True)])
+async def test_rehearsal_reaches_full_operation(tmp_path: Path, lang: str, *, with_trial: bool) -> None:
     standard, optional = read_guide("rehearsal").split("\n## Optional")
     commands = [command.split()[0] for command in medmost_commands(standard)]
     assert len(commands) <= 15
     assert commands[0] == "init"
     assert commands.index("run") < commands.index("backup") < commands.index("stage")
 
-    *trial, stop = shell_blocks(optional)
+    *steps, audit = shell_blocks(standard)
+    booking = Path(__file__).with_name("book_last_slot.sh").read_text("utf-8")
+    trial = (ROOT / re.findall(r"docs/examples/\S+\.sh", optional)[0]).read_text("utf-8")
+    (stop,) = shell_blocks(optional)
+    transcripts = {
+        name: tmp_path / f"{name}.jsonl"
+        for name in guide_names()
+        if name not in CHECKED_ELSEWHERE and examples(read_guide(name))
+    }
     save_outcome = """
         medmost stage show --json > stages.json
         curl -sf http://127.0.0.1:8801/stand/export/results | grep rehearsal > result.json
         curl -sf http://127.0.0.1:8802/stand/export/visits | grep rehearsal > visit.json
     """
     save_stages = "medmost stage show --json > stages-after-trial.json\n"
-    script = "".join([*shell_blocks(standard), save_outcome, *trial, save_stages, stop, "wait\n"])
+    script = "".join([record_commands(transcripts["going-live"]), *steps, booking, audit, save_outcome])
+    script += "".join(
+        examples_script(name, file) for name, file in transcripts.items() if name != "going-live"
+    )
+    script += "unset -f medmost\n"
+    if with_trial:
+        script += trial + save_stages
+    script += stop + "wait\n"
     ports = {port: str(free_port()) for port in ("8800", "8801", "8802")}
     script = re.sub(r"\b880[012]\b", lambda port: ports[port[0]], script)
-    code, output = await run_shell(script, tmp_path, reader_environment(), 840)
+    code, output = await run_shell(script, tmp_path, reader_environment() | {"MEDMOST_LANG": lang}, 840)
     assert code == 0, output
+    stale = [
+        f"docs/{lang}/{name}.md: {problem}"
+        for name, file in transcripts.items()
+        for problem in stale_examples(read_guide(name, lang), recorded_output(file))
+    ]
+    assert not stale, "\n".join(stale)
 
     def saved(name: str) -> dict:
         return orjson.loads((tmp_path / f"{name}.json").read_bytes())
 
-    for name in ("stages", "stages-after-trial"):
+    for name in ("stages", "stages-after-trial") if with_trial else ("stages",):
         assert [kind["stage"] for kind in saved(name).values()] == ["full"] * 8
     linked_policy = (tmp_path / "consents.csv").read_text().splitlines()[1].split(",")[1]
     assert saved("result")["Номер полиса"] == linked_policy

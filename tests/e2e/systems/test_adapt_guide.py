@@ -14,25 +14,26 @@ import yaml
 
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
+from support.documented_commands import shell_blocks
+from support.documented_output import examples, stale_examples
+from support.e2e.guides import read_guide
 from support.e2e.processes import Systems, command, simulator_process
 from support.fakes.mixed_api import RESOURCES, TOKEN, MixedApi
 from support.fakes.unusual_clinics import serving
-from support.paths import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 
 def guide_commands(lang: str) -> list[str]:
-    text = (ROOT / "docs" / lang / "adapt-emias.md").read_text("utf-8")
-    return "".join(re.findall(r"```sh\n(.*?)```", text, re.DOTALL)).splitlines()
+    return "".join(shell_blocks(read_guide("adapt-emias", lang))).splitlines()
 
 
-async def run(systems: Systems, line: str, *codes: int) -> str:
+async def run(systems: Systems, line: str, *codes: int, lang: str = "en") -> str:
     program, *arguments = shlex.split(line)
     if program != "medmost":
         assert await (await asyncio.create_subprocess_exec("sh", "-c", line)).wait() == 0
         return ""
-    result = await command(systems, *arguments, within=120, MEDMOST_LANG="en")
+    result = await command(systems, *arguments, within=120, MEDMOST_LANG=lang)
     assert result.code in (codes or (0,)), f"{line}\n{result.out}\n{result.err}\n{outbox(systems.folder)}"
     return result.out + result.err
 
@@ -78,6 +79,7 @@ async def test_guide_leads_from_a_specification_to_synchronization(
 ) -> None:
     lines = guide_commands("en")
     assert lines == guide_commands("ru")
+    shown = {example.command for example in examples(read_guide("adapt-emias"))}
     async with simulator_process(tmp_path, people=10, seed=3) as systems:
         api = MixedApi(
             {each.source: await systems.export("emias", each.source) for each in RESOURCES.values()}
@@ -91,6 +93,7 @@ async def test_guide_leads_from_a_specification_to_synchronization(
         async with serving(api) as url:
             linked = await prepare(systems, api, url)
             output = {}
+            russian_output = {}
             initial = await published()
             for line in lines:
                 if line.startswith("sed"):  # the simulator's configuration has every kind in the stage `full`
@@ -108,8 +111,12 @@ async def test_guide_leads_from_a_specification_to_synchronization(
                 # Before the rollout, the systems are not in sync and the promotion criteria are not met.
                 codes = (0, 1) if line in ("medmost sync", *lines[-2:]) else (0,)
                 output[line] = await run(systems, line, *codes)
+                if line in shown:
+                    russian_output[line] = await run(systems, line, *codes, lang="ru")
             (systems.folder / "consents.csv").unlink()  # the directory is searched for personal data
 
+            assert stale_examples(read_guide("adapt-emias"), output) == []
+            assert stale_examples(read_guide("adapt-emias", "ru"), russian_output) == []
             tried = output["medmost system try emias"]
             patient = api.tables["patients"][min(linked)]
             assert "GET /v2/patients/{patient_id}/results [kinds.result.list] → 200" in tried

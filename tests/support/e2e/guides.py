@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
-import re
+import shlex
 import signal
+import sys
+from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -18,8 +21,31 @@ def read_guide(name: str, lang: str = "en") -> str:
     return (ROOT / "docs" / lang / f"{name}.md").read_text(encoding="utf-8")
 
 
-def shell_blocks(text: str) -> list[str]:
-    return re.findall(r"```sh\n(.*?)```", text, re.DOTALL)
+def guide_names() -> list[str]:
+    return sorted(page.stem for page in (ROOT / "docs" / "en").glob("*.md"))
+
+
+def record_commands(transcript: Path) -> str:
+    """Return shell code that runs the later `medmost` commands in a terminal, and records their output."""
+    recorder = Path(__file__).with_name("terminal_recorder.py")
+    record = shlex.join([sys.executable, "-IS", str(recorder), str(transcript)])
+    return f"""
+    medmost() {{
+      case "$*" in
+        run) exec medmost run ;;  # a background job, which must receive the script's signals
+        *--json*) command medmost "$@" ;;
+        *) {record} medmost "$@" ;;
+      esac
+    }}
+    """
+
+
+def recorded_output(transcript: Path) -> dict[str, str]:
+    """Return the output of each recorded command. The runs of a repeated command are concatenated."""
+    outputs = defaultdict[str, str](str)
+    for command, output in map(json.loads, transcript.read_text("utf-8").splitlines()):
+        outputs[command] += output
+    return outputs
 
 
 async def run_shell(

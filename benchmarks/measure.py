@@ -5,12 +5,16 @@ Implementations are compared by running them alternately in one process and taki
 
 from __future__ import annotations
 
+import os
+import re
 import resource
 import statistics
 import sys
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from datetime import date
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
@@ -164,3 +168,13 @@ async def in_turns_async(
                     time.perf_counter() - started if reported_seconds is None else reported_seconds
                 )
     return [statistics.median(samples) for samples in times]
+
+
+def machine() -> dict[str, Any]:
+    """Return the date, the processor and the load average, which the manual prints with the results."""
+    model = re.search(r"model name\s*: (.+)", Path("/proc/cpuinfo").read_text())
+    return {
+        "date": date.today().isoformat(),  # noqa: DTZ011  # the local date is intended
+        "cpu": model[1].strip() if model else "CPU",
+        "load": round(os.getloadavg()[0], 1),
+    }

@@ -22,6 +22,7 @@ from benchmarks.city.database import Server, postgresql
 from benchmarks.city.installation import installed
 from benchmarks.city.phases import Figures, Phases
 from benchmarks.city.population import DAY, PER_PERSON, RealisticPopulation
+from benchmarks.measure import machine
 from medmost_demo.fhir_clinic import fhir_server
 
 MIN_PAIRS = 1_000
@@ -30,7 +31,7 @@ MIN_PER_MINUTE = 30
 
 async def measure(folder: Path, server: Server, args: argparse.Namespace) -> None:
     """Run the phases, and print and save the figures of each as soon as it ends."""
-    results: dict[str, Figures] = {}
+    results: dict[str, Figures] = {"machine": machine()}
 
     def report(phase: str, figures: Figures) -> None:
         results[phase] = {name: round(value, 4) for name, value in figures.items()}

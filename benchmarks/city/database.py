@@ -49,6 +49,12 @@ class Server:
     def written_rows(self) -> float:
         return self._total(r"SUM(rows) FILTER (WHERE query ~* '^\s*(INSERT|UPDATE|DELETE)')")
 
+    def global_lock_wait_ms(self) -> float:
+        """Return the time in the statement that takes the global lock, in shared or exclusive mode."""
+        return self._total(
+            "SUM(total_exec_time) FILTER (WHERE query ~ 'snapshot.* FROM pg_advisory_xact_lock')"
+        )
+
     def _total(self, aggregate: str) -> float:
         query = f"SELECT {aggregate}, (SELECT dealloc FROM pg_stat_statements_info) FROM pg_stat_statements"
         total, evictions = numbers(self.maintenance_url, query)

@@ -230,7 +230,7 @@ class Phases:
         self._city.choose_console_port()
         async with self._city.running(("run",), *self._workers) as self._service:
             async with aiohttp.ClientSession() as session:
-                await until(lambda: self._is_ready(session, self._service[0]), "medmost did not start")
+                await until(lambda: is_ready(self._city, session, self._service[0]), "medmost did not start")
             yield
 
     async def settle(self) -> None:
@@ -315,15 +315,6 @@ class Phases:
             "journal_kb_per_change": (self._table_bytes()[0] - journal_bytes) / figures["changes"] / 1000,
         }
 
-    async def _is_ready(self, session: aiohttp.ClientSession, service: subprocess.Popen[bytes]) -> bool:
-        if service.poll() is not None:
-            raise RuntimeError(f"medmost run exited with {service.returncode}: {self._city.log()}")
-        try:
-            async with session.get(f"{self._city.console}/health/ready") as response:
-                return response.ok
-        except aiohttp.ClientConnectionError:
-            return False
-
     async def _send_changes(self, session: aiohttp.ClientSession) -> Figures:
         """Close slots and add results in EMIAS, announce each by webhook, and wait for its delivery."""
         population = self._population
@@ -385,6 +376,18 @@ class Phases:
         }
         async with session.post(f"{self._city.console}/hooks/emias", data=body, headers=headers) as response:
             response.raise_for_status()
+
+
+async def is_ready(
+    city: Installation, session: aiohttp.ClientSession, service: subprocess.Popen[bytes]
+) -> bool:
+    if service.poll() is not None:
+        raise RuntimeError(f"medmost exited with {service.returncode}: {city.log()}")
+    try:
+        async with session.get(f"{city.console}/health/ready") as response:
+            return response.ok
+    except aiohttp.ClientConnectionError:
+        return False
 
 
 async def until(condition: Callable[[], Awaitable[bool]], failure: str) -> None:

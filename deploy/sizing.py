@@ -139,6 +139,7 @@ def measured_costs(path: Path) -> dict[str, float]:
             "delivered_a_second": 1000
             / peak["cpu_ms_per_change"],  # from webhook to write, with the database
             "calls_a_change": peak["calls_per_change"],
+            "migration_journal_kb_a_pair": migration["journal_kb_per_pair"],
             "journal_kb_a_change": peak["journal_kb_per_change"],
         }
     )
@@ -265,6 +266,8 @@ def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, f
     changes = total.changes + total.unlinked_changes
     peak = changes * assumptions["busiest_hour"] / 3600
     journal = changes * assumptions["journal_days"] * assumptions["journal_kb_a_change"] / 1e6
+    # The journal is largest just before the migration's entries expire.
+    journal += (total.pairs + total.unlinked_pairs) * assumptions["migration_journal_kb_a_pair"] / 1e6
     bodies = total.pairs * assumptions["pair_kb"] + total.unlinked_pairs * assumptions["unlinked_pair_kb"]
     storage = bodies / 1e6 + journal
     processes = max(2, math.ceil(peak / assumptions["delivered_a_second"] / TARGET_UTILIZATION))

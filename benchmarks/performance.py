@@ -1,4 +1,4 @@
-"""Measure the results for the Performance and Benchmarks pages and update them (`make performance`).
+"""Measure the results for the Benchmarks page and update it (`make performance`).
 
 Each table is written as soon as it has been measured. Run this on an idle machine.
 """
@@ -8,27 +8,22 @@ from __future__ import annotations
 import argparse
 import math
 import os
-import re
 import statistics
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
-from datetime import date
 from pathlib import Path
 
 from benchmarks.__main__ import run
-from benchmarks.measure import Row, Size, Usage
+from benchmarks.measure import Row, Size, Usage, machine
 from benchmarks.peers.__main__ import FOLDER, NUMBER, measure_copy, measure_unchanged
 from benchmarks.peers.install import Peers
 from benchmarks.workers import WORKERS
 from medmost.bootstrap import tune_gc
 from medmost.logging import configure
 
-DOCS = Path(__file__).parent.parent / "docs"
-LANGUAGES = ("ru", "en")
-Text = tuple[str, str]
-"""A text in Russian and in English."""
-Cell = Text | str | float | None
+PAGE = Path(__file__).parent.parent / "docs" / "dev" / "benchmarks.md"
+Cell = str | float | None
 Table = list[list[Cell]]
 """The header and the rows of a table."""
 
@@ -69,16 +64,13 @@ GROWTH = {
 }
 DATABASES = {"sqlite": "SQLite", "postgresql": "PostgreSQL"}
 PROGRAMS = {
-    "medmost": ("medmost, один вызов на запись", "medmost, one call per record"),
-    "medmost equal": (
-        "medmost, один вызов на запись, `in_flight = 40`",
-        "medmost, one call per record, `in_flight = 40`",
-    ),
-    "medmost bulk": ("medmost, пакетный API (по умолчанию)", "medmost, bulk API (the default)"),
-    "bare calls": ("Только HTTP-вызовы", "HTTP calls only"),
-    "medmost sync": ("`medmost sync`", "`medmost sync`"),
-    "medmost sync, recent": ("`medmost sync` сразу после копирования", "`medmost sync` right after the copy"),
-    "medmost audit": ("`medmost audit`", "`medmost audit`"),
+    "medmost": "medmost, one call per record",
+    "medmost equal": "medmost, one call per record, `in_flight = 40`",
+    "medmost bulk": "medmost, bulk API (the default)",
+    "bare calls": "HTTP calls only",
+    "medmost sync": "`medmost sync`",
+    "medmost sync, recent": "`medmost sync` right after the copy",
+    "medmost audit": "`medmost audit`",
 }
 
 
@@ -119,14 +111,7 @@ def workers_table(rows: Sequence[Row]) -> Table:
 
 
 def peers_table(results: Mapping[str, Usage]) -> Table:
-    table: Table = [
-        [
-            ("Программа", "Program"),
-            ("Общее время, с", "Elapsed time, s"),
-            ("Процессорное время, с", "CPU time, s"),
-            ("Вызовов API", "API calls"),
-        ]
-    ]
+    table: Table = [["Program", "Elapsed time, s", "CPU time, s", "API calls"]]
     for name, usage in results.items():
         calls = None if usage.calls is None else round(usage.calls)
         table.append([PROGRAMS.get(name, name), usage.seconds, usage.cpu_seconds, calls])
@@ -175,47 +160,38 @@ def main() -> None:
         write_table(name, table, caption(args.rounds if name in REPEATED else None))
 
 
-def caption(runs: int | None = None) -> Text:
+def caption(runs: int | None = None) -> str:
     """Return the date and the hardware, and optionally the number of runs."""
-    model = re.search(r"model name\s*: (.+)", Path("/proc/cpuinfo").read_text())
-    name = model[1].strip() if model else "CPU"
-    cores = os.cpu_count()
+    host = machine()
     memory = round(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 1024**3)
     python = ".".join(map(str, sys.version_info[:3]))
-    day = date.today()  # noqa: DTZ011  # the local date is intended
-    ru = f"{day:%d.%m.%Y}, {name}, ядер {cores}, {memory} ГБ, Python {python}"
-    en = f"{day:%Y-%m-%d}, {name}, {cores} cores, {memory} GB, Python {python}"
-    return (ru, en) if runs is None else (f"{ru}; запусков: {runs}", f"{en}; runs: {runs}")
+    text = f"{host['date']}, {host['cpu']}, {os.cpu_count()} cores, {memory} GB, Python {python}"
+    return text if runs is None else f"{text}; runs: {runs}"
 
 
-def _format_cell(cell: Cell, lang: int) -> str:
+def _format_cell(cell: Cell) -> str:
     if cell is None:
         return "–"
-    if isinstance(cell, tuple | str):
-        return cell if isinstance(cell, str) else cell[lang]
+    if isinstance(cell, str):
+        return cell
     if isinstance(cell, int) or cell >= 100 or not cell:
-        text = f"{cell:,.0f}"
-    else:
-        text = f"{cell:.{1 if cell >= 10 else 2 if cell >= 0.1 else 3}f}"
-    return text if lang else text.replace(",", "\N{NO-BREAK SPACE}").replace(".", ",")
+        return f"{cell:,.0f}"
+    return f"{cell:.{1 if cell >= 10 else 2 if cell >= 0.1 else 3}f}"
 
 
-def write_table(name: str, table: Table, note: Text, docs: Path = DOCS) -> None:
-    """Replace the table between its markers: a comparison in the manual, any other on the Benchmarks page."""
-    manual = {lang: docs / folder / "performance.md" for lang, folder in enumerate(LANGUAGES)}
-    pages = manual if name in GROUPS["peers"] else {LANGUAGES.index("en"): docs / "dev" / "benchmarks.md"}
-    for lang, page in pages.items():
-        header, *rows = ([_format_cell(cell, lang) for cell in row] for row in table)
-        lines = [header, ["---", *["--:"] * (len(header) - 1)], *rows]
-        markdown = "\n".join(f"| {' | '.join(line)} |" for line in lines)
-        start = f"<!-- {name} -->"
-        end = f"<!-- /{name} -->"
-        before, _, rest = page.read_text(encoding="utf-8").partition(start)
-        _, found, after = rest.partition(end)
-        if not found:
-            raise RuntimeError(f"{page} has no markers for the table {name}")
-        page.write_text(f"{before}{start}\n{markdown}\n\n{note[lang]}\n{end}{after}", encoding="utf-8")
-        print(f"{markdown}\n{note[lang]}\n", flush=True)
+def write_table(name: str, table: Table, note: str, page: Path = PAGE) -> None:
+    """Replace the table between its markers."""
+    header, *rows = ([_format_cell(cell) for cell in row] for row in table)
+    lines = [header, ["---", *["--:"] * (len(header) - 1)], *rows]
+    markdown = "\n".join(f"| {' | '.join(line)} |" for line in lines)
+    start = f"<!-- {name} -->"
+    end = f"<!-- /{name} -->"
+    before, _, rest = page.read_text(encoding="utf-8").partition(start)
+    _, found, after = rest.partition(end)
+    if not found:
+        raise RuntimeError(f"{page} has no markers for the table {name}")
+    page.write_text(f"{before}{start}\n{markdown}\n\n{note}\n{end}{after}", encoding="utf-8")
+    print(f"{markdown}\n{note}\n", flush=True)
 
 
 if __name__ == "__main__":

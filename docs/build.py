@@ -15,6 +15,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
+import figures
 import msgspec
 import reference
 import yaml
@@ -103,11 +104,11 @@ def pages() -> dict[Path, str]:
         for lang in LANGUAGES:
             path = DOCS / lang / f"{name}.md"
             made[path] = _with_generated_text(path, generate(lang))
-    for name, text in (
-        ("README.md", f"## English\n\n{contents('en')}\n\n## Русский\n\n{contents('ru')}"),
-        ("dev/sizing.md", reference.detailed_sizing()),
-    ):
-        made[DOCS / name] = _with_generated_text(DOCS / name, text)
+    both_contents = f"## English\n\n{contents('en')}\n\n## Русский\n\n{contents('ru')}"
+    made[DOCS / "README.md"] = _with_generated_text(DOCS / "README.md", both_contents)
+    for name, language in figures.PAGES.items():
+        path = DOCS.parent / name
+        made[path] = figures.fill(path.read_text(encoding="utf-8"), language)
     schemas = {"kind.schema.json": json_schema(), "system.schema.json": system_schema()}
     return made | {
         DOCS / name: json.dumps(_unwrapped(schema), ensure_ascii=False, indent=1) + "\n"

@@ -9,7 +9,6 @@ from __future__ import annotations
 import inspect
 import json
 import re
-import runpy
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
@@ -21,7 +20,6 @@ from typing import Any, get_args, get_origin
 import msgspec
 import typer
 import yaml
-from babel.numbers import format_decimal
 
 from medmost.auth.roles import RIGHTS, Right
 from medmost.cli.command_names import ALIASES, SECTIONS
@@ -63,7 +61,6 @@ HEADERS = {
                 "ru": ("Метрика", "Тип", "Метки", "Описание")},
     "api": {"en": ("Request", "Description", "Permission"), "ru": ("Запрос", "Описание", "Право")},
     "limits": {"en": ("Input", "Limit", "If exceeded"), "ru": ("Данные", "Предел", "При превышении")},
-    "city": {"en": ("Measurement", "Result"), "ru": ("Показатель", "Результат")},
     "rights": {"en": ("Permission", "Roles"), "ru": ("Право", "Роли")},
 }  # fmt: skip
 LABELS = {
@@ -87,69 +84,8 @@ LABELS = {
         "ru": "Формат, общий для обеих систем, указан после названия поля. Система-источник владеет всеми "
         "полями своего типа данных.",
     },
-    "people": {"en": "Insured people", "ru": "Застрахованных"},
     "public": {"en": "no sign-in", "ru": "без входа"},
 }
-SIZING_ROWS = {
-    "cores, database included": ("CPU cores, including the database", "Ядер процессора, включая СУБД"),
-    "memory without the database, GB": ("Memory, excluding the database, GB", "Память без учёта СУБД, ГБ"),
-    "state, GB": ("Database size, GB", "Размер базы, ГБ"),
-    "first migration, hours": ("Initial migration, hours", "Первичная миграция, часов"),
-    "until the last 90 days are visible, hours": (
-        "Until the last 90 days are visible, hours",
-        "До появления записей за последние 90 дней, часов",
-    ),
-}
-"""The English and Russian labels of the estimates that the manual takes from deploy/sizing.py."""
-CITY_ROWS = {
-    "migration.pairs": ("Record pairs", "Пар записей"),
-    "setup.workers": ("medmost processes", "Процессов medmost"),
-    "setup.cores": ("CPU cores", "Ядер процессора"),
-    "policies.records": ("Policies", "Полисов"),
-    "policies.seconds": ("Reading policies in one process, s", "Чтение полисов одним процессом, с"),
-    "link_import.records": ("Links", "Подключений"),
-    "link_import.seconds": ("Link import in one process, s", "Загрузка согласий одним процессом, с"),
-    "link_import.statements_per_record": ("SQL statements per link", "SQL-запросов на подключение"),
-    "migration.writes": ("Migration: records written", "Миграция: создано записей"),
-    "migration.seconds": ("Migration: elapsed time, s", "Миграция: общее время, с"),
-    "migration.statements_per_pair": ("Migration: SQL statements per pair", "Миграция: SQL-запросов на пару"),
-    "migration.cpu_ms_per_pair": (
-        "Migration: CPU time of medmost per pair, ms",
-        "Миграция: процессорное время medmost на пару, мс",
-    ),
-    "migration.database_cpu_ms_per_pair": (
-        "Migration: CPU time of PostgreSQL per pair, ms",
-        "Миграция: процессорное время PostgreSQL на пару, мс",
-    ),
-    "migration.kb_per_pair": ("Storage per pair, KB", "Объём базы на пару, КБ"),
-    "erasure.cpu_ms_per_record": (
-        "Erasing a patient: CPU time, ms",
-        "Уничтожение данных пациента: процессорное время, мс",
-    ),
-    "full_audit.seconds": ("Full audit: elapsed time, s", "Полная сверка: общее время, с"),
-    "full_audit.peak_memory_mb": (
-        "Full audit: peak memory per process, MB",
-        "Полная сверка: пиковая память процесса, МБ",
-    ),
-    "nightly_to_full.cpu_seconds": (
-        "Nightly audit as a share of a full audit: CPU time",
-        "Ночная сверка в долях от полной: процессорное время",
-    ),
-    "nightly_to_full.records_downloaded": (
-        "Nightly audit as a share of a full audit: records read",
-        "Ночная сверка в долях от полной: прочитано записей",
-    ),
-    "peak.changes_per_second": ("Peak traffic: changes per second", "Час пик: изменений в секунду"),
-    "peak.statements_per_change": (
-        "Peak traffic: SQL statements per change",
-        "Час пик: SQL-запросов на изменение",
-    ),
-    "peak.cpu_ms_per_change": (
-        "Peak traffic: CPU time per change, ms",
-        "Час пик: процессорное время на изменение, мс",
-    ),
-}
-"""The English and Russian labels of the results that the manual takes from deploy/city.json."""
 
 
 @cache
@@ -412,39 +348,6 @@ def limits(lang: str) -> str:
     return table(HEADERS["limits"][lang], rows)
 
 
-def sizing(lang: str) -> str:
-    """Return the main resource estimates for one clinic and for Moscow."""
-    return _estimates((50e3, 13e6), lang, {key: labels[lang == "ru"] for key, labels in SIZING_ROWS.items()})
-
-
-def detailed_sizing() -> str:
-    """Return all estimates for Moscow and for the whole country."""
-    return _estimates((13e6, 146e6), "en")
-
-
-def _estimates(populations: Sequence[float], lang: str, labels: dict[str, str] | None = None) -> str:
-    script = runpy.run_path(str(ROOT / "deploy/sizing.py"))
-    assumptions = script["DEFAULT_ASSUMPTIONS"] | script["measured_costs"](script["RESULTS"])
-    columns = [script["requirements"](people, assumptions) for people in populations]
-    labels = labels or {key: key for key in columns[0]}
-    rows = [(label, *(_number(column[key], lang) for column in columns)) for key, label in labels.items()]
-    return table([LABELS["people"][lang], *(_number(people, lang) for people in populations)], rows)
-
-
-def city(lang: str) -> str:
-    """Return the stored results of `make city`."""
-    results = json.loads((ROOT / "deploy/city.json").read_text(encoding="utf-8"))
-    rows = []
-    for key, labels in CITY_ROWS.items():
-        phase, name = key.split(".")
-        rows.append((labels[lang == "ru"], _number(results[phase][name], lang)))
-    return table(HEADERS["city"][lang], rows)
-
-
-def _number(value: float, lang: str) -> str:
-    return format_decimal(round(value, 2 if value < 10 else 0), locale=lang)
-
-
 def catalog_problems() -> Iterator[str]:
     """Yield an instruction for each description that is missing from a catalog or no longer needed."""
     for name, known, form in (
@@ -482,8 +385,6 @@ TABLES = {
     "metrics": metrics,
     "api": api,
     "limits": limits,
-    "installation": sizing,
-    "performance": city,
     "troubleshooting": causes,
 }
 """The function that generates the marked part of each page, by page name."""

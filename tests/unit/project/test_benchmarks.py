@@ -164,6 +164,21 @@ def test_city_produces_the_results_that_the_sizing_needs(tmp_path: Path) -> None
     assert sizing("--results", str(file))["first migration, hours"] > 0
 
 
+@pytest.mark.slow
+@pytest.mark.full
+@pytest.mark.release
+@pytest.mark.usefixtures("fresh_postgresql")  # skips the test if PostgreSQL is not installed
+def test_bookings_report_their_rate_and_the_wait_for_the_global_lock(tmp_path: Path) -> None:
+    file = tmp_path / "bookings.json"
+    command = [sys.executable, "-m", "benchmarks.city.bookings", "--bookings", "10", "--json", str(file)]
+    subprocess.run(command, cwd=ROOT, timeout=TIMEOUT_SECONDS, check=True)
+    results = orjson.loads(file.read_bytes())
+    for figures in (results["peak"], results["maximum"]):
+        assert (figures["confirmed"], figures["failed"]) == (10, 0)
+        assert figures["per_second"] > 0
+        assert 0 < figures["lock_wait_percent"] < 100
+
+
 def sizing(*arguments: str) -> dict[str, float]:
     """Return the estimates for 13 million people by label."""
     command = [sys.executable, "deploy/sizing.py", "--people", "13e6", *arguments]
@@ -202,6 +217,11 @@ def test_sizing_follows_the_history_the_horizon_and_the_rate_limit() -> None:
     )
     limited = sizing("--set", "horizon_days=365")
     assert all(limited[name] < default[name] for name in (hours, "state, GB", "nightly audit, process hours"))
+
+
+def test_sizing_includes_the_journal_of_the_migration() -> None:
+    estimates = sizing("--set=journal_kb_a_change=0", "--set=migration_journal_kb_a_pair=1")
+    assert estimates["journal (included in state), GB"] == estimates["pairs, millions"]
 
 
 def test_sizing_names_verification_times_that_just_fit() -> None:
@@ -278,19 +298,13 @@ def test_unknown_benchmark_is_a_usage_error(
 def test_every_measured_table_is_written_to_its_pages(tmp_path: Path) -> None:
     from benchmarks import performance  # slow to import
 
-    for page in ("ru/performance.md", "en/performance.md", "dev/benchmarks.md"):
-        (tmp_path / page).parent.mkdir()
-        shutil.copy(ROOT / "docs" / page, tmp_path / page)
+    page = tmp_path / "benchmarks.md"
+    shutil.copy(performance.PAGE, page)
     for name in performance.TABLES:
-        table: performance.Table = [[("имя", "name"), name, "", ""], [20_020, 1234.5, 0.256, None]]
-        performance.write_table(name, table, ("подпись", "caption"), tmp_path)
-    english = "| 20,020 | 1,234 | 0.26 | – |\n\ncaption\n"
-    for page, expected, count in (
-        ("ru/performance.md", "| 20\xa0020 | 1\xa0234 | 0,26 | – |\n\nподпись\n", 2),
-        ("en/performance.md", english, 2),
-        ("dev/benchmarks.md", english, len(performance.TABLES) - 2),
-    ):
-        assert (tmp_path / page).read_text("utf-8").count(expected) == count
+        table: performance.Table = [["name", name, "", ""], [20_020, 1234.5, 0.256, None]]
+        performance.write_table(name, table, "caption", page)
+    expected = "| 20,020 | 1,234 | 0.26 | – |\n\ncaption\n"
+    assert page.read_text("utf-8").count(expected) == len(performance.TABLES)
 
 
 def test_audit_reports_exactly_the_planted_differences() -> None:

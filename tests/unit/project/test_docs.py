@@ -280,9 +280,8 @@ def test_console_page_uses_the_menu_labels(lang: str) -> None:
         assert f"\n| {name}, `{path}`" in page
 
 
-def test_performance_tables_have_markers_in_both_languages() -> None:
+def test_performance_tables_have_markers() -> None:
     """Check for the markers between which `make performance` writes its tables."""
-    for page in (DOCS / lang / "performance.md" for lang in ("ru", "en")):
-        text = read_text(page)
-        for table in ("copy", "unchanged"):
-            assert re.search(rf"<!-- {table} -->\n\|.*<!-- /{table} -->", text, re.DOTALL), (page, table)
+    text = read_text(DOCS / "dev/benchmarks.md")
+    for table in ("copy", "unchanged"):
+        assert re.search(rf"<!-- {table} -->\n\|.*<!-- /{table} -->", text, re.DOTALL), table

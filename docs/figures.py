@@ -1,0 +1,269 @@
+"""The measured and estimated figures of the documentation, from the JSON files in `deploy/`.
+
+A page marks each block with `<!-- figures: NAME -->` and `<!-- /figures -->`.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import runpy
+from collections.abc import Mapping, Sequence
+from functools import cache
+from typing import Any
+
+from babel.numbers import format_decimal
+from reference import ROOT, table
+
+PAGES = {
+    "README.md": "en",
+    "README.ru.md": "ru",
+    "docs/dev/sizing.md": "en",
+    **{f"docs/{lang}/{name}.md": lang for lang in ("en", "ru") for name in ("city", "performance")},
+}
+"""The language of each page that has figures."""
+BLOCK = re.compile(r"(<!-- figures: (\w+) -->\n).*?(?=<!-- /figures -->)", re.DOTALL)
+MOSCOW = 13e6
+MIGRATION_HOURS = "first migration, hours"
+DATABASE_GB = "state, GB"
+MEASUREMENT = ("Measurement", "Показатель")
+RESULT = ("Result", "Результат")
+SIZING_ROWS = {
+    "cores, database included": ("CPU cores, including the database", "Ядер процессора, включая СУБД"),
+    "memory without the database, GB": ("Memory, excluding the database, GB", "Память без учёта СУБД, ГБ"),
+    "state, GB": ("Database size, GB", "Размер базы, ГБ"),
+    "first migration, hours": ("Initial migration, hours", "Первичная миграция, часов"),
+    "until the last 90 days are visible, hours": (
+        "Until the last 90 days are visible, hours",
+        "До появления записей за последние 90 дней, часов",
+    ),
+}
+"""The English and Russian labels of the estimates that the manual takes from deploy/sizing.py."""
+CITY_ROWS = {
+    "migration.pairs": ("Record pairs", "Пар записей"),
+    "setup.workers": ("medmost processes", "Процессов medmost"),
+    "setup.cores": ("CPU cores", "Ядер процессора"),
+    "policies.records": ("Policies", "Полисов"),
+    "policies.seconds": ("Reading policies in one process, s", "Чтение полисов одним процессом, с"),
+    "link_import.records": ("Links", "Подключений"),
+    "link_import.seconds": ("Link import in one process, s", "Загрузка согласий одним процессом, с"),
+    "link_import.statements_per_record": ("SQL statements per link", "SQL-запросов на подключение"),
+    "migration.writes": ("Migration: records written", "Миграция: создано записей"),
+    "migration.seconds": ("Migration: elapsed time, s", "Миграция: общее время, с"),
+    "migration.statements_per_pair": ("Migration: SQL statements per pair", "Миграция: SQL-запросов на пару"),
+    "migration.cpu_ms_per_pair": (
+        "Migration: CPU time of medmost per pair, ms",
+        "Миграция: процессорное время medmost на пару, мс",
+    ),
+    "migration.database_cpu_ms_per_pair": (
+        "Migration: CPU time of PostgreSQL per pair, ms",
+        "Миграция: процессорное время PostgreSQL на пару, мс",
+    ),
+    "migration.kb_per_pair": ("Storage per pair, KB", "Объём базы на пару, КБ"),
+    "erasure.cpu_ms_per_record": (
+        "Erasing a patient: CPU time, ms",
+        "Уничтожение данных пациента: процессорное время, мс",
+    ),
+    "full_audit.seconds": ("Full audit: elapsed time, s", "Полная сверка: общее время, с"),
+    "full_audit.peak_memory_mb": (
+        "Full audit: peak memory per process, MB",
+        "Полная сверка: пиковая память процесса, МБ",
+    ),
+    "nightly_to_full.cpu_seconds": (
+        "Nightly audit as a share of a full audit: CPU time",
+        "Ночная сверка в долях от полной: процессорное время",
+    ),
+    "nightly_to_full.records_downloaded": (
+        "Nightly audit as a share of a full audit: records read",
+        "Ночная сверка в долях от полной: прочитано записей",
+    ),
+    "peak.changes_per_second": ("Peak traffic: changes per second", "Час пик: изменений в секунду"),
+    "peak.statements_per_change": (
+        "Peak traffic: SQL statements per change",
+        "Час пик: SQL-запросов на изменение",
+    ),
+    "peak.cpu_ms_per_change": (
+        "Peak traffic: CPU time per change, ms",
+        "Час пик: процессорное время на изменение, мс",
+    ),
+}
+"""The English and Russian labels of the results that the manual takes from deploy/city.json."""
+RATE_LIMIT_ROWS = {
+    "rate_limit.per_minute": ("Limit, calls per minute", "Лимит, вызовов в минуту"),
+    "rate_limit.records": ("Records written", "Создано записей"),
+    "rate_limit.calls": ("Calls", "Вызовов"),
+    "rate_limit.records_per_call": ("Records per call", "Записей на вызов"),
+    "rate_limit.share_of_limit": ("Share of the limit that was used", "Использованная доля лимита"),
+    "rate_limit.calls_in_busiest_minute": (
+        "Calls in the busiest 60 seconds, including reads before and after the writes",
+        "Наибольшее число вызовов за 60 секунд, включая чтение до и после записи",
+    ),
+}
+BOOKING_HEADER = (
+    MEASUREMENT,
+    ("Arriving at Moscow's peak rate", "Поток как в час пик в Москве"),
+    ("32 citizens at a time", "32 гражданина одновременно"),
+)
+BOOKING_ROWS = {
+    "per_second": ("Confirmed bookings per second", "Подтверждено записей в секунду"),
+    "confirmed": ("Confirmed bookings", "Подтверждено записей"),
+    "failed": ("Rejected or timed out", "Отказов и тайм-аутов"),
+    "median_seconds": ("All three requests: median, s", "Все три запроса: медиана, с"),
+    "p95_seconds": ("All three requests: 95th percentile, s", "Все три запроса: 95-й процентиль, с"),
+    "cpu_ms_per_booking": (
+        "CPU time of medmost per attempt, ms",
+        "Процессорное время medmost на попытку, мс",
+    ),
+    "database_cpu_ms_per_booking": (
+        "CPU time of PostgreSQL per attempt, ms",
+        "Процессорное время PostgreSQL на попытку, мс",
+    ),
+    "lock_wait_ms_per_booking": (
+        "Wait for the global lock per attempt, ms",
+        "Ожидание общей блокировки на попытку, мс",
+    ),
+    "lock_wait_percent": ("The same, % of each worker's time", "То же, % времени каждого процесса"),
+}
+SETTINGS_ROWS: dict[tuple[str, str], dict[str, float]] = {
+    ("Defaults, four workers", "По умолчанию, четыре процесса"): {},
+    ("Higher `in_flight` limits", "Повышенные лимиты `in_flight`"): {
+        "records_in_flight": 1024,
+        "requests_in_flight": 128,
+    },
+    ("Eight workers", "Восемь процессов"): {"migration_processes": 8},
+    ("`keep.journal = 90`", "`keep.journal = 90`"): {"journal_days": 90},
+}
+"""The assumptions of deploy/sizing.py that correspond to the settings in city.md."""
+HEADLINE = (
+    (
+        "A generated city of {people} people ({pairs} record pairs) migrates in {minutes} minutes on "
+        "PostgreSQL, if the systems impose no rate limit. For Moscow's 13 million people, the estimate is "
+        "{hours} hours and {terabytes} TB with the default settings. [Running a city](docs/en/city.md) "
+        "shows how to reduce both."
+    ),
+    (
+        "Миграция сгенерированного города на {people} жителей (пар записей: {pairs}) занимает в PostgreSQL "
+        "{minutes} мин, если системы не ограничивают число запросов. Для Москвы с 13 миллионами жителей "
+        "расчёт даёт {hours} ч и {terabytes} ТБ при настройках по умолчанию. Как сократить время и объём, "
+        "описано в разделе [«Работа в масштабе города»](docs/ru/city.md)."
+    ),
+)
+
+
+def headline(lang: str) -> str:
+    """Return the README's summary. Its time covers the same steps as the estimate."""
+    results = _results("city")
+    moscow = _estimate(MOSCOW, {})
+    seconds = sum(results[step]["seconds"] for step in ("policies", "link_import", "migration"))
+    values = {
+        "people": results["policies"]["records"],
+        "pairs": results["migration"]["pairs"],
+        "minutes": round(seconds / 60),
+        "hours": moscow[MIGRATION_HOURS],
+        "terabytes": round(moscow[DATABASE_GB] / 1000, 1),
+    }
+    return _text(HEADLINE, lang).format_map({name: _number(value, lang) for name, value in values.items()})
+
+
+def sizing(lang: str) -> str:
+    """Return the main resource estimates for one clinic and for Moscow."""
+    return _estimates((50e3, MOSCOW), lang, {key: _text(labels, lang) for key, labels in SIZING_ROWS.items()})
+
+
+def detailed_sizing(lang: str) -> str:
+    """Return all estimates for Moscow and for the whole country."""
+    return _estimates((MOSCOW, 146e6), lang, {key: key for key in _estimate(MOSCOW, {})})
+
+
+def settings(lang: str) -> str:
+    """Return the estimates for Moscow as each recommended setting is added."""
+    keys = (MIGRATION_HOURS, DATABASE_GB)
+    overrides: dict[str, float] = {}
+    rows = []
+    for labels, changes in SETTINGS_ROWS.items():
+        overrides |= changes
+        estimate = _estimate(MOSCOW, overrides)
+        rows.append((_text(labels, lang), *(_number(estimate[key], lang) for key in keys)))
+    header = (("Settings", "Настройки"), *(SIZING_ROWS[key] for key in keys))
+    return table([_text(labels, lang) for labels in header], rows)
+
+
+def city(lang: str) -> str:
+    return f"{_city_table(CITY_ROWS, lang)}\n\n{_caption(_results('city'), lang)}"
+
+
+def rate_limit(lang: str) -> str:
+    return _city_table(RATE_LIMIT_ROWS, lang)
+
+
+def bookings(lang: str) -> str:
+    results = _results("bookings")
+    rows = [
+        (_text(labels, lang), *(_number(results[phase][key], lang) for phase in ("peak", "maximum")))
+        for key, labels in BOOKING_ROWS.items()
+    ]
+    return f"{table([_text(labels, lang) for labels in BOOKING_HEADER], rows)}\n\n{_caption(results, lang)}"
+
+
+BLOCKS = {
+    block.__name__: block
+    for block in (headline, sizing, detailed_sizing, settings, city, rate_limit, bookings)
+}
+
+
+def fill(page: str, lang: str) -> str:
+    """Return the text of a page with the current figures in each of its blocks."""
+    return BLOCK.sub(lambda match: f"{match[1]}\n{BLOCKS[match[2]](lang)}\n\n", page)
+
+
+def _results(name: str) -> Any:
+    return json.loads((ROOT / "deploy" / f"{name}.json").read_text(encoding="utf-8"))
+
+
+@cache
+def _sizing_script() -> dict[str, Any]:
+    return runpy.run_path(str(ROOT / "deploy/sizing.py"))
+
+
+def _estimate(people: float, overrides: Mapping[str, float]) -> dict[str, float]:
+    script = _sizing_script()
+    assumptions = script["DEFAULT_ASSUMPTIONS"] | script["measured_costs"](script["RESULTS"])
+    return dict(script["requirements"](people, assumptions | overrides))
+
+
+def _estimates(populations: Sequence[float], lang: str, labels: Mapping[str, str]) -> str:
+    columns = [_estimate(people, {}) for people in populations]
+    rows = [(label, *(_number(column[key], lang) for column in columns)) for key, label in labels.items()]
+    title = _text(("Insured people", "Застрахованных"), lang)
+    return table([title, *(_number(people, lang) for people in populations)], rows)
+
+
+def _city_table(labels_by_key: Mapping[str, tuple[str, str]], lang: str) -> str:
+    results = _results("city")
+    rows = []
+    for key, labels in labels_by_key.items():
+        phase, name = key.split(".")
+        rows.append((_text(labels, lang), _number(results[phase][name], lang)))
+    return table([_text(MEASUREMENT, lang), _text(RESULT, lang)], rows)
+
+
+def _caption(results: Mapping[str, Any], lang: str) -> str:
+    """Return the hardware of a measurement, and its date and the machine's load if they were recorded."""
+    machine = results["machine"]
+    parts = [
+        machine.get("date"),
+        machine["cpu"],
+        _text(("{} cores", "ядер: {}"), lang).format(results["setup"]["cores"]),
+    ]
+    if "load" in machine:
+        label = _text(("load average before the run", "средняя загрузка перед замером"), lang)
+        parts.append(f"{label}: {_number(machine['load'], lang)}")
+    return ", ".join(filter(None, parts))
+
+
+def _text(labels: tuple[str, str], lang: str) -> str:
+    return labels[lang == "ru"]
+
+
+def _number(value: float, lang: str) -> str:
+    return format_decimal(round(value, 2 if value < 10 else 0), locale=lang)

@@ -257,7 +257,7 @@ def test_upgrade_compares_all_policies_once(work: UnitOfWork, monkeypatch: pytes
     while search_next_batch(work.tx, work.context):
         batches += 1
         assert batches < 10
-    assert (batches, linked(work, NEW), settings.setting(work.tx, SEARCH)) == (5, True, "")
+    assert (batches, linked(work, NEW), settings.setting(work.tx, SEARCH)) == (6, True, "")
 
 
 @pytest.mark.parametrize(

@@ -59,7 +59,7 @@ def growing_tables(now: float) -> dict[str, Callable[[int], dict[str, Any]]]:
         "policy_check": lambda _: {"next_at": now + 1e7, "finding": "", "told_at": None},
         "conflict": lambda _: {"state": "resolved", "kind": "policy"},
         "comparison": lambda n: {"organization": f"1.2.{n % 10}", "verdict": "equal", "kind": "visit"},
-        "document": lambda _: {"state": "registered"},
+        "document": lambda _: {"kind": "result", "state": "registered"},
         "booking": lambda _: {},
         "offer": lambda _: {"kind": "slot"},
         "record_clinic": lambda n: {"organization": f"1.2.{n % 10}"},

@@ -318,3 +318,9 @@ def pause_note(item: Mapping[str, Any], lang: Lang) -> str:
     until = parse(item.get("until"))
     parts = [item.get("by", ""), f"{Label('until').text(lang)} {short_time(until, lang)}" if until else ""]
     return ": ".join(filter(None, (", ".join(filter(None, parts)), item.get("reason", ""))))
+
+
+def describe_estimate(count: int, margin: int) -> Message:
+    if count <= margin:
+        return _("fewer than {count}").format(count=count + margin)
+    return _("about {count}").format(count=count)

@@ -21,6 +21,7 @@ from medmost.features.documents.schemas import (
 )
 from medmost.features.pairs.schemas import FindPairs
 from medmost.files.access import read_limited
+from medmost.i18n.formatting import describe_estimate
 from medmost.terminal.execute import fetch, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table
 from medmost.terminal.options import Clinic, Config, Json, Kind, Since, Until, days
@@ -125,7 +126,9 @@ def show(response: DocumentList) -> None:
         since = at(block.since)
         message = localized(_("REMD is rejecting all documents of organization"))
         out.print(f"{message} {block.organization}: {block.code} ({since})", style="red")
-    if withheld := response.withheld:
+    if count := response.withheld:
+        margin = response.withheld_margin
+        withheld = localized(describe_estimate(count, margin)) if margin else count
         out.print(localized(_("Consent withdrawn, files withheld: {withheld}").format(withheld=withheld)))
     if not response.rows:
         print_localized(_("No matching documents"))

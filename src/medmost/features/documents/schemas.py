@@ -49,12 +49,13 @@ class DocumentList(Struct, kw_only=True):
 
     `counts` is the number of documents in each state. `doctors` lists the signers of the documents in the
     requested state. `withheld` is the number of registered documents whose files are unavailable because the
-    patient has withdrawn consent.
+    patient has withdrawn consent. If `withheld_margin` is not 0, it is an estimate with that likely error.
     """
 
     rows: list[DocumentLine]
     counts: dict[str, int]
     withheld: int = 0
+    withheld_margin: int = 0
     stopped: list[StoppedOrganization] = []
     doctors: list[Doctor] = []
     warnings: list[LocalizedText] = []

@@ -17,6 +17,7 @@ from medmost.features.documents.drafts import EDITIONS
 from medmost.features.documents.schemas import ListDocuments, ShowDocument, SignDocument
 from medmost.features.documents.signatures import invalid_signature
 from medmost.features.pairs.schemas import FindPairs, ListClinics
+from medmost.i18n.formatting import describe_estimate
 from medmost.i18n.labels import Choices, Label
 from medmost.translation import gettext as _
 from medmost.web.filters import date_range_filter, integer_filter, list_address, parse_filters
@@ -69,6 +70,7 @@ async def _render_list(
     )
     listing = await ports.run(query)
     rows = listing.rows[:LIST_PAGE_SIZE]
+    margin = listing.withheld_margin
     return render_screen(
         request,
         "documents.html",
@@ -83,6 +85,7 @@ async def _render_list(
         doctors=[(doctor.key, doctor.name) for doctor in listing.doctors],
         search_text=search_text,
         withheld_count=listing.withheld,
+        withheld_estimate=describe_estimate(listing.withheld, margin) if margin else None,
         suspensions=listing.stopped,
         warnings=listing.warnings,
         error=error,

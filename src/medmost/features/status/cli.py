@@ -13,6 +13,7 @@ from medmost.features.status.connections import Connection, channel_connections,
 from medmost.features.status.schemas import ShiftReport, Status, SyncResult
 from medmost.features.tasks.schemas import TaskCounts
 from medmost.i18n.choices import EVENT_LABELS
+from medmost.i18n.formatting import describe_estimate
 from medmost.i18n.routes import describe_stall, route_advice
 from medmost.i18n.stale_lists import describe_delay
 from medmost.terminal.formatting import at, display_name, format_counts, stage, table, translate
@@ -96,7 +97,7 @@ def _print_excluded(result: Status) -> None:
     }
     for name, note in notes.items():
         if margin := margins.get(name):
-            print_localized(note.format(count=localized(_describe_estimate(totals[name], margin))))
+            print_localized(note.format(count=localized(describe_estimate(totals[name], margin))))
         elif totals[name]:
             print_localized(note.format(count=totals[name]))
     if kinds := [display_name(name) for name, counts in result.kinds.items() if counts.connecting]:
@@ -105,12 +106,6 @@ def _print_excluded(result: Status) -> None:
             "If the service is stopped, run medmost sync"
         )
         print_localized(message.format(kinds=", ".join(kinds)), style="yellow")
-
-
-def _describe_estimate(count: int, margin: int) -> Message:
-    if count <= margin:
-        return _("fewer than {count}").format(count=count + margin)
-    return _("about {count}").format(count=count)
 
 
 def _print_connection(connection: Connection, code: str | None = None) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import zlib
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Any
 
@@ -10,14 +11,18 @@ import msgspec
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Doc
-from medmost.domain.states import DocumentState
+from medmost.domain.states import DocumentState, PairState
 from medmost.store.filters import RecordFilter
+from medmost.store.records import counts, estimates
 from medmost.store.rows import insert_returning_id
-from medmost.store.transaction import Transaction, query_in
+from medmost.store.transaction import Transaction, is_shared, query_in
 
 OVERDUE_AFTER_SECONDS = 86_400
 """The time after which the doctor is reminded of an unsigned document, and it becomes a task."""
 TABLE = "document"
+MAX_COUNTED_DOCUMENTS = 50_000
+"""With more registered documents than this, PostgreSQL estimates how many are withheld."""
+COUNT_PAGE_SIZE = 1000
 
 
 class DocumentContents(msgspec.Struct, frozen=True, kw_only=True):
@@ -95,6 +100,12 @@ class DocumentFilter(msgspec.Struct, frozen=True, kw_only=True):
 _IS_CURRENT = (
     "AND EXISTS (SELECT 1 FROM pair WHERE pair.id = document.pair AND pair.e_version = document.made_from)"
 )
+_IS_LATEST_REGISTERED = (
+    "state || '' = 'registered' AND version = (SELECT MAX(other.version) FROM document other "
+    "WHERE other.pair = document.pair AND other.state || '' = 'registered')"
+)
+"""The concatenations prevent the use of an index on the state, which most documents share."""
+_PAIR_STATE = "(SELECT pair.state FROM pair WHERE pair.id = document.pair)"
 ALL_DOCUMENTS = DocumentFilter()
 _COLUMNS = "id, uid, pair, kind, edition, version, made_from, state, made_at, changed_at, patient_index, body"
 _pack = msgspec.msgpack.Encoder().encode
@@ -129,23 +140,35 @@ def by_uid(tx: Transaction, cipher: Cipher, uid: str) -> StoredDocument | None:
     return next(iter(_read(tx, cipher, "WHERE uid = ?", (uid,))), None)
 
 
-def registered(
-    tx: Transaction, cipher: Cipher, kind: str, after: int, limit: int, *, since: float = 0.0
-) -> list[StoredDocument]:
-    """Return the latest registered document of each record of a data type, ordered by pair ID.
+def registered(tx: Transaction, cipher: Cipher, kind: str, first: int, last: int) -> list[StoredDocument]:
+    """Return the latest registered document of each record of a data type in a range of pair IDs."""
+    clause = f"WHERE pair BETWEEN ? AND ? AND kind = ? AND {_IS_LATEST_REGISTERED} ORDER BY pair"
+    return _read(tx, cipher, clause, (first, last, kind))
 
-    Only documents registered at or after `since` (a Unix timestamp) are included.
+
+def pairs_after(tx: Transaction, after: int, limit: int) -> list[int]:
+    """Return the pair IDs of the next `limit` documents of any data type, in ascending order."""
+    query = "SELECT pair FROM document WHERE pair > ? ORDER BY pair LIMIT ?"
+    return [pair for (pair,) in tx.execute(query, (after, limit))]
+
+
+def registered_after(
+    tx: Transaction, cipher: Cipher, kind: str, after: tuple[float, int], limit: int
+) -> tuple[list[StoredDocument], tuple[float, int] | None]:
+    """Examine `limit` registrations that follow a position, which is a Unix timestamp and a document ID.
+
+    Returns:
+        The documents that are the latest of a record of this data type, which may be none, and the next
+        position, which is None at the end.
     """
-    is_latest = (
-        "NOT EXISTS (SELECT 1 FROM document later WHERE later.pair = document.pair AND "
-        "later.state = 'registered' "
-        "AND later.version > document.version)"
+    query = (
+        "SELECT changed_at, id FROM document WHERE state = 'registered' AND changed_at >= ? "
+        "AND (changed_at > ? OR id > ?) ORDER BY changed_at, id LIMIT ?"
     )
-    clause = (
-        f"WHERE kind = ? AND state = 'registered' AND changed_at >= ? AND pair > ? AND {is_latest} "
-        "ORDER BY pair LIMIT ?"
-    )
-    return _read(tx, cipher, clause, (kind, since, after, limit))
+    positions = [(at, id_) for at, id_ in tx.execute(query, (after[0], *after, limit))]
+    query = f"SELECT {_COLUMNS} FROM document WHERE kind = ? AND {_IS_LATEST_REGISTERED} AND id IN (?…)"
+    rows = query_in(tx, query, (kind,), [id_ for _, id_ in positions])
+    return [_decrypt_row(row, cipher) for row in rows], positions[-1] if len(positions) == limit else None
 
 
 def page(tx: Transaction, cipher: Cipher, after: int, limit: int) -> list[StoredDocument]:
@@ -225,10 +248,10 @@ def list_unconfirmed(tx: Transaction, kind: str, since: float, until: float) -> 
 
 def count(tx: Transaction) -> dict[str, int]:
     """Return the number of documents in each state."""
-    return {
-        state: int(total)
-        for state, total in tx.execute("SELECT state, COUNT(*) FROM document GROUP BY state")
-    }
+    totals = Counter[str]()
+    for by_state in counts.by_kind(tx, "document").values():
+        totals.update(by_state)
+    return dict(sorted(totals.items()))
 
 
 def count_to_sign(tx: Transaction, cipher: Cipher, snils: str) -> int:
@@ -239,16 +262,33 @@ def count_to_sign(tx: Transaction, cipher: Cipher, snils: str) -> int:
 
 
 def count_unsigned(tx: Transaction) -> int:
-    return int(tx.execute("SELECT COUNT(*) FROM document WHERE state = 'unsigned'").fetchone()[0])
+    return counts.count(tx, "document", [DocumentState.UNSIGNED])
 
 
 def count_withheld(tx: Transaction) -> int:
     """Return the number of registered documents whose patients have withdrawn consent."""
     query = (
-        "SELECT COUNT(*) FROM document JOIN pair ON pair.id = document.pair "
-        "WHERE document.state = 'registered' AND pair.state = 'no_consent'"
+        f"SELECT id, {_PAIR_STATE} FROM document WHERE state = 'registered' AND id > ? ORDER BY id LIMIT ?"
     )
-    return int(tx.execute(query).fetchone()[0])
+    total = 0
+    after = 0
+    while rows := tx.execute(query, (after, COUNT_PAGE_SIZE)).fetchall():
+        total += sum(state == PairState.NO_CONSENT for _, state in rows)
+        after = rows[-1][0]
+    return total
+
+
+def estimate_withheld(tx: Transaction) -> estimates.Count:
+    """Like `count_withheld`, but only sample a large PostgreSQL database."""
+    total = counts.count(tx, "document", [DocumentState.REGISTERED])
+    if not is_shared(tx) or total <= MAX_COUNTED_DOCUMENTS:
+        return estimates.Count(count_withheld(tx))
+    query = (
+        f"SELECT {_PAIR_STATE} FROM (SELECT pair FROM document TABLESAMPLE SYSTEM (CAST(? AS real)) "
+        "REPEATABLE (0) WHERE state = 'registered' ORDER BY hashint8(id) LIMIT ?) document"
+    )
+    rows = tx.execute(query, (estimates.sample_percent(tx, TABLE), estimates.SAMPLE_PAIRS)).fetchall()
+    return estimates.extrapolate(sum(state == PairState.NO_CONSENT for (state,) in rows), len(rows), total)
 
 
 def delete(tx: Transaction, ids: Iterable[int]) -> None:

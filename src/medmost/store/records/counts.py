@@ -1,4 +1,4 @@
-"""Precomputed counts of pairs and conflicts by kind and state.
+"""Precomputed counts of pairs, conflicts and documents by kind and state.
 
 Triggers maintain the counts in `tally`. On SQLite, `change_pairs` does this for saved pairs instead, because
 a trigger costs almost as much as inserting a row. For deliveries, see
@@ -13,7 +13,7 @@ from typing import Literal
 
 from medmost.store.transaction import Transaction
 
-CountedTable = Literal["pair", "conflict"]
+CountedTable = Literal["pair", "conflict", "document"]
 
 
 def by_kind(tx: Transaction, what: CountedTable) -> dict[str, dict[str, int]]:

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from functools import partial
 
 import msgspec
 
@@ -213,16 +214,16 @@ class RegisteredRecords:
     async def document(self, kind: str, pair: int) -> StoredDocument | None:
         """Return the latest registered document of a record, or None."""
         cipher = self._context.cipher
-        page = await self._database.read(lambda tx: documents.registered(tx, cipher, kind, pair - 1, 1))
-        return next((document for document in page if document.pair == pair), None)
+        page = await self._database.read(lambda tx: documents.registered(tx, cipher, kind, pair, pair))
+        return next(iter(page), None)
 
     async def everything(self, kind: str) -> AsyncIterator[Page]:
         """Yield all registered records of a data type, one page at a time."""
         cipher = self._context.cipher
         after = 0
-        while page := await self._database.read(
-            lambda tx, after=after: documents.registered(tx, cipher, kind, after, PAGE)  # type: ignore[misc]  # lambda defaults are untyped
-        ):
-            yield Page(tuple(as_observation(document) for document in page), {})
-            after = page[-1].pair
+        while ids := await self._database.read(partial(documents.pairs_after, after=after, limit=PAGE)):
+            read = partial(documents.registered, cipher=cipher, kind=kind, first=ids[0], last=ids[-1])
+            if page := await self._database.read(read):
+                yield Page(tuple(as_observation(document) for document in page), {})
+            after = ids[-1]
         yield Page((), {})

@@ -84,14 +84,11 @@ class RegistryComparison:
         """Return the latest registered document of each record by UID, for patients with active consent."""
         local: dict[str, _Document] = {}
         cipher = self._context.cipher
-        after = 0
+        after: tuple[float, int] | None = (since, 0)
         now = self._context.clock.now()
-        while True:
-            read = partial(
-                documents.registered, cipher=cipher, kind=kind, after=after, limit=PAGE, since=since
-            )
-            if not (page := await self._database.read(read)):
-                return local
+        while after is not None:
+            read = partial(documents.registered_after, cipher=cipher, kind=kind, after=after, limit=PAGE)
+            page, after = await self._database.read(read)
             patients = {document.patient for document in page if document.patient is not None}
             consented = await self._database.read(partial(links.linked, patients=patients))
             for document in page:
@@ -102,7 +99,7 @@ class RegistryComparison:
                 local[document.uid] = _Document(
                     str(document.pair), organization, document.edition, snils, is_recent
                 )
-            after = page[-1].pair
+        return local
 
     async def _search_by_organization(self, organization: str, edition: str, since: float) -> set[str]:
         """Return the UIDs of an organization's documents, querying one day at a time.

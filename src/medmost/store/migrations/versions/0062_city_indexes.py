@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from alembic import op
+
 from medmost.store.migrations import execute_all
 
 revision = "0062"
@@ -17,7 +19,30 @@ DROP INDEX document_state;
 CREATE INDEX booking_pair ON booking (pair);
 CREATE INDEX policy_check_request ON policy_check (request) WHERE request is not null
 """
+ADD = """INSERT INTO tally VALUES ('document', NEW.kind, NEW.state, 1)
+ON CONFLICT (what, kind, state) DO UPDATE SET number = number + 1;"""
+SUBTRACT = (
+    "UPDATE tally SET number = number - 1 WHERE what = 'document' AND kind = OLD.kind AND state = OLD.state;"
+)
+TRIGGERS = {
+    "document_comes AFTER INSERT ON document FOR EACH ROW": ADD,
+    "document_goes AFTER DELETE ON document FOR EACH ROW": SUBTRACT,
+    "document_turns AFTER UPDATE OF state ON document FOR EACH ROW WHEN (OLD.state <> NEW.state)": SUBTRACT
+    + ADD,
+}
 
 
 def upgrade() -> None:
     execute_all(STATEMENTS)
+    _count_documents()
+
+
+def _count_documents() -> None:
+    is_sqlite = op.get_bind().dialect.name == "sqlite"
+    for trigger, body in TRIGGERS.items():
+        action = f"BEGIN {body} END" if is_sqlite else "EXECUTE FUNCTION note_tally()"
+        op.execute(f"CREATE TRIGGER {trigger} {action}")
+    table = "tally" if is_sqlite else "tally_change"
+    op.execute(
+        f"INSERT INTO {table} SELECT 'document', kind, state, COUNT(*) FROM document GROUP BY kind, state"
+    )

@@ -49,6 +49,7 @@ from medmost.sync.outbound.send import Outcome
 from medmost.sync.pairs.context import Context
 from medmost.sync.remapping import remap
 from medmost.sync.remapping.end_dates import apply_end_dates
+from medmost.sync.rereads.connections import plan_until_stopped
 from medmost.sync.rereads.patient_links import read_pending_records
 from medmost.sync.stops.environment import EnvironmentGuard
 from medmost.systems.contract import System
@@ -145,6 +146,8 @@ class Engine:
         loops = [cancel_on_stop(housekeeping_loop, stop), self._wake_on_stop(stop)]
         loops.append(self.leaders.run_until(stop, delivers="deliver" in roles, polls="poll" in roles))
         loops.append(restarting("remap", partial(remap.run, self.context, self.database, stop)))
+        plan_connections = partial(plan_until_stopped, self.context, self.database, self.wakeup.notify, stop)
+        loops.append(restarting("connections", plan_connections))
         loops += [
             cancel_on_stop(restarting(f"backlog.{side}", partial(backlog.run, stop)), stop)
             for side, backlog in self._backlogs.items()

@@ -23,7 +23,7 @@ PAUSE_SECONDS: Final = 0.1
 """The time between two batches, in which the process's other writes do not wait."""
 
 
-async def run(
+async def plan_until_stopped(
     context: Context, database: Database, notify: Callable[[str], object], stop: asyncio.Event
 ) -> None:
     """Plan the pending batches until `stop` is set. `notify` wakes the loop with the given topic."""

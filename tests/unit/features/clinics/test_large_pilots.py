@@ -64,6 +64,20 @@ async def test_sync_and_migrate_finish_a_pending_connection(city: City) -> None:
     assert city.published == results_of(*CLINICS)
 
 
+async def test_service_resumes_a_pending_connection_at_its_start(city: City) -> None:
+    await city.connect(LATER, kind="result")
+    stop = asyncio.Event()
+    service = asyncio.create_task(city.env.engine.run(stop))
+    try:
+        async with asyncio.timeout(30):
+            while len(city.published) < 5:  # noqa: ASYNC110  # the system in memory has no event
+                await asyncio.sleep(0.05)
+    finally:
+        stop.set()
+        await service
+    assert city.published == results_of("later")
+
+
 async def test_pending_connection_is_neither_in_sync_nor_a_finding(
     city: City, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -70,7 +70,7 @@ async def test_service_resumes_a_pending_connection_at_its_start(city: City) -> 
     service = asyncio.create_task(city.env.engine.run(stop))
     try:
         async with asyncio.timeout(30):
-            while len(city.published) < 5:  # noqa: ASYNC110  # the system in memory has no event
+            while len(city.published) < 5:
                 await asyncio.sleep(0.05)
     finally:
         stop.set()

@@ -66,7 +66,6 @@ async def database(
 ) -> AsyncIterator[Database]:
     """Yield a database with `PAIRS`, and then check the cost of the test's queries."""
     monkeypatch.setattr(pair_queries, "PAGE_SIZE", PAGE)
-    monkeypatch.setattr(pair_counts, "INDEX_PAGE_SIZE", PAGE)
     monkeypatch.setattr(pairs, "FILTER_BATCH_SIZE", PAGE)
     url = request.getfixturevalue("fresh_postgresql")() if request.param == "postgresql" else ""
     path = tmp_path / "state.db"

@@ -15,8 +15,6 @@ from medmost.store.database import Database
 from medmost.store.records import pair_queries, pairs
 from medmost.store.transaction import Transaction, is_shared
 
-INDEX_PAGE_SIZE: Final = 20_000
-"""The number of pairs per statement that needs only an index."""
 SAMPLE_BLOCKS: Final = 5_000
 _MAX_ID: Final = 2**63 - 1
 
@@ -55,15 +53,20 @@ def _count_page(tx: Transaction, side: Side, kind: str, after: int) -> tuple[int
     end_query = f"{pairs.state_query('id', 'id > ?', 1)} OFFSET {size - 1}"
     ends = [tx.execute(end_query, (kind, state, after)) for state in states]
     last = min((id_ for rows in ends for (id_,) in rows), default=_MAX_ID)
-    page = pairs.state_query(f"{side.value[0]}_presence AS presence", "id > ? AND id <= ?", size)
-    query = f"SELECT COUNT(*) FROM ({page}) AS page WHERE presence = 'here'"
-    results = [tx.execute(query, (kind, state, after, last)) for state in states]
+    # With an upper bound on the ID, PostgreSQL may read that range of all kinds. A limit replaces the bound.
+    size_query = f"SELECT COUNT(*) FROM ({pairs.state_query('id', 'id > ?', size)}) AS page WHERE id <= ?"
+    sizes = {state: tx.execute(size_query, (kind, state, after, last)) for state in states}
+    results = []
+    for state, rows in sizes.items():
+        page = pairs.state_query(f"{side.value[0]}_presence AS presence", "id > ?", rows.fetchone()[0])
+        query = f"SELECT COUNT(*) FROM ({page}) AS page WHERE presence = 'here'"
+        results.append(tx.execute(query, (kind, state, after)))
     return sum(rows.fetchone()[0] for rows in results), last
 
 
 async def count_between(database: Database, kind: str, side: Side, since_ms: int, until_ms: int) -> int:
     """Return the number of a side's records whose modification time is in a range."""
-    read_page = partial(_next_range, kind=kind, side=side, until_ms=until_ms, size=INDEX_PAGE_SIZE)
+    read_page = partial(_next_range, kind=kind, side=side, until_ms=until_ms, size=pair_queries.PAGE_SIZE)
     total = 0
     while since_ms < until_ms:
         count, since_ms = await database.read(partial(read_page, since_ms=since_ms))
@@ -74,10 +77,13 @@ async def count_between(database: Database, kind: str, side: Side, since_ms: int
 async def end_after(
     database: Database, kind: str, side: Side, *, since_ms: int, until_ms: int, size: int
 ) -> int:
-    """Return the result of `pair_queries.end_after` for a size that is too large for one statement."""
+    """Return the end of the range from `since_ms` that contains `size` stored records, at most `until_ms`.
+
+    Records with the same modification time cannot be separated, so the range includes all of them.
+    """
     while size > 0 and since_ms < until_ms:
         read_page = partial(_next_range, kind=kind, side=side, since_ms=since_ms, until_ms=until_ms)
-        count, since_ms = await database.read(partial(read_page, size=min(size, INDEX_PAGE_SIZE)))
+        count, since_ms = await database.read(partial(read_page, size=min(size, pair_queries.PAGE_SIZE)))
         size -= count
     return min(since_ms, until_ms)
 
@@ -85,10 +91,11 @@ async def end_after(
 def _next_range(
     tx: Transaction, kind: str, side: Side, *, since_ms: int, until_ms: int, size: int
 ) -> tuple[int, int]:
-    """Return the number of records in the range that `pair_queries.end_after` selects, and its end."""
-    end_ms = pair_queries.end_after(tx, kind, side, since_ms=since_ms, until_ms=until_ms, size=size)
+    """Return the number of records on one page of `end_after`, and the end of their range."""
     column = f"{side.value[0]}_modified"
-    page = f"SELECT 1 FROM pair WHERE kind = ? AND {column} >= ? AND {column} < ? ORDER BY {column} LIMIT ?"
+    page = f"SELECT {column} FROM pair WHERE kind = ? AND {column} >= ? AND {column} < ? ORDER BY 1 LIMIT ?"
+    row = tx.execute(f"{page} OFFSET ?", (kind, since_ms, until_ms, 1, size - 1)).fetchone()
+    end_ms = until_ms if row is None else int(row[0]) + 1
     # The limit makes PostgreSQL use the index. Only records with the last time can exceed it.
     earlier = tx.execute(f"SELECT COUNT(*) FROM ({page}) AS page", (kind, since_ms, end_ms - 1, size))
     last = tx.execute(f"SELECT COUNT(*) FROM pair WHERE kind = ? AND {column} = ?", (kind, end_ms - 1))

@@ -36,9 +36,13 @@ class Cluster:
         hosts = ",".join(f"127.0.0.1:{self.ports[name]}" for name in (STANDBY, PRIMARY))
         return f"postgresql://medmost@{hosts}/postgres"
 
-    def create(self) -> None:
+    def create_primary(self) -> None:
         self._run("initdb", "-D", PRIMARY, "-N", "-A", "trust", "-U", "medmost", "--locale=C.UTF-8")
+        with (self._home / PRIMARY / "postgresql.conf").open("a") as file:
+            file.write("listen_addresses = '127.0.0.1'\nunix_socket_directories = ''\nfsync = off\n")
         self.start(PRIMARY)
+
+    def create_standby(self) -> None:
         port = str(self.ports[PRIMARY])
         source = ("-h", "127.0.0.1", "-p", port, "-U", "medmost")
         self._run("pg_basebackup", "-D", STANDBY, "-N", "-R", "-c", "fast", *source)
@@ -46,7 +50,7 @@ class Cluster:
         _wait(lambda: self.sql(PRIMARY, "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"))
 
     def start(self, name: str) -> None:
-        options = f"-p {self.ports[name]} -c listen_addresses=127.0.0.1 -c unix_socket_directories= -F"
+        options = f"-p {self.ports[name]}"
         self._run("pg_ctl", "-D", name, "-l", f"{name}.log", "-o", options, "-w", "start")
         self.running.add(name)
 
@@ -97,6 +101,26 @@ class Cluster:
         self.crash(PRIMARY)
         self._run("pg_ctl", "-D", STANDBY, "-w", "promote")
 
+    def shell(self, name: str, script: str, **variables: str) -> str:
+        """Run a script as the owner of a server, with a temporary `/srv`. Return the output."""
+        environ = variables | {
+            "PATH": f"{self._programs}:/usr/bin:/bin",
+            "PGDATA": str(self._home / name),
+            "PGHOST": "127.0.0.1",
+            "PGPORT": str(self.ports[name]),
+            "PGUSER": "medmost",
+            "PGDATABASE": "postgres",
+        }
+        command = ["bash", "-euc", script.replace("/srv/", f"{self._home}/")]
+        try:
+            return subprocess.check_output(
+                command, cwd=self._home, env=environ, text=True, timeout=180, **self._user
+            )
+        finally:
+            self.running = {
+                server for server in self.ports if (self._home / server / "postmaster.pid").exists()
+            }
+
     def _run(self, program: str, *arguments: str) -> None:
         command = [str(self._programs / program), *arguments]
         subprocess.run(command, cwd=self._home, check=True, capture_output=True, timeout=90, **self._user)
@@ -110,7 +134,7 @@ def _wait(condition: Callable[[], object]) -> None:
 
 
 @contextmanager
-def cluster() -> Iterator[Cluster]:
+def cluster(*, with_standby: bool = True) -> Iterator[Cluster]:
     found = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
     initdb = found[-1] if found else shutil.which("initdb")
     if initdb is None:
@@ -124,7 +148,9 @@ def cluster() -> Iterator[Cluster]:
         os.chown(home, nobody.pw_uid, nobody.pw_gid)
     servers = Cluster(Path(str(initdb)).parent, home, user)
     try:
-        servers.create()
+        servers.create_primary()
+        if with_standby:
+            servers.create_standby()
         yield servers
     finally:
         for name in sorted(servers.running):

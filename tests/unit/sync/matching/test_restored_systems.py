@@ -73,6 +73,29 @@ async def test_cancellation_never_reaches_visit_that_reuses_id(
     assert await env.states("visit") == {"level": 2}
 
 
+async def test_lost_visit_is_held_while_patients_other_visit_has_its_slot(env: MemoryEnv) -> None:
+    kept = env.emias.put("visit", visit(Side.EMIAS, ANNA, 10))
+    await env.synchronize()
+    restore = env.emias.back_up()
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9))
+    await env.synchronize()
+    lost_copy = env.gosuslugi.refs("visit")[-1]
+    restore()
+    env.emias.put("visit", visit(Side.EMIAS, ANNA, 9), kept)
+    await env.synchronize()
+    env.emias.put("visit", visit(Side.EMIAS, BORIS, 11))  # reuses the ID, which reveals the loss
+    await env.synchronize()
+    booked = [(ANNA, 9, "booked"), (BORIS, 11, "booked")]
+    assert visits(env, Side.EMIAS) == booked
+    assert sorted(visits(env, Side.GOSUSLUGI)) == sorted([*booked, (ANNA, 10, "rejected")])
+    assert await env.states("visit") == {"ambiguous": 2, "level": 1}
+
+    env.gosuslugi.remove("visit", lost_copy)
+    await env.synchronize()
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == booked
+    assert "ambiguous" not in await env.states("visit")
+
+
 async def test_every_concurrent_write_is_preceded_by_a_read(env: MemoryEnv) -> None:
     restore = env.emias.back_up()
     for hour in (9, 10, 11):

@@ -624,5 +624,11 @@ def test_only_an_explicit_limit_of_records_in_flight_includes_batches(directory,
     assert (deliver.in_flight, deliver.batched_in_flight) == limits
 
 
+def test_maximum_of_changes_cannot_be_below_the_number_that_is_always_allowed(directory):
+    config = load_config(directory, {**ENVIRON, "MEDMOST_BRAKES__CHANGES_MOST": "200"})
+    assert config.brakes.changes_most == 200
+    assert "below the lower limit" in load_error(directory, MEDMOST_BRAKES__CHANGES_MOST="0").en
+
+
 def test_an_unknown_variable_suggests_no_derived_field(directory):
     assert load_error(directory, MEDMOST_DELIVER__BATCH="5").en.endswith("valid names: in_flight, deadline")

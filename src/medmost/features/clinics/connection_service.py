@@ -33,6 +33,8 @@ from medmost.translation import gettext as _
 
 DEPARTMENT_SEPARATOR: Final = ".0."
 """In the federal register, this separates the OID of an organization from the number of its department."""
+MAX_BATCHES_WITH_SERVICE: Final = 10
+"""The batches that a request plans itself, so that a small connection is complete when it returns."""
 MAX_BATCHES_WITHOUT_SERVICE: Final = 50
 _UNCOPIED_STATES: Final = (PairState.BEHIND, *(s for s in REVIEW_STATES if s != PairState.WITHHELD))
 _NO_CLINIC_FIELD: Final = _(
@@ -185,7 +187,7 @@ def _save(
 
 async def _start_rechecks(app: App) -> None:
     """Plan the first pairs again. Any service continues with the others, and so do `sync` and `migrate`."""
-    for _batch in range(1 if app.engine.running else MAX_BATCHES_WITHOUT_SERVICE):
+    for _batch in range(MAX_BATCHES_WITH_SERVICE if app.engine.running else MAX_BATCHES_WITHOUT_SERVICE):
         if not await plan_next_batch(app.context, app.database):
             break
     app.wakeup.notify("deliver.gosuslugi")

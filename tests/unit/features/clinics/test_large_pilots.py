@@ -13,8 +13,11 @@ from medmost.dispatch import run
 from medmost.features.audit.schemas import AuditNow
 from medmost.features.clinics import connection_service
 from medmost.features.migration.schemas import Migrate
+from medmost.features.stages.gate import AUDIT_SETTING_PREFIX
 from medmost.features.status.cli import print_status
+from medmost.features.status.presenters import _is_everything_in_sync
 from medmost.features.status.schemas import ShowStatus, SyncNow
+from medmost.store import settings
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import connection_scans
 from medmost.store.records import estimates
@@ -76,6 +79,28 @@ async def test_service_resumes_a_pending_connection_at_its_start(city: City) -> 
         stop.set()
         await service
     assert city.published == results_of("later")
+
+
+async def test_small_connection_is_complete_when_the_service_responds(city: City, monkeypatch) -> None:
+    monkeypatch.setattr(city.env.engine, "running", True)
+    await city.propose(LATER, kind="result")
+    await city.propose(LATER, kind="result", actor="petr")
+    assert not await city.env.database.read(connection_scans.connecting_kinds)
+    assert (await city.env.states("result"))["withheld"] == 15
+
+
+async def test_pending_connection_satisfies_neither_the_overview_nor_a_gate(city: City) -> None:
+    async def claims() -> tuple[bool, bool]:
+        await run(city.app, AuditNow(kind="result", actor="olga"))
+        audit = await city.env.database.read(
+            lambda tx: settings.setting(tx, f"{AUDIT_SETTING_PREFIX}.result")
+        )
+        return _is_everything_in_sync(await run(city.app, ShowStatus())), audit is not None
+
+    await city.connect("others", kind="result")
+    assert await claims() == (False, False)
+    await run(city.app, SyncNow())
+    assert await claims() == (True, True)
 
 
 async def test_pending_connection_is_neither_in_sync_nor_a_finding(

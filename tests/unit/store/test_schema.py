@@ -66,6 +66,20 @@ def test_upgrade_backs_up_database(tmp_path: Path) -> None:
         assert database.execute("SELECT value FROM setting WHERE name = 'mode'").fetchone() == ("before",)
 
 
+def test_upgrade_counts_the_existing_documents(tmp_path: Path) -> None:
+    path = tmp_path / "state.db"
+    older_state(path, "0061")
+    with closing(sqlite3.connect(path)) as database, database:
+        required = [row[1] for row in database.execute("PRAGMA table_info(document)") if row[3]]
+        insert = f"INSERT INTO document ({', '.join(required)}) VALUES (:{', :'.join(required)})"  # noqa: S608  # column names
+        for number, state in enumerate(["registered", "registered", "unsigned"], 1):
+            database.execute(insert, dict.fromkeys(required, number) | {"kind": "result", "state": state})
+    upgrade.upgrade(path, keep_copy=False)
+    with closing(sqlite3.connect(path)) as database:
+        counts = dict(database.execute("SELECT state, number FROM tally WHERE what = 'document'"))
+    assert counts == {"registered": 2, "unsigned": 1}
+
+
 def test_upgrade_is_aborted_if_backup_fails(tmp_path: Path) -> None:
     path = tmp_path / "state.db"
     older_state(path)

@@ -197,6 +197,22 @@ async def test_engine_and_sweep_each_find_a_change(tmp_path, monkeypatch, reques
         assert await env.run_checks(1) == []
 
 
+async def test_policy_that_changes_during_its_query_is_checked_again(tmp_path, monkeypatch):
+    monkeypatch.setattr(checker_module, "SWEEP_PAGES", 0)
+    async with clinic(tmp_path, ANNA) as env:
+        query_policy = env.register.query_policy
+        emias = env.backend.emias
+
+        async def change_and_respond(number, request):
+            env.register.query_policy = query_policy
+            emias.edit("policy", emias.refs("policy")[0], status="CLOSED")
+            await env.backend.synchronize()
+            return await query_policy(number, request)
+
+        env.register.query_policy = change_and_respond
+        assert await env.run_checks() + await env.run_checks(1) == [ANNA, ANNA]
+
+
 async def test_sweep_continues_in_pages_and_finds_a_link_without_a_check(tmp_path, monkeypatch):
     async with clinic(tmp_path, ANNA, BORIS, NEW) as env:
         await env.run_checks()

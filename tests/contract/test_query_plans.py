@@ -149,6 +149,7 @@ async def test_routine_work_scans_no_growing_table(
         {"actor": "officer"},
         {"way": "0a1b"},
         {"by_people": True},
+        {"act": "incidents"},
     ):
         await large.operate("journal.page", **filters)
     scans_by_job["journal"] = large.scans()

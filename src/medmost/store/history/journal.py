@@ -300,7 +300,9 @@ def read_page(tx: Transaction, cipher: Cipher, remaining: ChainRange) -> ChainPa
 
 
 INCIDENTS = "incidents"
-"""Selects the entries of any action that record a patient mix-up. No index covers it, so limit the period."""
+"""Selects the entries of any action that record a patient mix-up."""
+_IS_INCIDENT = """(entry LIKE '%"incident"%' OR entry LIKE '%"report.not_mine"%')"""
+"""The condition of the index `journal_incident`, which a query can use only without parameters."""
 
 
 def newest(
@@ -329,9 +331,7 @@ def newest(
         if value
     ]
     if act == INCIDENTS:
-        condition = "(entry LIKE ? OR entry LIKE ?)"
-        patterns = ('%"incident"%', '%"report.not_mine"%')
-        filters.append(_Filter(condition, patterns, condition, patterns))
+        filters.append(_Filter(_IS_INCIDENT, (), _IS_INCIDENT, ()))
     if correlation_id:
         listed = "(writer, seq) IN (SELECT writer, seq FROM journal_way WHERE way = ?)"
         filters.append(

@@ -37,6 +37,9 @@ journal = Table(
     Index("journal_act", "act", "at"),
     Index("journal_actor", "actor", "at", **where("actor IS NOT NULL")),
     Index("journal_actor_at", "at", **where("actor IS NOT NULL")),
+    Index(
+        "journal_incident", "at", **where("""entry LIKE '%"incident"%' OR entry LIKE '%"report.not_mine"%'""")
+    ),
 )
 
 journal_way = Table(

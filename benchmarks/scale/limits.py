@@ -1,0 +1,57 @@
+"""The limits of the check, and every exception to them."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+MAX_GROWTH: Final = 3
+MIN_BUFFERS: Final = 15_000
+"""A statement fails if one call needs more buffers than this, and `MAX_GROWTH` times as many as before."""
+MAX_LOCKED_STATEMENTS: Final = 100
+"""The limit for one transaction under the global lock, which handles at most 1,000 pairs."""
+
+
+class Target(NamedTuple):
+    """An absolute limit in the large state, for the cases whose names match a shell pattern."""
+
+    title: str
+    cases: str
+    limit: int
+    counts_statements: bool = False
+
+
+class Allowance(NamedTuple):
+    """A higher limit, and the reason why the cost stays below it in a city of any size."""
+
+    pattern: str
+    limit: int
+    reason: str
+
+
+TARGETS: Final = (
+    Target("one page of pair IDs, buffers", "query pages of pair IDs", 500),
+    Target("a count, buffers per statement", "query count_*", 6_000),
+    Target("database restored, buffers per statement", "procedure database restored*", 15_000),
+    Target("status in a pilot, buffers per statement", "operation status", 15_000),
+    Target("clinics connect, buffers per statement", "operation clinics.connect *", 15_000),
+    Target("purging 1,000 slots, statements", "procedure purge of 1,000 slots", 50, counts_statements=True),
+)
+
+BOUNDED: Final[tuple[Allowance, ...]] = ()
+"""Statements that reach their full cost only in the large state. The patterns are regular expressions."""
+
+LONG_LOCKS: Final[tuple[Allowance, ...]] = ()
+"""Cases that need more statements under the global lock, by shell pattern."""
+
+NOT_RUN: Final = {
+    "operation backup": "only for SQLite",
+    "page /api": "always responds with an error",
+    "page /api/{path}": "always responds with an error",
+    "page /help/files/{path}": "static files",
+    "page /static/{file_path}": "static files",
+    "page /link/esia": "needs a code from ESIA, so it runs as a part of /link/login",
+    "page /link/receipt": "needs a withdrawal by the citizen; /link runs the same search for receipts",
+    "page /sign-in/openid": "needs an OpenID provider",
+    "page /sign-in/openid/return": "needs an OpenID provider",
+}
+"""The discovered cases that the check cannot run, with the reasons."""

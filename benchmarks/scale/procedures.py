@@ -1,0 +1,120 @@
+"""Cases that no table of medmost lists: the start, traffic, rare housekeeping and the database commands."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Iterator
+from contextlib import redirect_stdout
+from functools import partial
+from io import StringIO
+from typing import Any
+from unittest.mock import patch
+
+from benchmarks.scale.case import Case, Phase
+from benchmarks.scale.installation import Installation
+from benchmarks.scale.multiply import LAST_COPY
+from benchmarks.scale.town import PILOT_KIND
+from medmost.bootstrap import open_app
+from medmost.features.database import cli as database_commands
+from medmost.features.documents import wrong_units
+from medmost.features.keys import rotation
+from medmost.mapping.version import kind_hash
+from medmost.store.channels import bookings
+from medmost.store.controls import mapping_versions
+from medmost.store.leader import SoleProcess
+from medmost.sync.engine.housekeeping import run_housekeeping
+from medmost.sync.pairs.clinics import POSITION_SETTING, index_next_batch
+from medmost.sync.remapping import remap
+from medmost.sync.rereads import leftover_values
+from medmost_demo.channel_activity import book_visit, cancel_visit, complete_requests
+
+_EXPIRE_SLOTS = (
+    "UPDATE pair SET expires_at = 1 "
+    "WHERE id IN (SELECT id FROM pair WHERE expires_at IS NOT NULL ORDER BY expires_at, id LIMIT 1000)"
+)
+_OUTDATE_VISITS = (
+    "UPDATE pair_day SET day = 1 WHERE pair IN (SELECT pair FROM pair_day ORDER BY pair LIMIT 1000)"
+)
+
+
+async def _start(city: Installation) -> None:
+    async with open_app(city.app.config, rereads=False):
+        pass
+
+
+async def _command(city: Installation, name: str) -> None:
+    arguments = [name, "--config", str(city.app.config.folder)]
+    with patch.dict(os.environ, city.environ), redirect_stdout(StringIO()):
+        if code := await asyncio.to_thread(database_commands.app, arguments, standalone_mode=False):
+            raise RuntimeError(f"the command exited with {code}")
+
+
+async def _book_and_cancel(city: Installation) -> None:
+    for citizen in await city.citizens():
+        if booking := await book_visit(city.portal, citizen["policy_number"]):
+            await cancel_visit(city.portal, booking)
+            return
+    raise RuntimeError("no citizen could book a visit")
+
+
+async def _synchronize_changes(city: Installation) -> None:
+    if not await complete_requests(city.emias, {person["policy_number"] for person in await city.citizens()}):
+        raise RuntimeError("no request was open")
+    await city.app.engine.poll_once()
+    await city.app.engine.run_until_idle(0)
+
+
+async def _remap_one_batch(city: Installation, kind: str) -> None:
+    context = city.app.context
+    database = city.app.database
+    version = kind_hash(context.mappings[kind].rule)
+    await database.write(lambda tx: mapping_versions.set_remap_progress(tx, kind, version, 0))
+    context.active_remaps.clear()
+    remap.enable_lazy_remap(context, kind)
+    await remap.remap_next_batch(context, database)
+    await database.write(lambda tx: mapping_versions.set_remap_progress(tx, kind, version, None))
+    context.active_remaps.clear()
+
+
+def cases(city: Installation) -> Iterator[Case]:
+    context = city.app.context
+    database = city.app.database
+
+    def case(name: str, phase: Phase, run: Any, setup: str = "SELECT") -> Case:
+        async def prepare() -> dict[str, Any]:
+            city.sql(setup)
+            return {}
+
+        return Case(f"procedure {name}", phase, run, prepare)
+
+    housekeeping = partial(run_housekeeping, context, database, SoleProcess())
+    yield case("start", Phase.READS, partial(_start, city))
+    for name in ("size", "retention"):
+        yield case(f"database {name}", Phase.READS, partial(_command, city, name))
+    yield case("booking and cancellation", Phase.CHANGES, partial(_book_and_cancel, city))
+    yield case("changes", Phase.CHANGES, partial(_synchronize_changes, city))
+    yield case("purge of 1,000 slots", Phase.BACKGROUND, housekeeping, _EXPIRE_SLOTS)
+    yield case("pruning of 1,000 visits", Phase.BACKGROUND, housekeeping, _OUTDATE_VISITS)
+    is_booked = partial(database.read, partial(bookings.is_booked_by_medmost, pair=LAST_COPY))
+    yield case("search for a forwarded booking", Phase.READS, is_booked)
+    upgrade_passes = {
+        POSITION_SETTING: partial(database.write, partial(index_next_batch, context=context)),
+        leftover_values.POSITION: partial(
+            database.write, partial(leftover_values.clean_next_batch, context=context)
+        ),
+        wrong_units.SETTING: partial(city.operate, "documents.check", limit=1),
+    }
+    for name, run in upgrade_passes.items():
+        yield case(f"upgrade pass {name}", Phase.REWRITES, run, f"DELETE FROM setting WHERE name = '{name}'")
+    for kind in ("slot", PILOT_KIND):
+        yield case(f"remap of {kind}", Phase.REWRITES, partial(_remap_one_batch, city, kind))
+    # `key.rotate` is canceled before it reaches this step.
+    reencrypt = partial(
+        rotation.reencrypt_all, database, context.cipher, lambda *_: None, rests=lambda: False
+    )
+    yield case("re-encryption", Phase.REWRITES, reencrypt)
+    # Without its row, an erasure is repeated from the recovery log.
+    lose_erasure = "DELETE FROM erasure WHERE at = (SELECT MIN(at) FROM erasure)"
+    yield case("database restored", Phase.RESTORE, partial(_command, city, "restored"), lose_erasure)
+    yield case("first poll after a restore", Phase.RESTORE, city.app.engine.poll_once)

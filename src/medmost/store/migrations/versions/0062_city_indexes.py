@@ -16,6 +16,7 @@ CREATE INDEX pair_e_undated ON pair (kind, id) WHERE e_modified is null and e_re
 CREATE INDEX pair_g_undated ON pair (kind) WHERE g_modified is null and g_ref is not null;
 CREATE INDEX document_state_id ON document (state, id);
 DROP INDEX document_state;
+CREATE INDEX document_kind ON document (kind, state, id);
 CREATE INDEX journal_incident ON journal (at) WHERE entry LIKE '%"incident"%' OR entry LIKE '%"report.not_mine"%';
 CREATE INDEX booking_pair ON booking (pair);
 CREATE INDEX policy_check_request ON policy_check (request) WHERE request is not null

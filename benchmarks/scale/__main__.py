@@ -63,11 +63,8 @@ def main() -> None:
     targets = verdict.target_values(large)
     failures = verdict.failures(small, large, args.min_buffers)
     _print_section("Not run", [f"{name}: {reason}" for name, reason in limits.NOT_RUN.items()])
-    _print_section(
-        "Exceptions",
-        [f"up to {known.limit:,} buffers: {known.reason}" for known in limits.BOUNDED]
-        + [f"up to {known.limit:,} statements under the lock: {known.reason}" for known in limits.LONG_LOCKS],
-    )
+    _print_section("Allowed to grow", [each.reason for each in limits.MAY_GROW])
+    _print_section("Not counted under the global lock", [each.reason for each in limits.MAY_REPEAT])
     _print_section("Targets", [f"{goal.title}: {value:,} of {goal.limit:,}" for goal, value, _ in targets])
     _print_section("Slowest statement", [verdict.slowest(large)])
     _print_section("Failures", failures)

@@ -20,11 +20,11 @@ class Target(NamedTuple):
     counts_statements: bool = False
 
 
-class Allowance(NamedTuple):
-    """A higher limit, and the reason why the cost stays below it in a city of any size."""
+class Exemption(NamedTuple):
+    """The statements that a rule ignores in some cases. Both patterns are regular expressions."""
 
-    pattern: str
-    limit: int
+    cases: str
+    statements: str
     reason: str
 
 
@@ -37,11 +37,38 @@ TARGETS: Final = (
     Target("purging 1,000 slots, statements", "procedure purge of 1,000 slots", 50, counts_statements=True),
 )
 
-BOUNDED: Final[tuple[Allowance, ...]] = ()
-"""Statements that reach their full cost only in the large state. The patterns are regular expressions."""
+MAY_GROW: Final = (
+    Exemption(
+        r"operation (link|documents)\.list .*by clinic",
+        r"IN \(SELECT pair FROM record_clinic WHERE organization = ",
+        "a list of one clinic's links or documents reads the IDs of all records of that clinic",
+    ),
+)
+"""The exceptions to `MAX_GROWTH`."""
 
-LONG_LOCKS: Final[tuple[Allowance, ...]] = ()
-"""Cases that need more statements under the global lock, by shell pattern."""
+MAY_REPEAT: Final = (
+    Exemption(
+        "procedure database restored",
+        "WITH RECURSIVE walk|INSERT INTO consent_mark",
+        "a recovery checks all patients for erasures, in pages, and replays its log before any other work",
+    ),
+    Exemption(
+        "operation person.erase",
+        "INSERT INTO erased_record|FROM bulk|SELECT DISTINCT patient_index FROM conflict",
+        "an erasure lists each record of its patient, and checks each stored bulk proposal",
+    ),
+    Exemption(
+        "operation key.rotate",
+        r"UPDATE \w+ SET \w+_index = ",
+        "a key rotation converts each blind index of a batch with its own statement",
+    ),
+    Exemption(
+        "operation (clinics.(dis)?connect|channel.forget)|procedure remap",
+        "UPDATE pair SET key_live = 0|INSERT INTO (former_key|pair_cause) ",
+        "a copy has its original's body, so medmost holds it as a duplicate when it plans the copy again",
+    ),
+)
+"""The exceptions to `MAX_LOCKED_STATEMENTS`."""
 
 NOT_RUN: Final = {
     "operation backup": "only for SQLite",

@@ -90,6 +90,19 @@ class _Builder:
         def personal(*columns: str) -> dict[str, str]:
             return {column: _blind(column, f"k % {people}") for column in columns}
 
+        def spread(is_linked: bool) -> str:
+            """Return the patient of a record's copy, such that all have the same number of records."""
+            [(indexes, count)] = self.run(
+                "SELECT array_agg(patient_index)::text, COUNT(*) FROM pair JOIN original ON id = original "
+                f"WHERE kind = 'policy' AND (patient_index IN (SELECT policy_index FROM link)) = {is_linked}"
+            )
+            return _blind(f"('{indexes}'::bytea[])[1 + ({_PAIR}) / {people} % {count}]", f"k % {people}")
+
+        linked_patient = spread(is_linked=True)
+        patient = (
+            f"CASE WHEN kind IN ('policy', 'slot') THEN {_blind('patient_index', f'k % {people}')} "
+            f"WHEN state = 'no_consent' THEN {spread(is_linked=False)} ELSE {linked_patient} END"
+        )
         is_closed = "kind IN ('visit', 'result') AND state = 'level' AND k % 60 = 0"
         age = "(1 - (earlier + k) / total)"
         days = f"CASE kind WHEN 'slot' THEN 12 ELSE {HISTORY_DAYS} END"
@@ -105,7 +118,7 @@ class _Builder:
             e_ref="e_ref || '.' || k",
             g_modified=f"CASE WHEN g_modified IS NOT NULL THEN {modified} END",
             e_modified=f"CASE WHEN e_modified IS NOT NULL THEN {modified} END",
-            **personal("patient_index"),
+            patient_index=patient,
         )
         self.copy("alias", ref="ref || '.' || k")
         self.copy("known_snils", **personal("snils_index"))
@@ -125,8 +138,8 @@ class _Builder:
             id=row_id,
             body=f"substr(body, 1, {PREFIX_BYTES})",  # PostgreSQL stores a file outside the table anyway
             uid="md5(uid || k)",
-            doctor_index=_blind("doctor_index", "k / 100"),
-            **personal("patient_index"),
+            doctor_index=_blind("doctor_index", "k / 10"),
+            patient_index=linked_patient,
         )
 
     def _rows(self, share: float, days: int) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
@@ -55,8 +55,8 @@ def failures(small: Results, large: Results, min_buffers: int = limits.MIN_BUFFE
     ]
 
 
-def _is_bounded(text: str, buffers: int) -> bool:
-    return any(re.search(known.pattern, text) and buffers <= known.limit for known in limits.BOUNDED)
+def _is_exempt(exemptions: Iterable[limits.Exemption], name: str, text: str) -> bool:
+    return any(re.match(each.cases, name) and re.search(each.statements, text) for each in exemptions)
 
 
 def _growth(small: Results, large: Results, min_buffers: int) -> Iterator[str]:
@@ -65,7 +65,8 @@ def _growth(small: Results, large: Results, min_buffers: int) -> Iterator[str]:
     for name, case in large.items():
         for id_, (after, text, _) in case.statements.items():
             before = small[name].statements.get(id_, Statement(0)).buffers
-            if after > max(min_buffers, limits.MAX_GROWTH * before) and not _is_bounded(text, after):
+            has_grown = after > max(min_buffers, limits.MAX_GROWTH * before)
+            if has_grown and not _is_exempt(limits.MAY_GROW, name, text):
                 grown.setdefault(text, []).append((after, before, name))
     for text, cases in grown.items():
         after, before, name = max(cases)
@@ -75,9 +76,13 @@ def _growth(small: Results, large: Results, min_buffers: int) -> Iterator[str]:
 
 def _long_locks(results: Results) -> Iterator[str]:
     for name, case in results.items():
-        allowed = (known.limit for known in limits.LONG_LOCKS if fnmatchcase(name, known.pattern))
-        if (total := sum(case.locked.values())) > max(allowed, default=limits.MAX_LOCKED_STATEMENTS):
-            calls, text = max((calls, text) for text, calls in case.locked.items())
+        counted = [
+            (calls, text)
+            for text, calls in case.locked.items()
+            if not _is_exempt(limits.MAY_REPEAT, name, text)
+        ]
+        if (total := sum(calls for calls, _ in counted)) > limits.MAX_LOCKED_STATEMENTS:
+            calls, text = max(counted)
             yield f"{name}: {total:,} statements under the global lock, {calls:,} of them: {text[:200]}"
 
 

@@ -28,13 +28,14 @@ def test_an_expensive_statement_fails_if_only_the_large_state_runs_it() -> None:
     ]
 
 
-def test_an_exception_covers_only_its_statement_and_only_up_to_its_limit(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(limits, "BOUNDED", [limits.Allowance("SELECT 1", 60_000, "a sample")])
-    assert not verdict.failures(costing(1), costing(60_000))
-    assert verdict.failures(costing(1), costing(60_001))
-    assert verdict.failures(costing(1), costing(60_000, text="SELECT 2"))
+def test_an_exemption_covers_only_its_statement_in_its_case() -> None:
+    def fails(name: str, text: str) -> bool:
+        results = {name: Measurement(locked={text: 1_000})}
+        return bool(verdict.failures(results, results))
+
+    assert not fails("operation key.rotate", "UPDATE pair SET key_index = ?")
+    assert fails("operation key.rotate", "DELETE FROM pair")
+    assert fails("operation sync", "UPDATE pair SET key_index = ?")
 
 
 def test_a_case_that_fails_to_run_on_either_state_fails_the_check() -> None:

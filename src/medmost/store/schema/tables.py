@@ -87,6 +87,7 @@ pair = Table(
     Index("pair_g_modified", "kind", "g_modified", **where("g_modified is not null")),
     Index("pair_e_modified", "kind", "e_modified", **where("e_modified is not null")),
     Index("pair_e_undated", "kind", "id", **where("e_modified is null and e_ref is not null")),
+    Index("pair_policy", "patient_index", **where("kind || '' = 'policy'")),  # see `patients.IS_POLICY`
     Index("pair_g_undated", "kind", **where("g_modified is null and g_ref is not null")),
     # Covering indexes for SQLite. Queries for in-sync records do not have to read the table, in which a
     # single row fills a page.

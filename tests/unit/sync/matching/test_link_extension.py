@@ -440,7 +440,7 @@ def test_patient_lookup_uses_index(work: UnitOfWork, lookup: Any) -> None:
     work.tx.set_trace_callback(None)  # type: ignore[attr-defined]
     plans = [str(step[3]) for query in queries for step in work.tx.execute(f"EXPLAIN QUERY PLAN {query}")]
     assert [step for step in plans if " pair " in step] == [
-        "SEARCH pair USING INDEX pair_patient (patient_index=?)"
+        "SEARCH pair USING INDEX pair_policy (patient_index=?)"
     ]
 
 

@@ -14,6 +14,7 @@ CREATE INDEX pair_state_id ON pair (kind, state, id);
 DROP INDEX pair_state;
 CREATE INDEX pair_e_undated ON pair (kind, id) WHERE e_modified is null and e_ref is not null;
 CREATE INDEX pair_g_undated ON pair (kind) WHERE g_modified is null and g_ref is not null;
+CREATE INDEX pair_policy ON pair (patient_index) WHERE kind || '' = 'policy';
 CREATE INDEX document_state_id ON document (state, id);
 DROP INDEX document_state;
 CREATE INDEX document_kind ON document (kind, state, id);

@@ -21,13 +21,15 @@ from medmost.systems.http.aiohttp_transport import AiohttpTransport
 
 MAX_EFFORT: Final = {"reads": 2_000, "writes": 300, "requests": 300, "bodies": 4_000, "statements": 10_000}
 """A case is canceled when it exceeds one of these. Work on the whole city has run some batches by then."""
+MAX_READ_ROWS: Final = 150_000
+"""So is a case that reads this many rows in one transaction, as a dry run does to copy the database."""
 MAX_SAMPLES: Final = 40
 """The number of times that the counters are read within one transaction."""
 QUIET_SECONDS: Final = 0.4
 TIMEOUT_SECONDS: Final = 600.0
 _OWN: Final = "dbid != (SELECT oid FROM pg_database WHERE datname = current_database())"
 _TOTALS: Final = (
-    "SELECT queryid, calls, shared_blks_hit + shared_blks_read, max_exec_time "
+    "SELECT queryid, calls, shared_blks_hit + shared_blks_read, max_exec_time, rows "
     f"FROM pg_stat_statements(false) WHERE calls > 0 AND {_OWN}"
 )
 
@@ -57,16 +59,19 @@ class Meter:
     def _is_exhausted(self) -> bool:
         return any(self._effort[name] > most for name, most in MAX_EFFORT.items())
 
-    def sample(self) -> None:
+    def sample(self) -> int:
+        """Read the counters, and return the total number of rows."""
         with self._lock:
             self.unsampled.clear()
-            for id_, calls, buffers, milliseconds in self._connection.execute(_TOTALS):
+            totals = self._connection.execute(_TOTALS).fetchall()
+            for id_, calls, buffers, milliseconds, _ in totals:
                 earlier_calls, earlier_buffers = self._totals.get(id_, (0, 0))
                 if calls > earlier_calls:
                     self._totals[id_] = (calls, buffers)
                     per_call = (buffers - earlier_buffers) // (calls - earlier_calls)
                     worst = self._worst.get(id_, Statement(0))
                     self._worst[id_] = Statement(max(worst.buffers, per_call), milliseconds=milliseconds)
+        return sum(rows for *_, rows in totals)
 
     async def measure(self, work: Coroutine[Any, Any, object], *, may_cancel: bool = True) -> Measurement:
         """Run `work` until it ends or exceeds `MAX_EFFORT`. Its exceptions propagate."""
@@ -80,9 +85,9 @@ class Meter:
                 while not task.done() and not (may_cancel and self._is_exhausted()):
                     await asyncio.wait([task], timeout=0.02)
         finally:
-            is_partial = task.cancel()
+            is_partial = task.cancel() or task.cancelled()
             await asyncio.wait([task])
-        if is_partial:
+        if is_partial and may_cancel:
             await self.wait_until_quiet()
         else:
             task.result()
@@ -132,7 +137,7 @@ def _observed_transaction(meter: Meter) -> type[PostgresqlTransaction]:
     class ObservedTransaction(PostgresqlTransaction):
         def __init__(self, *arguments: Any, **options: Any) -> None:
             super().__init__(*arguments, **options)
-            self._samples = 0
+            self._samples: list[int] = []
             self._locked: Counter[str] = Counter()
 
         def execute(self, query: str, values: Sequence[Any] = (), /) -> Rows:
@@ -145,10 +150,11 @@ def _observed_transaction(meter: Meter) -> type[PostgresqlTransaction]:
             super().executemany(query, rows)
 
         def _observe(self, query: str, statements: int) -> None:
-            if query in meter.unsampled and self._samples < MAX_SAMPLES:
-                self._samples += 1
+            if query in meter.unsampled and len(self._samples) < MAX_SAMPLES:
                 self._wait()
-                meter.sample()
+                self._samples.append(meter.sample())
+                if not self._writing and self._samples[-1] - self._samples[0] > MAX_READ_ROWS:
+                    raise asyncio.CancelledError
             meter.unsampled.add(query)
             meter.count("statements", statements if self._writing else 0)
             if self._exclusive:

@@ -31,7 +31,7 @@ ALTERED_TABLES = {
     "0054": ("brake", "delivery"),
     "0057": ("delivery", "pair_cause"),
     "0061": ("drift", "missing_value"),
-    "0062": ("document", "pair"),
+    "0062": ("booking", "document", "journal", "pair", "policy_check"),
 }
 """The existing tables whose reads a migration blocks, by revision."""
 FIRST_READ_TABLE = "setting"

@@ -47,7 +47,7 @@ def readers(env: MemoryEnv, monkeypatch: pytest.MonkeyPatch) -> set[Reader]:
     ("operation", "reader"),
     [
         (ListJournal(), Reader.OPERATIONS),
-        (ListJournal(act=INCIDENTS), Reader.LONG),
+        (ListJournal(act=INCIDENTS), Reader.OPERATIONS),
         (VerifyJournal(), Reader.LONG),
     ],
 )

@@ -14,7 +14,7 @@ from medmost.features.failed_deliveries.schemas import (
 )
 from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
-from medmost.terminal.options import Clinic, Config, Json, Kind, Older
+from medmost.terminal.options import Clinic, Config, Json, Kind, Older, Values
 from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.translation import gettext as _
 
@@ -35,6 +35,8 @@ def print_failed_deliveries(rows: list[FailedDelivery]) -> None:
         reason = localized(
             _("{reason}, {attempts} attempts").format(reason=row.reason, attempts=row.attempts)
         )
+        if row.response:
+            reason += f"; {row.response}"
         key = f"{row.kind_title[lang()]} {row.key or ''}".strip()
         delivery_table.add_row(row.id, key, display_name(row.side), at(row.since), reason)
     out.print(delivery_table)
@@ -48,13 +50,19 @@ failed_deliveries_app = typer.Typer(no_args_is_help=True, help="Manage changes n
 
 @failed_deliveries_app.command("list")
 def failed_list(
-    config: Config = None, json: Json = False, kind: Kind = None, clinic: Clinic = None, older: Older = None
+    *,
+    config: Config = None,
+    json: Json = False,
+    kind: Kind = None,
+    clinic: Clinic = None,
+    older: Older = None,
+    values: Values = False,
 ) -> None:
     """List the changes that were not delivered within 72 hours.
 
     Exit with 0 even if there are some.
     """
-    request = ListFailedDeliveries(kind=kind, clinic=clinic, older=older)
+    request = ListFailedDeliveries(kind=kind, clinic=clinic, older=older, values=values)
     run_and_print(config, request, json, at_terminal=print_failed_deliveries)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
 
 from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation, schema_name
 from medmost.operations.rights import Right
@@ -21,10 +21,11 @@ class FailedDelivery(Struct, kw_only=True):
     reason: str
     key: str
     kind_title: LocalizedText
+    response: str | UnsetType | None = UNSET  # the system's last error, if values were requested
 
 
 @operation("dead.list", Right.RECORDS)
-class ListFailedDeliveries(Request[list[FailedDelivery]]):
+class ListFailedDeliveries(Request[list[FailedDelivery]], omit_defaults=True):
     """List failed deliveries
 
     `clinic`, `older` and `assigned_to` filter as in the list of conflicts.
@@ -36,6 +37,7 @@ class ListFailedDeliveries(Request[list[FailedDelivery]]):
     clinic: Short | None = None
     older: float | None = None
     assigned_to: Short | None = None
+    values: bool = False  # omitted by default, because a running service of release 0.9.0 rejects it
 
 
 @operation("dead.count", Right.RECORDS)

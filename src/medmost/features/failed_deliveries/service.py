@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec import UNSET
+
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.states import DeliveryState
@@ -19,6 +21,7 @@ from medmost.features.failed_deliveries.schemas import (
     ListFailedDeliveries,
     RetryFailedDeliveries,
 )
+from medmost.features.pairs.error_texts import failure_text
 from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
@@ -55,6 +58,9 @@ async def list_failed_deliveries(app: App, request: ListFailedDeliveries) -> lis
                 reason=row.reason,
                 key=masked_key(app, pair_rows[row.pair]),
                 kind_title=kind_title(app, row.kind),
+                response=failure_text(pair_rows[row.pair].pair, row.side, values=True)
+                if request.values
+                else UNSET,
             )
             for row in rows
         ]

@@ -20,7 +20,7 @@ from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.operations.base import LocalizedText
 from medmost.terminal.execute import fetch, finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, table, translate
-from medmost.terminal.options import Clinic, Config, Json, Kind, pair_id
+from medmost.terminal.options import Clinic, Config, Json, Kind, Values, pair_id
 from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
@@ -46,7 +46,7 @@ def pairs_table(rows: list[PairSummary]) -> Table:
     for row in rows:
         fields = ", ".join(problem.title[lang()] for problem in row.problems)
         state = PAIR_STATE_LABELS[lang()].get(row.state, row.state)
-        fields = fields or HOLD_LABELS[lang()].get(row.hold or "", "") or _omitted(row)
+        fields = fields or HOLD_LABELS[lang()].get(row.hold or "", "") or row.refused or _omitted(row)
         pair_table.add_row(
             format_pair_id(row.pair),
             row.kind_title[lang()],
@@ -166,7 +166,7 @@ def pairs_show(
     ] = None,
     config: Config = None,
     json: Json = False,
-    values: Annotated[bool, typer.Option("--values", help="show values (personal data!)")] = False,
+    values: Values = False,
 ) -> None:
     """Show a record in both systems, the planned action and the history."""
     request = ShowPairs(kind=kind, key=key or "", values=values, titles=not json and sys.stdout.isatty())
@@ -202,12 +202,13 @@ def pairs_list(
     ] = None,
     limit: Annotated[int, typer.Option(help="maximum number of results")] = 200,
     clinic: Clinic = None,
+    values: Values = False,
 ) -> None:
     """List the records that need review: duplicate, quarantined, rejected or invalid.
 
     Exit with 1 if there are any.
     """
-    request = ListPairs(kind=kind, state=state, limit=limit, clinic=clinic)
+    request = ListPairs(kind=kind, state=state, limit=limit, clinic=clinic, values=values)
     run_and_print(config, request, json, at_terminal=print_review_list)
 
 

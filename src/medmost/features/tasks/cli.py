@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -12,7 +13,7 @@ from medmost.features.tasks.schemas import ListTasks, ShowTask, Task, TaskDetail
 from medmost.i18n.field_errors import invalid_reason
 from medmost.terminal.execute import run_and_print
 from medmost.terminal.formatting import at, table, translate
-from medmost.terminal.options import Config, Json
+from medmost.terminal.options import Config, Json, Values
 from medmost.terminal.output import lang, out, print_localized
 from medmost.translation import gettext as _
 
@@ -23,6 +24,7 @@ def tasks(
     json: Json = False,
     *,
     after: Annotated[int | None, typer.Option(min=0, help="continue after this record")] = None,
+    values: Values = False,
 ) -> None:
     """List the tasks, most harmful to citizens first.
 
@@ -31,7 +33,9 @@ def tasks(
     if task is None:
         run_and_print(config, ListTasks(), json, print_tasks)
     else:
-        run_and_print(config, ShowTask(task, after=after), json, print_task)
+        run_and_print(
+            config, ShowTask(task, after=after, values=values), json, partial(print_task, values=values)
+        )
 
 
 def print_tasks(listed: list[Task]) -> None:
@@ -46,7 +50,7 @@ def print_tasks(listed: list[Task]) -> None:
     out.print(rows)
 
 
-def print_task(details: TaskDetails) -> None:
+def print_task(details: TaskDetails, *, values: bool) -> None:
     out.print(details.task.title[lang()], style="bold")
     for advice in advice_for(details.task, lang()):
         out.print(advice)
@@ -57,6 +61,8 @@ def print_task(details: TaskDetails) -> None:
             f"{problem.title[lang()]}: {invalid_reason(problem.reason, problem.allowed, lang())}"
             for problem in record.problems
         ] or [CAUSE_LABELS[lang()][item.cause] for item in items]
+        if values and record.refused:
+            reasons.append(record.refused)
         reasons += filter(None, {_wait(item.waiting_until) for item in items})
         name = f"{record.kind_title[lang()]} {record.key}"
         rows.add_row(format_pair_id(record.pair), name, "; ".join(reasons))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
-from medmost.domain.record import Fields, Observation
+from medmost.domain.record import Fields, Observation, Side
 from medmost.domain.rollout import double_entry
 from medmost.domain.rollout.criteria import ComparisonVerdict
 from medmost.domain.rollout.double_entry import RECORD
@@ -20,6 +20,7 @@ from medmost.sync.double_entry.false_matches import undo_false_match
 from medmost.sync.pairs.first_copies import is_disconnected
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 
 TIMESTAMP_TOLERANCE_SECONDS = 2.0
 """Timestamp tolerance in seconds. One system has only one-second resolution, and clocks may be skewed."""
@@ -73,6 +74,14 @@ def record_entry(
             if previous_presence != Presence.HERE
             else "update",
         )
+
+
+def is_exempt(work: WorkingSet, row: PairRow, source: Side) -> bool:
+    """Return whether an entry needs no second entry, because the staff of a disconnected clinic made it.
+
+    A citizen's request is never exempt. The stage holds it, so it reaches the clinic only if staff enter it.
+    """
+    return source is Side.EMIAS and is_disconnected(work, row)
 
 
 def _predates(observation: Observation, moment: float) -> bool:
@@ -130,8 +139,6 @@ def _open_comparison(
     link = work.link(row.patient_index) if work.context.kind(observation.kind).personal else None
     if link is not None and _predates(observation, link.created_at):
         return  # staff enter twice only after the consent
-    if is_disconnected(work, row):
-        return  # its staff do not take part in the trial
     current = row.pair.side(observation.side).current
     other_side = row.pair.side(observation.side.other)
     source = observation.side
@@ -148,6 +155,8 @@ def _open_comparison(
         )
         if not names:
             return  # the update only made this record match the other one
+    if is_exempt(work, row, source):
+        return
     comparison = EntryComparison(
         kind=observation.kind,
         round=trial.round,

@@ -15,9 +15,9 @@ from medmost.store.history import journal
 from medmost.store.records import cursors
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.double_entry.compare import is_exempt
 from medmost.sync.double_entry.expected_write import ComparedEntry, close, compare_entry, compare_values
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.first_copies import is_disconnected
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -34,7 +34,9 @@ def close_due(tx: Transaction, context: Context) -> set[tuple[Side, str]]:
     verdicts: dict[int, str] = {}
     for comparison in overdue:
         row = rows.get(comparison.pair)
-        result = compare_entry(context, row, comparison) if row and _is_in_trial(work, row) else None
+        result = None
+        if row and _is_in_trial(work, row, comparison.source):
+            result = compare_entry(context, row, comparison)
         if result is not None and result.differing and not _polled_since_deadline(tx, comparison):
             to_poll.add((comparison.target, comparison.kind))
             continue
@@ -51,9 +53,9 @@ def close_due(tx: Transaction, context: Context) -> set[tuple[Side, str]]:
     return to_poll
 
 
-def _is_in_trial(work: WorkingSet, row: PairRow) -> bool:
+def _is_in_trial(work: WorkingSet, row: PairRow, source: Side) -> bool:
     """Return whether staff still enter a record twice. The rollout may have changed since the first entry."""
-    return not (work.stages[row.pair.kind].stage.writes(row.bucket) or is_disconnected(work, row))
+    return not (work.stages[row.pair.kind].stage.writes(row.bucket) or is_exempt(work, row, source))
 
 
 def _close_overdue(

@@ -270,8 +270,12 @@ async def test_remd_gets_new_versions_but_no_first_documents(tmp_path: Path) -> 
         assert [document.version for document in await remd.waiting(env)] == [1, 1, 1]
 
 
-@pytest.mark.parametrize("side", BOTH)
-async def test_double_entry_expects_no_entries_from_a_disconnected_clinic(tmp_path: Path, side: Side) -> None:
+@pytest.mark.parametrize(
+    ("side", "waiting", "overdue"), [(Side.EMIAS, 2, [PILOT]), (Side.GOSUSLUGI, 3, [PILOT, LATER, LATER])]
+)
+async def test_double_entry_expects_only_citizens_requests_from_a_disconnected_clinic(
+    tmp_path: Path, side: Side, waiting: int, overdue: list[str]
+) -> None:
     async with clerks(tmp_path) as staff:
         env = staff.env
         await register_patients(env)
@@ -283,6 +287,6 @@ async def test_double_entry_expects_no_entries_from_a_disconnected_clinic(tmp_pa
         await City(env, ManualClock(), tmp_path).disconnect(LATER)
         env.systems[side].put("visit", visit(side, ANNA, 11, organization_oid=LATER))
         await staff.read()
-        assert len(await staff.comparisons(WAITING)) == 2
+        assert len(await staff.comparisons(WAITING)) == waiting
         await staff.expire_grace_period()
-        assert [comparison.organization for comparison in await staff.comparisons()] == [PILOT]
+        assert sorted(comparison.organization for comparison in await staff.comparisons()) == overdue

@@ -117,6 +117,7 @@ RECORD_STATE_LABELS: Final = Choices(
         "not_booked": CitizenLabel("At the clinic only: not booked through Gosuslugi"),
         "invalid": CitizenLabel("Invalid data, needs correction"),
         "not_connected": CitizenLabel("Not sent: this clinic is not connected"),
+        "recalled": CitizenLabel("Not sent: the clinic has canceled this record"),
         "not_final": CitizenLabel("Not sent: the result is not final"),
         "paused": CitizenLabel("Sending is paused"),
         "portal_only": CitizenLabel("On Gosuslugi only"),

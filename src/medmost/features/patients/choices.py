@@ -59,6 +59,10 @@ _EXPLANATIONS: Final = {
     "not_booked": (Label("the visit was not booked through Gosuslugi"), _COPY),
     "clinic_only": (Label("the channel does not send this record"), _COPY),
     "not_connected": (Label("the clinic is not connected"), _COPY),
+    "recalled": (
+        Label("canceled while the clinic was not connected"),
+        Label("It is sent only if the clinic issues it again."),
+    ),
     "horizon": (Label("older than the history horizon"), _COPY),
     "restricted": (
         Label("withheld from the patient: restricted by the clinic, or to be communicated in person"),

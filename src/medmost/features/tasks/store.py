@@ -345,12 +345,14 @@ def suspended_links(tx: Transaction, pairs: Sequence[int]) -> list[int]:
 def set_owner(tx: Transaction, selection: Selection, owner: str) -> None:
     """Store the owner of items, who takes over the records that other users have reserved.
 
-    An empty name clears the owner. The owners of causes that have ended are deleted as well.
+    An empty name clears the owner. The owners of causes that have ended are deleted as well. Those of
+    withheld records remain, because their causes may return when a clinic is connected again.
     """
     chosen = keys(tx, selection)
     owned, owned_values = _owned_items(selection.now)
     query = (
-        "SELECT pair, cause, kind, detail FROM task_owner EXCEPT "
+        "SELECT pair, cause, kind, detail FROM task_owner "
+        "WHERE COALESCE((SELECT state FROM pair WHERE id = task_owner.pair), '') != 'withheld' EXCEPT "
         f"SELECT COALESCE(item.pair, 0), item.cause, item.kind, item.detail FROM {owned}"
     )
     ended = [tuple(row) for row in tx.execute(query, owned_values)]

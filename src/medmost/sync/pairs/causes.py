@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
-from medmost.domain.reasons import Reason, loss_of, review_reason
-from medmost.domain.record import BOTH, Pair, bare_code
+from msgspec.structs import replace
+
+from medmost.domain.reasons import Reason, blocked_state, loss_of, review_reason
+from medmost.domain.record import BOTH, HiddenCause, Pair, bare_code
 from medmost.domain.states import PairState
 from medmost.domain.visibility import shows_outdated_copy, shows_wrong_copy
 from medmost.i18n.field_errors import error_code
@@ -25,9 +27,12 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
     """Update the index before pairs are saved. Pairs that neither are nor were listed cost no statement.
 
     If `now` is None, the stored start times are retained.
+
+    A cause that a disconnection only hides returns with its original start time. The owner, notes and wait
+    of its task depend on that time, so they return too.
     """
     listed = []
-    ended = []
+    ended = {}
     for row in rows:
         pair = row.pair
         exposed = shows_wrong_copy(pair, row.state, row.behind) and context.kind(pair.kind).personal
@@ -38,16 +43,42 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
             variant = _variant(context, pair) if state == PairState.INVALID else ""
             kind = context.kind_for(pair)
             outdated = kind.personal and shows_outdated_copy(pair, kind, row.state, row.behind)
+            since = now
+            if (hidden := pair.hidden_cause) and (hidden.cause, hidden.detail) == (cause, detail):
+                since = hidden.since
             listed.append(
-                PairCause(pair.id, pair.kind, state, cause, detail, variant, int(exposed), now, int(outdated))
+                PairCause(
+                    pair.id, pair.kind, state, cause, detail, variant, int(exposed), since, int(outdated)
+                )
             )
         elif row.was_exposed or (row.stored is not None and row.stored.state in causes.STATES):
-            ended.append(pair.id)
+            ended[pair.id] = row
+        if pair.hidden_cause and not _is_only_hidden(row, pair.hidden_cause):
+            pair.hidden_cause = None
         row.was_exposed = exposed
     if listed:
         causes.save(tx, listed)
     if ended:
-        causes.delete(tx, ended)
+        _store_hidden_causes(tx, ended)
+        causes.delete(tx, list(ended))
+
+
+def _store_hidden_causes(tx: Transaction, rows: Mapping[int, PairRow]) -> None:
+    """Copy the index entries that end only because a clinic was disconnected into their pairs."""
+    if ids := [id_ for id_, row in rows.items() if row.pair.awaits_clinic]:
+        for id_, entry in causes.of_pairs(tx, ids).items():
+            hidden = HiddenCause(entry.cause, entry.detail, entry.since)
+            if _is_only_hidden(rows[id_], hidden):
+                rows[id_].pair.hidden_cause = hidden
+
+
+def _is_only_hidden(row: PairRow, hidden: HiddenCause) -> bool:
+    """Return whether a withheld pair would be listed with this cause if its clinic were connected."""
+    if row.state != PairState.WITHHELD:
+        return False
+    connected = replace(row.pair, awaits_clinic=False)
+    cause = review_reason(connected) or blocked_state(connected, has_consent=True)
+    return cause == hidden.cause and _detail(connected, hidden.cause) == hidden.detail
 
 
 def _detail(pair: Pair, cause: str) -> str:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from medmost.domain.kinds import Kind
 from medmost.domain.record import Pair
 from medmost.domain.states import Presence
+from medmost.domain.summaries import is_cancelled
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.clinics import clinic_of_listed
 from medmost.sync.pairs.owning_clinics import owning_clinic
@@ -22,19 +24,36 @@ def is_disconnected(work: WorkingSet, row: PairRow) -> bool:
 
 
 def awaits_clinic(work: WorkingSet, row: PairRow) -> bool:
-    """Return whether a record's copy would be the first one, and its clinic is not connected."""
+    """Return whether a record's copy would be the first one, and its clinic is not connected.
+
+    A recalled record continues to wait after the clinic is connected, until the clinic issues it again.
+    """
     pair = row.pair
     if pair.emias.presence != Presence.HERE or has_had_copy(pair):
         return False
     is_citizens_booking = work.context.cipher.parse_origin_id(pair.emias.origin) is not None
-    return not is_citizens_booking and is_disconnected(work, row) and not _replaces_copied_record(work, row)
+    if is_citizens_booking:
+        return False
+    must_wait = is_disconnected(work, row) or is_recalled(pair, work.context.declared_kind(pair.kind))
+    return must_wait and not _replaces_copied_record(work, row)
+
+
+def is_recalled(pair: Pair, kind: Kind) -> bool:
+    """Return whether a record was canceled after it began to wait. Its copy would show the wrong values."""
+    return pair.was_held_back and is_cancelled(kind, pair.emias)
 
 
 def note_connection(work: WorkingSet, row: PairRow) -> None:
     """Update `Reason.NOT_CONNECTED`. The clinic of a record is unknown until its body is read."""
-    source = row.pair.emias
+    pair = row.pair
+    source = pair.emias
     is_read = source.current is not None or bool(source.problems)
-    row.pair.awaits_clinic = is_read and awaits_clinic(work, row)
+    pair.awaits_clinic = is_read and awaits_clinic(work, row)
+    if pair.awaits_clinic:
+        kind = work.context.declared_kind(pair.kind)
+        pair.was_held_back |= not kind.is_appointment and not is_cancelled(kind, source)
+    elif has_had_copy(pair):
+        pair.was_held_back = False
 
 
 def has_had_copy(pair: Pair) -> bool:

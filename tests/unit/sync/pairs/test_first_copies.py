@@ -9,11 +9,14 @@ from unittest.mock import Mock
 
 import pytest
 
+from medmost.dispatch import run
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK
 from medmost.features.audit.compare import audit
 from medmost.features.audit.repair import repair
+from medmost.features.pairs.schemas import ListPairs
+from medmost.features.patients.schemas import ShowPatient
 from medmost.store import rollback, settings
 from medmost.store.controls import clinic_connections, stages
 from medmost.sync.commit import finish
@@ -61,6 +64,26 @@ async def test_existing_copy_is_corrected_withdrawn_and_released_again(city: Cit
     city.env.emias.remove("result", "old")
     await city.sync()
     assert city.published == []
+
+
+async def test_result_canceled_during_a_recall_gets_no_copy_until_it_is_issued_again(city: City) -> None:
+    env = city.env
+    await city.disconnect(PILOT)
+    city.enter("history", PILOT, status="cancelled")  # a wave delivers it, as a migration does
+    city.enter("wrong", PILOT)
+    await city.sync()
+    city.enter("wrong", PILOT, status="cancelled")
+    await city.sync()
+    await city.connect(PILOT)
+    assert city.published == ["history"]
+    report = await audit(env.context, env.database, env.systems, ["result"], lambda *_: None, pauses=(0,))
+    assert not report.findings
+    (row,) = await run(city.app, ListPairs(state="withheld"))
+    patient = await run(city.app, ShowPatient(row.pair))
+    assert [record.cause.code for record in patient.records if record.cause] == ["recalled"]
+    city.enter("wrong", PILOT, title="Калий")
+    await city.sync()
+    assert city.published == ["history", "wrong"]
 
 
 async def test_record_appears_when_it_moves_in_and_stays_current_when_it_moves_out(city: City) -> None:

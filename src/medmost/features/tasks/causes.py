@@ -138,8 +138,9 @@ CAUSES: Final = {
         "",
         Label(
             "The clinic system no longer returns a field that restricts records. Ask the clinic to restore "
-            "it, or correct the mapping. If the field was removed intentionally, end the hold: the waiting "
-            "records and those that lost a restriction are then published."
+            "it, or correct the mapping. If the clinic confirms that its staff removed the restrictions, end "
+            "the hold under “Format changes”: the waiting records and those that lost a restriction are "
+            "then published."
         ),
         Party.SHIFT_LEAD,
         CRITICAL,
@@ -149,7 +150,11 @@ CAUSES: Final = {
     "drift": Cause(
         Label("field held"),
         "",
-        Label("The format of a field has changed. Check the mapping."),
+        Label(
+            "The format of a field may have changed, so check the mapping. Staff may also have cleared these "
+            "values or released restricted records themselves. If the clinic confirms that, end the hold "
+            "under “Format changes”. Their edits are then delivered."
+        ),
         Party.SHIFT_LEAD,
         CRITICAL,
         command="mapping drift",

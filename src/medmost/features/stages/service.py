@@ -10,7 +10,7 @@ from msgspec import UNSET
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.domain.rollout.stages import trial_of
+from medmost.domain.rollout.stages import Stage, trial_of
 from medmost.features.common.service import field_titles, resolve_kinds
 from medmost.features.documents.visibility import document_kinds, visibility_warnings
 from medmost.features.stages import cancellation, gate, pause_store, transitions
@@ -57,9 +57,10 @@ async def show_stages(app: App, request: ShowStages) -> dict[str, KindState]:
         }
 
     states = await app.database.read(query)
+    has_slots = "slot" in states and bool(Stage(states["slot"].stage).share)
     for kind, state in states.items():
         proposed = [state.proposal.stage] if state.proposal else []
-        if warnings := stage_warnings(app.config, kind, state.stage, proposed):
+        if warnings := stage_warnings(app.config, kind, state.stage, proposed, may_have_slots=has_slots):
             state.warnings = [warning.map(apply_system_titles).as_dict() for warning in warnings]
     return states
 

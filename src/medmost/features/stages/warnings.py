@@ -24,6 +24,10 @@ _BOOKINGS_NOT_SENT: Final = _(
 _SOME_BOOKINGS_NOT_SENT: Final = _(
     "Only some citizens' bookings reach EMIAS. Staff must enter the others from the Double entry page."
 )
+_BOOKINGS_WAIT: Final = _(
+    "Citizens can still book the published slots, but their bookings, moves and cancellations do not reach "
+    "EMIAS until you raise the stage of visits. Tell the clinics."
+)
 MAX_FORECAST_DAYS: Final = 90
 _TOO_SLOW: Final = _(
     "At the current rate, the trial needs more than {days} days. You can link more patients, or set "
@@ -37,15 +41,24 @@ _RARE_FIELDS: Final = _(
 )
 
 
-def stage_warnings(config: Config, kind: str, current: str, proposed: Iterable[str] = ()) -> list[Message]:
-    """Return the warnings about a kind's current stage and its proposed stages."""
+def stage_warnings(
+    config: Config, kind: str, current: str, proposed: Iterable[str] = (), *, may_have_slots: bool = True
+) -> list[Message]:
+    """Return the warnings about a kind's current stage and its proposed stages.
+
+    `may_have_slots` is False if medmost publishes no slots, as in a new installation.
+    """
     stage = Stage(current)
     will_write = any(Stage(name).share for name in (current, *proposed))
     if kind == "result" and will_write and not config.legal.has_in_person_decision:
         return [_NOTHING_WITHHELD]
-    has_booking_service = config.systems.gosuslugi.channels.get(kind) == "fer"
+    channel = config.systems.gosuslugi.channels.get(kind)
+    has_booking_service = channel == "fer"
     if kind == "visit" and stage.compares and not has_booking_service:
         return [_SOME_BOOKINGS_NOT_SENT if stage.share else _BOOKINGS_NOT_SENT]
+    takes_bookings = kind == "visit" and may_have_slots and channel not in ("fer", "none")
+    if takes_bookings and not will_write:
+        return [_BOOKINGS_WAIT]
     return []
 
 

@@ -45,6 +45,9 @@ async def test_only_an_unset_list_warns(tmp_path: Path, value: str | None, warns
         ({"result": "roll-out:1"}, "in_person_services"),
         ({"visit": "double-entry"}, "больше не передаются"),
         ({"visit": "roll-out:5"}, "только часть"),
+        ({"visit": "observe"}, "не попадут в ЕМИАС"),
+        ({"visit": "stopped"}, "не попадут в ЕМИАС"),
+        ({"visit": "observe", "proposed": "full"}, ""),
         ({"result": "shadow", "visit": "full"}, ""),
     ],
 )
@@ -63,6 +66,14 @@ def test_stage_change_warns_without_changing_its_result(
     printed = capsys.readouterr()
     assert (stopped.value.exit_code, json.loads(printed.out)) == (0, result)
     assert warning in printed.err if warning else not printed.err
+
+
+async def test_waiting_bookings_are_reported_while_slots_are_published(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env:
+        for kind, warns in (("visit", True), ("slot", False)):
+            await env.operate("stage.set", kind=kind, stage="observe")
+            _, states = await env.operate("stage.show")
+            assert ("can still book" in str(states["visit"])) is warns
 
 
 def test_warning_of_the_service_is_printed_on_stderr(

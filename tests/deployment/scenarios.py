@@ -125,7 +125,7 @@ def under_systemd(machine: Machine, portal: Portal, current: str, previous: str)
     machine.shell(f"RELEASE={previous}\n{block('backup', 'Rollback', '--rollback')}")
     service("cp /srv/backup/previous.db /srv/backup/state.db")
     restore()
-    service(block("backup", "Rollback", "medmost sync"))
+    service(block("backup", "Rollback", "medmost sync") + block("backup", "Rollback", "systemctl start"))
     yield done("roll back")
     machine.shell("systemctl disable --now medmost")
 

@@ -6,6 +6,7 @@ import re
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
+from textwrap import dedent
 
 from support.paths import ROOT
 
@@ -17,7 +18,7 @@ WRAPPERS = ("sudo", "exec", "nohup", "time")
 def shell_blocks(text: str) -> list[str]:
     """Return the commands of each `sh` or `console` block, without prompts and output."""
     return [
-        block if syntax == "sh" else "".join(re.findall(r"(?m)^ *\$ (.*\n)", block))
+        dedent(block) if syntax == "sh" else "".join(re.findall(r"(?m)^ *\$ (.*\n)", block))
         for syntax, block in re.findall(r"```(sh|console)\n(.*?)```", text, re.DOTALL)
     ]
 

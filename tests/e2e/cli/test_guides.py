@@ -40,8 +40,10 @@ systemctl() {
   fi
 }
 """
-CHECKED_ELSEWHERE = ("quick-start", "adapt-emias")
-"""Pages whose examples run in `test_demo.py`, `test_first_hour.py` and `systems/test_adapt_guide.py`."""
+CHECKED_ELSEWHERE = ("quick-start", "adapt-emias", "backup")
+"""Pages whose examples run in `test_demo.py`, `test_first_hour.py`, `systems/test_adapt_guide.py` and
+`test_lost_decisions.py`.
+"""
 PREPARATIONS = {
     "registration": "medmost init unregistered; export MEDMOST_CONFIG=$PWD/unregistered",
     "change-mapping": "mkdir kinds-new; cat > kinds-new/policy.yaml <<END\n"
@@ -169,7 +171,7 @@ async def test_backup_restore_and_upgrade(tmp_path: Path, database_urls: list[st
             continue
         if "systemctl stop" in block:
             script += "medmost pause slot --reason after-backup\n"
-        if block.endswith("systemctl start medmost\n"):  # the rollback's checks precede the start
+        if block.startswith("medmost sync"):  # the rollback's checks precede the start
             script += "systemctl stop\n"
         if "pg_restore" in block:
             script += f"export DATABASE_URL={database_urls[1]} MEDMOST_STATE__URL={database_urls[1]}\n"

@@ -212,10 +212,13 @@ def back_up_state(folder: Path | None, file: Path, as_json: bool) -> None:
 
 
 def restore_summary(result: RestoreResult) -> dict[str, Any]:
-    """Return the path of the previous database and the number of consent withdrawals copied from it."""
+    """Return the previous database's path, the number of withdrawals copied and the lost decisions."""
+    import msgspec
+
     return {
         "previous_database": str(result.previous) if result.previous else None,
         "withdrawals": result.revoked,
+        "lost_decisions": msgspec.to_builtins(result.lost),
     }
 
 
@@ -232,4 +235,23 @@ def print_restored(result: dict[str, Any]) -> None:
         )
     elif withdrawals:
         print_localized(_("Consent withdrawals preserved: {withdrawals}").format(withdrawals=withdrawals))
+    _print_lost_decisions(result["lost_decisions"])
     print_localized(_("Next: repeat the lost restrictions, start the service and run medmost sync"))
+
+
+def _print_lost_decisions(lost: dict[str, Any] | None) -> None:
+    if lost is None:
+        print_localized(
+            _("The lost decisions are unknown. Check the stages, pauses, clinics, links and users yourself.")
+        )
+        return
+    for heading, commands in (
+        (_("Before you start the service, repeat these restrictions:"), lost["before_start"]),
+        (_("After medmost sync, repeat these decisions with the usual approvals:"), lost["after_sync"]),
+    ):
+        if commands:
+            print_localized(heading)
+            out.print("\n".join(f"  {command}" for command in commands))
+    if lost["links"] or lost["users"]:
+        message = _("Added or changed after the backup: links: {links}, users: {users}")
+        print_localized(message.format(links=lost["links"], users=lost["users"]))

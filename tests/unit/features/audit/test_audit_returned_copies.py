@@ -14,6 +14,8 @@ from medmost.features.audit.compare import Classifier, audit
 from medmost.features.audit.repair import plan, repair
 from medmost.features.audit.schemas import WRONG_COPIES, AuditFinding
 from medmost.features.audit.verify_range import RangeVerifier
+from medmost.features.pairs.release_service import release_pair
+from medmost.features.pairs.schemas import ReleasePair
 from medmost.features.runs.slices.store import Slice
 from medmost.store import settings
 from medmost.store.channels import citizen_reports
@@ -23,6 +25,7 @@ from medmost.sync.matching.restored_records import rescan_setting
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.patient_links import close_link
+from support.console.server import app_of
 from support.memory.app import MemoryEnv, mappings, memory_env
 from support.memory.patients import (
     ANNA,
@@ -350,7 +353,9 @@ async def test_a_citizens_restricted_booking_is_withdrawn_again(env: MemoryEnv) 
 
 
 @pytest.mark.parametrize("kind", ["request", "visit"])
-async def test_a_citizens_returned_record_is_held_and_not_deleted(env: MemoryEnv, kind: str) -> None:
+async def test_a_citizens_returned_record_is_held_and_not_deleted(
+    env: MemoryEnv, tmp_path: Path, kind: str
+) -> None:
     doc = request() if kind == "request" else visit(Side.GOSUSLUGI, ANNA, 9)
     scenario = await Scenario.start(env, kind, doc, Side.GOSUSLUGI)
     await scenario.change("deleted")
@@ -367,6 +372,12 @@ async def test_a_citizens_returned_record_is_held_and_not_deleted(env: MemoryEnv
     assert env.emias.written(kind) == clinic_writes
     if kind == "visit":
         assert shown["status"] == "rejected"
+        query = "SELECT id FROM pair WHERE state = 'ambiguous'"
+        (pair,) = await env.database.read(lambda tx: tx.execute(query).fetchone())
+        await release_pair(app_of(env, tmp_path), ReleasePair(pair=pair))  # as the manual says
+        await env.synchronize()
+        assert "ambiguous" not in await env.states(kind)
+        assert (scenario.shown(), env.emias.written(kind)) == ([shown], clinic_writes)
 
 
 async def test_a_citizens_booking_of_a_deleted_visit_is_canceled_again(env: MemoryEnv) -> None:

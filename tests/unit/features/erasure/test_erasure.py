@@ -94,8 +94,12 @@ def restore(folder: Path, copy: str) -> None:
     state = SimpleNamespace(
         on_server=False, path=folder / "state.db", key=MASTER_KEY, people="medmost.people"
     )
-    systems = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=""))
-    config: Any = SimpleNamespace(state=state, folder=folder, systems=systems, references={})
+    systems = SimpleNamespace(
+        gosuslugi=SimpleNamespace(system="", channels={}), emias=SimpleNamespace(system="")
+    )
+    config: Any = SimpleNamespace(
+        state=state, folder=folder, systems=systems, stage=lambda _: "full", references={}
+    )
     restore_state(config, folder / copy)
 
 

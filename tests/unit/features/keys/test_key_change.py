@@ -464,9 +464,15 @@ async def test_backup_from_before_rotation_is_restored(tmp_path: Path) -> None:
     state = SimpleNamespace(
         on_server=False, path=tmp_path / "state.db", key=read_master_key(tmp_path), people="medmost.people"
     )
-    system_settings = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=""))
+    system_settings = SimpleNamespace(
+        gosuslugi=SimpleNamespace(system="", channels={}), emias=SimpleNamespace(system="")
+    )
     config: Any = SimpleNamespace(
-        state=state, folder=tmp_path, systems=system_settings, references={"state.key": "file:medmost.key"}
+        state=state,
+        folder=tmp_path,
+        systems=system_settings,
+        stage=lambda _: "full",
+        references={"state.key": "file:medmost.key"},
     )
     assert restore_state(config, tmp_path / "copy.db").revoked == 1
     async with memory_env(tmp_path, systems=systems, master=read_master_key(tmp_path)) as env:
@@ -496,8 +502,12 @@ async def test_file_copy_of_a_running_database_is_restored_completely(tmp_path: 
     state = SimpleNamespace(
         on_server=False, path=tmp_path / "state.db", key=MASTER_KEY, people="medmost.people"
     )
-    system_settings = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=""))
-    config: Any = SimpleNamespace(state=state, folder=tmp_path, systems=system_settings, references={})
+    system_settings = SimpleNamespace(
+        gosuslugi=SimpleNamespace(system="", channels={}), emias=SimpleNamespace(system="")
+    )
+    config: Any = SimpleNamespace(
+        state=state, folder=tmp_path, systems=system_settings, stage=lambda _: "full", references={}
+    )
     restore_state(config, tmp_path / "copies" / "state.db")
     async with memory_env(tmp_path, systems=systems) as env:
         after = await env.database.read(lambda tx: snapshot(tx, env.context.cipher))

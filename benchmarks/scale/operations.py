@@ -49,6 +49,7 @@ def _connection(variant: str, clinic: Subject | str) -> Call:
     return Call(f"clinics.connect {variant}", Phase.REWRITES, [proposal], **arguments)
 
 
+_OTHERS: Final[dict[str, Any]] = {"clinics": ["others"], "kind": PILOT_KIND}
 _DECIDED: Final = s.selected("SELECT id FROM conflict WHERE state != 'open' ORDER BY decided_at DESC")
 _DECISION: Final = response("conflicts.resolve", id=s.CONFLICT, take="emias", undo=True)
 _CONTACT: Final[dict[str, Any]] = {"name": "duty", "urls": [s.own_url]}
@@ -157,6 +158,8 @@ CALLS: Final = (
     Call("sync", Phase.FULL_READS),
     Call("migrate dry run", Phase.FULL_READS, kind=PILOT_KIND, dry_run=True),
     Call("migrate", Phase.FULL_READS, kind=PILOT_KIND),
+    Call("clinics.proposals", Phase.CHANGES, [response("clinics.connect", actor="senior", **_OTHERS)]),
+    Call("clinics.reject", None, [response("clinics.connect", actor="senior", **_OTHERS)], **_OTHERS),
     _connection("one", s.CLINIC),
     _connection("others", "others"),
     Call("clinics.disconnect", Phase.REWRITES, clinics=["others"]),

@@ -91,7 +91,7 @@ async def test_clinic_is_disconnected_and_connected(tmp_path: Path, browser: Mon
         await row.get_by_role("checkbox").check()
         await senior.locator("#connection").get_by_label("Тип данных").select_option("result")
         await senior.get_by_role("button", name="Отключить выбранные").click()
-        await expect(row.locator("[data-connected]")).to_have_text("не подключена Результаты исследований")
+        await expect(row.locator("[data-state]")).to_contain_text("не подключена Результаты исследований")
         assert await published_after("during") == ["before"]
 
         await row.get_by_role("checkbox").check()
@@ -103,6 +103,19 @@ async def test_clinic_is_disconnected_and_connected(tmp_path: Path, browser: Mon
         admin = await open_as(server, browser, "admin")
         await admin.goto(server.url)
         await expect(admin.locator('[data-count="/clinics"]')).to_have_text("1")
+        notice = admin.locator("[data-disconnected]")
+        await expect(notice).to_have_text("Не подключено клиник: 1. Записей ждёт подключения: 1.")
+        assert await axe_violations(admin) == []
+        await notice.get_by_role("link").click()
+        await expect(admin.locator(f'[data-clinic="{PILOT}"] [data-waiting]')).to_have_text("1")
+        await expect(admin.locator("[data-proposal]")).to_contain_text("Результаты исследований: 1")
+        await admin.get_by_role("button", name="Отклонить").click()
+        await expect(admin.get_by_role("status")).to_contain_text("Предложение отклонено")
+        await expect(admin.locator("[data-proposal]")).to_have_count(0)
+        assert await published_after() == ["before"]
+
+        await server.operate("clinics.connect", clinics=[PILOT], actor="senior")
+        await admin.goto(server.url)
         await admin.locator("[data-attention=approval]").get_by_role("link", name="Клиники").click()
         assert await axe_violations(admin) == []
         await admin.set_viewport_size({"width": 390, "height": 800})
@@ -110,4 +123,5 @@ async def test_clinic_is_disconnected_and_connected(tmp_path: Path, browser: Mon
         await admin.get_by_role("button", name="Утвердить").click()
         await expect(admin.get_by_role("status")).to_contain_text("Подключено")
         assert await published_after() == ["before", "during"]
+        await expect(notice).to_have_count(0)
         assert browser.errors == []

@@ -201,6 +201,8 @@ ROUTES: Final = (
     route("POST /api/v1/pause", stages.SetPause, "settings", body=("paused", "kind", "reason", "minutes")),
     route("GET /api/v1/clinics/connections", clinics.ListClinicConnections, "settings"),
     route("POST /api/v1/clinics/connect", clinics.ConnectClinics, "settings", body=("clinics", "kind")),
+    route("GET /api/v1/clinics/proposals", clinics.ListConnectionProposals, "settings"),
+    route("POST /api/v1/clinics/reject", clinics.RejectConnection, "settings", body=("clinics", "kind")),
     route("POST /api/v1/clinics/disconnect", clinics.DisconnectClinics, "settings", body=("clinics", "kind")),
     route("GET /api/v1/gates", stages.ShowGates, "launch"),
     route("GET /api/v1/entries", double_entry.ListEntries, "launch",

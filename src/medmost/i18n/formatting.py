@@ -320,7 +320,15 @@ def pause_note(item: Mapping[str, Any], lang: Lang) -> str:
     return ": ".join(filter(None, (", ".join(filter(None, parts)), item.get("reason", ""))))
 
 
+def describe_count(count: int, margin: int, lang: Lang) -> str:
+    """Format a number, and mark it as an estimate if it has a margin of error."""
+    return describe_estimate(count, margin).text(lang) if margin else format_number(count, lang)
+
+
 def describe_estimate(count: int, margin: int) -> Message:
+    def number(value: int) -> Message:
+        return Message(format_number(value, "ru"), format_number(value, "en"))
+
     if count <= margin:
-        return _("fewer than {count}").format(count=count + margin)
-    return _("about {count}").format(count=count)
+        return _("fewer than {count}").format(count=number(count + margin))
+    return _("about {count}").format(count=number(count))

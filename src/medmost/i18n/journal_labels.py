@@ -32,6 +32,7 @@ ACTION_LABELS: Final = Choices(
         "clinics_connect": Label("Clinics connected"),
         "clinics_disconnect": Label("Clinics disconnected"),
         "clinics_proposed": Label("Connection of clinics proposed"),
+        "clinics_reject": Label("Connection of clinics rejected"),
         "clock_back": Label("medmost's clock was set back"),
         "conflict_resolve": Label("Conflict resolved"),
         "conflict_restore": Label("Previous value restored"),

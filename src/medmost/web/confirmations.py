@@ -23,6 +23,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "bulk_withdrawn": Label("The proposal is withdrawn."),
         "clinics_connected": Label("Connected. The waiting records are queued for sending."),
         "clinics_disconnected": Label("Disconnected. New records wait, and existing copies stay current."),
+        "clinics_rejected": Label("The proposal is rejected. No connection has changed."),
         "code_none": Label("Choose what the code means, or type the other system's value."),
         "document_signed": Label("Signature accepted. The organization's signature is added automatically."),
         "drift": Label("The format change is closed, and the field is being sent."),

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from medmost.auth.oidc import Provider
     from medmost.auth.sessions import Auth
     from medmost.features.citizen.service import CitizenService
-    from medmost.features.status.schemas import Status
-
+    from medmost.features.clinics.schemas import DisconnectedClinics
+from medmost.features.status.schemas import Status
 
 T = TypeVar("T")
 
@@ -38,6 +38,10 @@ async def _no_conditions() -> Conditions:
     return Conditions()
 
 
+async def _all_connected() -> DisconnectedClinics | None:
+    return None
+
+
 @dataclass(frozen=True, kw_only=True)
 class ConsolePorts:
     """The dependencies of the console.
@@ -50,6 +54,7 @@ class ConsolePorts:
         attention: Returns the pauses, pending approvals and incomplete consents. May be sync or async.
         conditions: Returns the data for the banners and the menu. It is called for every page.
         coverage: Returns the number of records that linked citizens can see, and why they cannot see others.
+        disconnected: Returns the totals for the clinics that are not connected, if there are any.
         auth: The authentication service.
         run: Executes an operation and returns its result. Pages use the same operations as commands.
         support: Support information displayed to users.
@@ -70,6 +75,7 @@ class ConsolePorts:
     run: OperationRunner
     conditions: Callable[[], Awaitable[Conditions]] = _no_conditions
     coverage: Callable[[], Coverage | Awaitable[Coverage]] = Coverage
+    disconnected: Callable[[], Awaitable[DisconnectedClinics | None]] = _all_connected
     support: str = ""
     linking: CitizenService | None = None
     provider: Provider | None = None

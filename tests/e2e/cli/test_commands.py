@@ -294,6 +294,9 @@ async def test_clinics_are_disconnected_by_one_user_and_connected_by_two(work: W
     listed = await clinics("--json")
     assert {tuple(clinic["disconnected_kinds"]) for clinic in listed} == {("result",)}
     assert await clinics("--search", listed[0]["oid"], "--json") == listed[:1]
+    assert "Records waiting" in await clinics("connect", "others", user="petr")
+    assert "petr proposes to connect" in await clinics()
+    assert "The proposal is rejected" in await clinics("reject", "others")
     assert "Proposed by olga" in await clinics("connect", "others")
     assert "Other clinics (others): not connected" in await clinics()
     await clinics("connect", "others", user="petr")

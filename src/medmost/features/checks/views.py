@@ -64,7 +64,13 @@ SEVERITY_LABELS: Final = Choices(
 async def _render_page(request: WebRequest, ports: ConsolePorts, check_result: Any) -> Response[str]:
     schedule = await ports.run(ShowSchedule())
     view = build_overview(
-        await ports.status(), [], [], datetime.now(UTC), page_language(request), titles=ports.titles
+        await ports.status(),
+        [],
+        [],
+        datetime.now(UTC),
+        page_language(request),
+        titles=ports.titles,
+        disconnected=await ports.disconnected(),
     )
     bookings: Bookings | None = None
     if ports.soap:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final
@@ -14,15 +15,25 @@ from medmost.features.clinics.schemas import (
     ClinicConnection,
     ConnectClinics,
     ConnectionChange,
+    ConnectionProposal,
     DisconnectClinics,
     KindConnection,
     ListClinicConnections,
+    ListConnectionProposals,
+    RejectConnection,
+    WaitingRecords,
 )
-from medmost.features.common.clinic_names import clinic_names
+from medmost.features.common.clinic_names import MAX_CLINICS, clinic_names
+from medmost.features.common.disconnected_clinics import backlogs, clinic_kinds, clinics_in_tables
 from medmost.features.common.service import append_journal_entry, resolve_kinds
-from medmost.features.pairs.clinics_service import MAX_CLINICS
 from medmost.store.controls import clinic_connections, connection_scans
-from medmost.store.controls.clinic_connections import LATER_KINDS, OTHERS, Connections, Proposal
+from medmost.store.controls.clinic_connections import (
+    LATER_KINDS,
+    OTHERS,
+    Connections,
+    Disconnection,
+    Proposal,
+)
 from medmost.store.history import clinic_activity
 from medmost.store.records import clinics
 from medmost.store.transaction import Transaction, lock_exclusive
@@ -53,6 +64,37 @@ async def list_clinic_connections(app: App, _request: ListClinicConnections) -> 
     return await app.database.read(read)
 
 
+async def list_connection_proposals(app: App, _request: ListConnectionProposals) -> list[ConnectionProposal]:
+    """Return the proposals, each with the waiting records that its approval would release."""
+    groups = _group_proposals(await list_clinic_connections(app, ListClinicConnections()))
+    by_kind = await app.database.read(partial(backlogs, app=app)) if groups else {}
+    return [
+        ConnectionProposal(
+            by=by,
+            kind=kind,
+            clinics=names,
+            waiting={
+                name: WaitingRecords(*by_kind[name].released_by(names))
+                if name in by_kind
+                else WaitingRecords()
+                for name in ([kind] if kind else clinic_kinds(app))
+            },
+        )
+        for (by, kind), names in groups.items()
+    ]
+
+
+def _group_proposals(connections: Iterable[ClinicConnection]) -> dict[tuple[str, str | None], dict[str, str]]:
+    """Group the clinics by proposer and kind, so that one request approves a group and nothing else."""
+    groups: defaultdict[tuple[str, str | None], dict[str, str]] = defaultdict(dict)
+    for clinic in connections:
+        covers_all_kinds = len({state.proposed_by for state in clinic.kinds.values()}) == 1
+        for kind, state in clinic.kinds.items():
+            if state.proposed_by:
+                groups[state.proposed_by, None if covers_all_kinds else kind][clinic.oid] = clinic.name
+    return groups
+
+
 async def connect_clinics(app: App, request: ConnectClinics) -> ConnectionChange:
     """Propose to connect clinics, or connect them if another user has proposed it.
 
@@ -75,6 +117,7 @@ async def connect_clinics(app: App, request: ConnectClinics) -> ConnectionChange
                 if proposal.by != request.actor or app.config.gate.people == 1:
                     table.entries[oid] = True
                     del table.proposals[oid]
+                    table.disconnections.pop(oid, None)
                     connected.append(oid)
                 elif proposal is own_proposal:
                     proposed.append(oid)
@@ -89,6 +132,33 @@ async def connect_clinics(app: App, request: ConnectClinics) -> ConnectionChange
     return change
 
 
+async def reject_connection(app: App, request: RejectConnection) -> ConnectionChange:
+    """Remove the proposals to connect clinics, and leave their connections unchanged.
+
+    Raises:
+        Fatal: MM-CLI-CLINIC if a clinic is unknown, MM-CLI-KIND if the kind has no clinics, or
+            MM-CLINIC-NONE if a clinic has no proposal.
+    """
+    kinds = [kind for kind in _selected_kinds(app, request.kind) if kind != LATER_KINDS]
+
+    def write(tx: Transaction) -> ConnectionChange:
+        connections, oids = _load_for_change(tx, app, request.clinics)
+        proposed = {oid for kind in kinds for oid in connections[kind].proposals}
+        if missing := [oid for oid in oids if oid not in proposed]:
+            message = _("there is no proposal to connect {oids}; it may have been approved or rejected")
+            raise Fatal("MM-CLINIC-NONE", message.format(oids=", ".join(missing)))
+        # No list shows the proposal for later kinds, so it must not outlive the rejection of any kind.
+        for kind in (*kinds, LATER_KINDS):
+            proposals = connections[kind].proposals
+            rejected = [oid for oid in oids if oid in proposals]
+            for oid in rejected:
+                del proposals[oid]
+            _record(tx, app, "clinics.reject", rejected, actor=request.actor, kind=kind)
+        return _save(tx, app, connections, oids, request.kind)
+
+    return await app.database.write(write)
+
+
 async def disconnect_clinics(app: App, request: DisconnectClinics) -> ConnectionChange:
     """Disconnect clinics immediately, and withdraw the proposals to connect them.
 
@@ -96,6 +166,7 @@ async def disconnect_clinics(app: App, request: DisconnectClinics) -> Connection
         Fatal: MM-CLI-CLINIC if a clinic is unknown, or MM-CLI-KIND if the kind has no clinics.
     """
     kinds = _selected_kinds(app, request.kind)
+    disconnection = Disconnection(request.actor, app.context.clock.now())
 
     def write(tx: Transaction) -> ConnectionChange:
         connections, oids = _load_for_change(tx, app, request.clinics)
@@ -105,6 +176,8 @@ async def disconnect_clinics(app: App, request: DisconnectClinics) -> Connection
                 connection_scans.start_disconnection(tx, kind, oids, _UNCOPIED_STATES)
             changed = [oid for oid in oids if table.entries.get(oid, True) or oid in table.proposals]
             for oid in changed:
+                if table.entries.get(oid, True):
+                    table.disconnections[oid] = disconnection
                 table.entries[oid] = False
                 table.proposals.pop(oid, None)
             _record(tx, app, "clinics.disconnect", changed, actor=request.actor, kind=kind)
@@ -117,11 +190,6 @@ async def disconnect_clinics(app: App, request: DisconnectClinics) -> Connection
     while not app.engine.running and await app.database.read(is_unfinished):
         await plan_next_batch(app.context, app.database)
     return change
-
-
-def clinic_kinds(app: App) -> list[str]:
-    """Return the kinds that can be connected and disconnected."""
-    return [name for name in app.context.mappings if app.context.declared_kind(name).belongs_to_clinic]
 
 
 def _selected_kinds(app: App, kind: str | None) -> list[str]:
@@ -164,8 +232,7 @@ def _unknown(tx: Transaction, app: App, oids: set[str]) -> set[str]:
 
 
 def _listed(app: App, connections: Connections) -> set[str]:
-    tables = [connections[kind] for kind in clinic_kinds(app)]
-    return {oid for table in tables for oid in (*table.entries, *table.proposals)} - {OTHERS}
+    return clinics_in_tables({kind: connections[kind] for kind in clinic_kinds(app)})
 
 
 def _record(tx: Transaction, app: App, action: str, oids: list[str], *, actor: str, kind: str) -> None:

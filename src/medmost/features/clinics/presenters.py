@@ -1,14 +1,14 @@
-"""The texts and groups that the Clinics page and the command display."""
+"""The texts and filters that the Clinics page and the command display."""
 
 from __future__ import annotations
 
 import time
-from collections import defaultdict
-from collections.abc import Callable, Iterable
-from typing import Final, NamedTuple
+from collections.abc import Callable
+from datetime import UTC, datetime
+from typing import Final
 
-from medmost.features.clinics.schemas import QUIET_AFTER_SECONDS, ClinicActivity, ClinicConnection
-from medmost.i18n.formatting import short_duration
+from medmost.features.clinics.schemas import QUIET_AFTER_SECONDS, ClinicActivity
+from medmost.i18n.formatting import short_duration, short_time
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
 
@@ -17,20 +17,15 @@ _STATE_LABELS: Final = {
     "quiet": Label("quiet for {duration}"),
     "inactive": Label("no recent changes"),
 }
+APPROVAL_EFFECT: Final = Label(
+    "Approving publishes these records and all later ones, unless they are restricted or invalid."
+)
 CONNECTION_FILTERS: Final[dict[str, Callable[[ClinicActivity], bool]]] = {
     "": lambda _: True,
     "connected": lambda clinic: not clinic.disconnected_kinds,
     "disconnected": lambda clinic: bool(clinic.disconnected_kinds),
     "proposed": lambda clinic: bool(clinic.proposed_kinds),
 }
-
-
-class ProposalGroup(NamedTuple):
-    """The clinics that one user has proposed to connect for one data type, or for all if `kind` is empty."""
-
-    by: str
-    kind: str
-    clinics: list[ClinicConnection]
 
 
 def describe_state(clinic: ClinicActivity, lang: Lang) -> str:
@@ -54,14 +49,9 @@ def sends_no_results(clinic: ClinicActivity) -> bool:
     return time.time() - clinic.last_result_at >= QUIET_AFTER_SECONDS
 
 
-def group_proposals(connections: Iterable[ClinicConnection]) -> list[ProposalGroup]:
-    """Group the proposals so that one request approves a group, and nothing that it does not list."""
-    groups: defaultdict[tuple[str, str], list[ClinicConnection]] = defaultdict(list)
-    for clinic in connections:
-        proposers = {kind: state.proposed_by for kind, state in clinic.kinds.items()}
-        if len(set(proposers.values())) == 1:
-            proposers = {"": proposers.popitem()[1]}
-        for kind, by in proposers.items():
-            if by:
-                groups[by, kind].append(clinic)
-    return [ProposalGroup(by, kind, clinics) for (by, kind), clinics in groups.items()]
+def describe_disconnection(clinic: ClinicActivity, lang: Lang) -> str:
+    """Return the time and the author of a clinic's disconnection, if they are known."""
+    if clinic.disconnected_at is None:
+        return ""
+    since = short_time(datetime.fromtimestamp(clinic.disconnected_at, UTC), lang)
+    return f"{Label('since').text(lang)} {since}, {clinic.disconnected_by}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, Literal
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from medmost.operations.base import LocalizedText, Request, WriteOperation, operation
 from medmost.operations.rights import Right
@@ -14,13 +14,36 @@ QUIET_AFTER_SECONDS: Final = 3 * 86_400
 ActivityState = Literal["sending", "quiet", "inactive"]
 
 
+class WaitingRecords(Struct, frozen=True):
+    """The number of records that wait for a connection, including restricted and invalid ones.
+
+    If `margin` is not 0, the number is an estimate with this likely error.
+    """
+
+    count: int = 0
+    margin: int = 0
+
+
+class DisconnectedClinics(Struct, kw_only=True):
+    """The number of known clinics that are not connected for one or more of `kinds`, and their records.
+
+    `others` means that new clinics, and records without a clinic, are not connected either.
+    """
+
+    clinics: int
+    others: bool
+    kinds: list[str]
+    waiting: WaitingRecords
+
+
 class ClinicActivity(Struct, kw_only=True):
     """The changes that were received from one clinic, and its problems.
 
     `state` is `quiet` after 3 days without a change, and `inactive` after 30 days or if none was counted.
     Times are Unix timestamps. `safety_stops` lists the IDs of the active stops that apply to the clinic.
     `disconnected_kinds` lists the data types for which it is not connected, and `proposed_kinds` those for
-    which its connection awaits a second user.
+    which its connection awaits a second user. `waiting` includes the departments that follow the clinic.
+    `disconnected_by` and `disconnected_at` describe the oldest disconnection that applies, if it is known.
     """
 
     oid: str
@@ -34,6 +57,9 @@ class ClinicActivity(Struct, kw_only=True):
     safety_stops: list[int]
     disconnected_kinds: list[str] = []
     proposed_kinds: list[str] = []
+    waiting: WaitingRecords = field(default_factory=WaitingRecords)
+    disconnected_by: str | None = None
+    disconnected_at: float | None = None
 
 
 @operation("clinics.activity", Right.STATE)
@@ -77,12 +103,41 @@ class ListClinicConnections(Request[list[ClinicConnection]]):
     """List the connections of `others` and of each clinic with its own entry or a proposal"""
 
 
+class ConnectionProposal(Struct, kw_only=True):
+    """The clinics that one user has proposed to connect for one data type, or for all if `kind` is null.
+
+    `clinics` maps OIDs to names. `waiting` counts the records that the approval releases, by data type.
+    """
+
+    by: str
+    kind: str | None
+    clinics: dict[str, str]
+    waiting: dict[str, WaitingRecords]
+
+
+@operation("clinics.proposals", Right.STATE)
+class ListConnectionProposals(Request[list[ConnectionProposal]]):
+    """List the proposals to connect clinics, with the number of records that each would release"""
+
+
 @operation("clinics.connect", Right.SETTINGS)
 class ConnectClinics(WriteOperation[ConnectionChange]):
     """Propose to connect clinics, or approve another user's proposal
 
     `clinics` contains OIDs or `others`. Without `kind`, the request applies to all data types. Once a second
     user has repeated it, the records that were not copied are delivered.
+    """
+
+    clinics: list[str]
+    kind: str | None = None
+
+
+@operation("clinics.reject", Right.SETTINGS)
+class RejectConnection(WriteOperation[ConnectionChange]):
+    """Reject or withdraw a proposal to connect clinics
+
+    `clinics` contains OIDs or `others`. Without `kind`, the request applies to all data types. No connection
+    changes, so a clinic without its own entry still follows `others`.
     """
 
     clinics: list[str]

@@ -1,4 +1,4 @@
-"""Combine each clinic's counters with its tasks and safety stops. Pairs are read only by key, for names."""
+"""Combine each clinic's counters with its tasks, safety stops and waiting records."""
 
 from __future__ import annotations
 
@@ -7,20 +7,17 @@ from collections import Counter
 from typing import Final
 
 from medmost.app import App
-from medmost.features.acceptance.schemas import TEST_CLINIC_PREFIX
-from medmost.features.clinics.connection_service import clinic_kinds
 from medmost.features.clinics.schemas import (
     QUIET_AFTER_SECONDS,
     ActivityState,
     ClinicActivity,
     ListClinicActivity,
 )
+from medmost.features.common import disconnected_clinics
 from medmost.features.common.clinic_names import all_clinic_names
-from medmost.features.pairs.clinics_service import MAX_CLINICS
 from medmost.features.tasks import snapshot
-from medmost.store.controls import clinic_connections, safety_stops
+from medmost.store.controls import safety_stops
 from medmost.store.history import clinic_activity
-from medmost.store.records import clinics
 from medmost.store.transaction import Transaction
 
 INACTIVE_AFTER_SECONDS: Final = 30 * 86_400
@@ -41,22 +38,19 @@ def _read(tx: Transaction, app: App, search: str) -> list[ClinicActivity]:
         for group in task.groups:
             in_tasks[group.clinic] += group.size
     stops = {stop.id: set(stop.held_clinics) for stop in safety_stops.active(tx)}
-    connections = clinic_connections.load(tx)
-    tables = {kind: connections[kind] for kind in clinic_kinds(app)}
-    named_in_records = {
-        oid
-        for oid in (*activity, *clinics.organizations(tx, MAX_CLINICS))
-        if not oid.startswith(TEST_CLINIC_PREFIX)
-    }
-    oids = named_in_records.union(in_tasks, *stops.values())
-    oids |= {oid for table in tables.values() for oid in (*table.entries, *table.proposals)}
-    oids -= {"", clinic_connections.OTHERS}
+    tables = disconnected_clinics.connection_tables(tx, app)
+    backlogs = disconnected_clinics.backlogs(tx, app).values()
+    named_in_records = disconnected_clinics.clinics_in_records(tx, activity)
+    oids = named_in_records.union(in_tasks, *stops.values(), disconnected_clinics.clinics_in_tables(tables))
+    oids.discard("")
     names = {oid: [oid] for oid in oids} | all_clinic_names(tx, app, oids)
     counted_since = clinic_activity.counted_since(tx)
 
     def describe(oid: str) -> ClinicActivity:
         totals = activity.get(oid, clinic_activity.Totals())
         silent_since = totals.last_change_at or (counted_since if oid in named_in_records else None)
+        disconnections = filter(None, (table.disconnection_of(oid) for table in tables.values()))
+        oldest = min(disconnections, key=lambda disconnection: disconnection.at, default=None)
         return ClinicActivity(
             oid=oid,
             name=names[oid][0],
@@ -69,6 +63,9 @@ def _read(tx: Transaction, app: App, search: str) -> list[ClinicActivity]:
             safety_stops=[id_ for id_, held in stops.items() if not held or oid in held],
             disconnected_kinds=[kind for kind, table in tables.items() if not table.is_connected(oid)],
             proposed_kinds=[kind for kind, table in tables.items() if oid in table.proposals],
+            waiting=disconnected_clinics.add_up([backlog.of_clinic(oid) for backlog in backlogs]),
+            disconnected_by=oldest.by if oldest else None,
+            disconnected_at=oldest.at if oldest else None,
         )
 
     return [

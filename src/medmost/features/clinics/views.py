@@ -12,10 +12,11 @@ from litestar.response import Redirect
 from medmost.auth.roles import SETTINGS, STATE
 from medmost.domain.errors import MedmostError
 from medmost.features.clinics.presenters import (
+    APPROVAL_EFFECT,
     CONNECTION_FILTERS,
+    describe_disconnection,
     describe_last_result,
     describe_state,
-    group_proposals,
     sends_no_results,
 )
 from medmost.features.clinics.schemas import (
@@ -24,10 +25,13 @@ from medmost.features.clinics.schemas import (
     DisconnectClinics,
     ListClinicActivity,
     ListClinicConnections,
+    ListConnectionProposals,
+    RejectConnection,
 )
+from medmost.features.common.connection_texts import describe_disconnected, describe_waiting
 from medmost.operations.base import LocalizedText
 from medmost.web.filters import list_address
-from medmost.web.guards import WebRequest
+from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
@@ -49,22 +53,32 @@ async def clinic_list(
 async def change_connection(
     request: WebRequest, ports: Ports, search: Search = "", connection: Connection = "", after: After = 0
 ) -> Response[str] | Redirect:
-    """Connect or disconnect the selected clinics, and return to the same part of the list."""
+    """Apply an action to the selected clinics, and return to the same part of the list."""
     form = await request.form()
     filters = {"search": search, "connection": connection}
     oids = [str(oid) for oid in form.getall("id", [])]
     kind = str(form.get("kind", "")) or None
-    is_connecting = form.get("act") == "connect"
     said = "bulk_none"
     if oids:
         try:
-            change = await ports.run((ConnectClinics if is_connecting else DisconnectClinics)(oids, kind))
+            change, said = await _apply(ports, str(form.get("act")), oids, kind)
         except MedmostError as error:
             return await _render(request, ports, filters, after, error=error)
-        said = _connection_result(change, oids, kind) if is_connecting else "clinics_disconnected"
         if change.warnings:
             return await _render(request, ports, filters, after, said=said, warnings=change.warnings)
     return Redirect("/clinics" + list_address(filters, after=after or None, said=said), status_code=303)
+
+
+async def _apply(
+    ports: ConsolePorts, action: str, oids: list[str], kind: str | None
+) -> tuple[ConnectionChange, str]:
+    """Run the form's action. Return its result and the key of its confirmation."""
+    if action == "connect":
+        change = await ports.run(ConnectClinics(oids, kind))
+        return change, _connection_result(change, oids, kind)
+    if action == "reject":
+        return await ports.run(RejectConnection(oids, kind)), "clinics_rejected"
+    return await ports.run(DisconnectClinics(oids, kind)), "clinics_disconnected"
 
 
 def _connection_result(change: ConnectionChange, oids: list[str], kind: str | None) -> str:
@@ -102,7 +116,11 @@ async def _render(
         filters={name: value for name, value in filters.items() if value},
         form_action="/clinics" + list_address(filters, after=start or None),
         others=connections[0],
-        proposals=group_proposals(connections),
+        proposals=await ports.run(ListConnectionProposals()),
+        disconnected=describe_disconnected(await ports.disconnected(), page_language(request)),
+        approval_effect=APPROVAL_EFFECT,
+        describe_disconnection=describe_disconnection,
+        describe_waiting=describe_waiting,
         describe_state=describe_state,
         describe_last_result=describe_last_result,
         sends_no_results=sends_no_results,

@@ -11,6 +11,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import identifying_fields
 
 KIND: Final = "organization"
+MAX_CLINICS: Final = 2000
 
 
 def clinic_names(tx: Transaction, app: App, oids: Iterable[str]) -> dict[str, str]:

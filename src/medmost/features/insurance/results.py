@@ -13,10 +13,11 @@ from medmost.domain.insurance import (
 )
 from medmost.domain.reasons import is_held
 from medmost.domain.record import POLICY
+from medmost.domain.routes import RouteName
 from medmost.features.insurance.schedule import FETCH_INTERVAL_SECONDS, snapshot_policy
 from medmost.store.channels import policy_checks
 from medmost.store.channels.policy_checks import PolicyCheck
-from medmost.store.history import events, journal
+from medmost.store.history import channel_successes, events, journal
 from medmost.store.records import pairs
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
@@ -71,6 +72,7 @@ def apply_response(
     pending = _pending_check(tx, context, request)
     if pending is None:
         return None
+    channel_successes.add(tx, RouteName.FERZL, context.clock.now())
     check, row = pending
     if person.deceased:
         report_death(tx, context, check.link)

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from medmost.app import App
-from medmost.features.common.clinic_names import clinic_names
+from medmost.features.common.clinic_names import MAX_CLINICS, clinic_names
 from medmost.features.pairs.schemas import Clinic, ListClinics
 from medmost.store.records import clinics
 from medmost.store.transaction import Transaction
-
-MAX_CLINICS: Final = 2000
 
 
 async def list_clinics(app: App, request: ListClinics) -> list[Clinic]:

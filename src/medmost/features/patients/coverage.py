@@ -7,6 +7,8 @@ from math import ceil
 from typing import Final
 
 from medmost.app import App
+from medmost.domain.reasons import Reason, reasons_of
+from medmost.features.common.disconnected_clinics import connection_tables
 from medmost.features.patients import store
 from medmost.features.patients.choices import explanation, page_of
 from medmost.features.patients.records import explain_causes
@@ -27,28 +29,53 @@ async def measure_coverage(app: App) -> Coverage:
 
 
 async def explain_coverage(app: App) -> Coverage:
-    """Return the coverage with the causes that the patient page gives for the invisible records."""
+    """Return the coverage with the causes that the patient page gives for the invisible records.
+
+    Unlike `measure_coverage`, count the records that wait for their clinic, so that a disconnection does not
+    raise the share. They must be decrypted, because restricted records have the same state.
+    """
     sync_status = await status(app.engine)
 
     def read(tx: Transaction) -> Coverage:
         sample = _sample(tx, app)
         counts = Counter(cause for __, cause in sample.invisible if cause)
         others = [pair for pair, cause in sample.invisible if not cause]
-        step = ceil(len(others) / MAX_EXPLAINED_RECORDS) or 1
-        weights = {others[start]: len(others[start : start + step]) for start in range(0, len(others), step)}
+        weights = _representatives(others)
         rows = list(pairs.by_ids(tx, app.context.cipher, weights).values())
         for pair, cause in explain_causes(app, WorkingSet(tx, app.context), rows, sync_status).items():
             counts[cause.code if cause else "coming"] += weights[pair]
+        has_disconnected = any(table.has_disconnected for table in connection_tables(tx, app).values())
+        withheld = sample.withheld if has_disconnected else []
+        if waiting := _count_waiting(tx, app, withheld):
+            counts[Reason.NOT_CONNECTED.value] += waiting
         causes = [
             InvisibleRecords(code, count, described.text, described.advice, page_of(code))
             for code, count in counts.most_common()
             for described in [explanation(code)]
         ]
         visible = sample.coverage.visible
-        total = sample.coverage.total
-        return Coverage(visible, total, sample.coverage.is_sample or step > 1, tuple(causes))
+        total = sample.coverage.total + waiting
+        is_estimate = max(len(others), len(withheld)) > MAX_EXPLAINED_RECORDS
+        return Coverage(visible, total, sample.coverage.is_sample or is_estimate, tuple(causes))
 
     return await app.database.read(read)
+
+
+def _representatives(ids: list[int]) -> dict[int, int]:
+    """Return the pairs to decrypt, each with the number of pairs that it represents."""
+    step = ceil(len(ids) / MAX_EXPLAINED_RECORDS) or 1
+    return {ids[start]: len(ids[start : start + step]) for start in range(0, len(ids), step)}
+
+
+def _count_waiting(tx: Transaction, app: App, withheld: list[int]) -> int:
+    """Count the withheld records that wait for their clinic and are not restricted."""
+    weights = _representatives(withheld)
+    count = 0
+    for id_, row in pairs.by_ids(tx, app.context.cipher, weights).items():
+        reasons = reasons_of(row.pair)
+        if Reason.NOT_CONNECTED in reasons and Reason.RESTRICTED not in reasons:
+            count += weights[id_]
+    return count
 
 
 def _sample(tx: Transaction, app: App) -> store.Sample:

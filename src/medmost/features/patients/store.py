@@ -32,6 +32,7 @@ class Sample(NamedTuple):
 
     coverage: Coverage
     invisible: list[tuple[int, str | None]]
+    withheld: list[int]
 
 
 def sample(tx: Transaction, kinds: Collection[str], is_shown: Callable[[str], bool | None]) -> Sample:
@@ -60,14 +61,18 @@ def sample(tx: Transaction, kinds: Collection[str], is_shown: Callable[[str], bo
     ignored = set_aside.among(tx, [row[4] for row in rows if "G" in row[2] and row[3] == "here"])
     total = 0
     invisible = []
+    withheld = []
     for kind, state, behind, copy, id_, source, cause, exposed, edition in sorted(
         rows, key=lambda row: row[:5]
     ):
-        if kind not in kinds or source != "here" or state in ("closed", "withheld"):
+        if kind not in kinds or source != "here" or state == "closed":
+            continue
+        if state == "withheld":
+            withheld.append(id_)
             continue
         total += 1
         awaits_update = "G" in behind and id_ not in ignored
         is_current = copy == "here" and not awaits_update and not exposed and cause != "correction_held"
         if not is_current or (edition and is_shown(edition) is False):
             invisible.append((id_, cause))
-    return Sample(Coverage(total - len(invisible), total, len(linked) == SAMPLE_SIZE), invisible)
+    return Sample(Coverage(total - len(invisible), total, len(linked) == SAMPLE_SIZE), invisible, withheld)

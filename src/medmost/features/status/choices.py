@@ -12,6 +12,7 @@ HEALTH_LABELS: Final = Choices(
         "healthy": Label("All systems operational"),
         "questions": Label("Running, action needed"),
         "warnings": Label("Running with warnings"),
+        "partly_connected": Label("Running, not all clinics are connected"),
         "partly_paused": Label("Partly paused"),
         "all_paused": Label("Everything is paused"),
         "unhealthy": Label("Synchronization is disrupted"),

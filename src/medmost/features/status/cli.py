@@ -8,6 +8,7 @@ from typing import Final
 
 from rich.text import Text
 
+from medmost.features.common.connection_texts import describe_disconnected
 from medmost.features.status.choices import DELIVERY_COUNT_LABELS, PROBLEM_LABELS
 from medmost.features.status.connections import Connection, channel_connections, system_connection
 from medmost.features.status.schemas import ShiftReport, Status, SyncResult
@@ -31,6 +32,7 @@ EXCLUDED_STATES: Final = {
 }
 
 
+TONE_STYLES: Final = {"good": "green", "bad": "red", "": "dim"}
 DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")
 
 
@@ -110,7 +112,7 @@ def _print_excluded(result: Status) -> None:
 
 def _print_connection(connection: Connection, code: str | None = None) -> None:
     text = f" {connection.name}: {connection.state}" + (f" ({code})" if code else "")
-    out.print(Text.assemble(("●", "green" if connection.works else "red"), text))
+    out.print(Text.assemble(("●", TONE_STYLES[connection.tone]), text))
 
 
 def _print_stalled_routes(result: Status) -> None:
@@ -196,6 +198,8 @@ def print_shift(report: ShiftReport) -> None:
     """Print the shift report, using the same labels as the console."""
     from medmost.i18n.journal_entries import action_name
 
+    if report.disconnected:
+        out.print(describe_disconnected(report.disconnected, lang()), style="yellow")
     incidents = table(
         localized(_("event")),
         localized(_("where")),

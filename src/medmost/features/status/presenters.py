@@ -14,6 +14,8 @@ import msgspec
 from msgspec import structs
 
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost.features.clinics.schemas import DisconnectedClinics
+from medmost.features.common.connection_texts import describe_disconnected
 from medmost.features.status.choices import (
     BREAKER_LABELS,
     DELIVERY_COUNT_LABELS,
@@ -84,6 +86,7 @@ class KindView(msgspec.Struct, frozen=True, kw_only=True):
     percent: str
     behind: int
     connecting: bool
+    has_disconnected: bool
     held: list[tuple[str, str, int]]  # state, label, count
     held_sum: int
     aside: int
@@ -103,6 +106,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     mission: list[Figure]
     invisible: tuple[InvisibleRecords, ...]
     waiting: str  # the tasks and citizens that wait for a reply
+    disconnected: str  # the clinics that are not connected, and their waiting records
     is_in_sync: bool
     updated: str
     systems: list[SystemView]
@@ -123,6 +127,7 @@ def build_overview(
     *,
     titles: Titles = MappingProxyType({}),
     coverage: Coverage = _NOT_MEASURED,
+    disconnected: DisconnectedClinics | None = None,
     role: str = "",
 ) -> View:
     """Build the overview from a status, the items that need attention and the readiness failures.
@@ -134,18 +139,25 @@ def build_overview(
     current_concerns = concerns(status, attention, lang, titles)
     open_count = tasks.open_by_role.get(role, tasks.open)
     health = _overall_health(status, running, bool(current_concerns or open_count))
-    has_only_warnings = health == "questions" and not open_count
+    label = health
+    if health == "questions" and not open_count:
+        label = "warnings"
+    elif health == "healthy" and disconnected:
+        label = "partly_connected"
+    is_all_visible = disconnected is None and coverage.visible == coverage.total
+    disconnected_kinds = disconnected.kinds if disconnected else []
     waiting = Label("Tasks waiting for a reply: {tasks}. Citizens affected: {citizens}.")
     return View(
         health=health,
-        health_label=HEALTH_LABELS[lang]["warnings" if has_only_warnings else health],
+        health_label=HEALTH_LABELS[lang][label],
         figures=_queue_figures(status, lang),
         mission=_mission_figures(status, coverage, role, lang),
         invisible=coverage.causes,
         waiting=_text(waiting, lang, tasks=tasks.waiting, citizens=tasks.waiting_citizens)
         if tasks.waiting
         else "",
-        is_in_sync=running and coverage.visible == coverage.total and _is_everything_in_sync(status),
+        disconnected=describe_disconnected(disconnected, lang),
+        is_in_sync=running and is_all_visible and _is_everything_in_sync(status),
         updated=f"{now.astimezone(MOSCOW):%H:%M:%S}",
         systems=[
             _system_view(system_connection(status, side, lang), status.systems[side], now, lang)
@@ -153,7 +165,10 @@ def build_overview(
             if side in status.systems
         ],
         channels=channel_connections(status, lang),
-        kinds=[_kind_view(name, kind, lang, titles) for name, kind in status.kinds.items()],
+        kinds=[
+            _kind_view(name, kind, lang, titles, has_disconnected=name in disconnected_kinds)
+            for name, kind in status.kinds.items()
+        ],
         deliveries=[
             (name, DELIVERY_COUNT_LABELS[lang][name], getattr(status.deliveries, name)) for name in DELIVERIES
         ],
@@ -330,7 +345,9 @@ def _maintenance_and_retry_facts(status: SystemStatus, lang: Lang) -> list[tuple
     return facts
 
 
-def _kind_view(name: str, status: KindStatus, lang: Lang, titles: Titles) -> KindView:
+def _kind_view(
+    name: str, status: KindStatus, lang: Lang, titles: Titles, *, has_disconnected: bool
+) -> KindView:
     pairs = status.pairs
     in_sync = status.level
     exchanged = _exchanged(status)
@@ -348,6 +365,7 @@ def _kind_view(name: str, status: KindStatus, lang: Lang, titles: Titles) -> Kin
         percent=_percent(in_sync, exchanged, lang),
         behind=status.behind,
         connecting=status.connecting,
+        has_disconnected=has_disconnected,
         held=held,
         held_sum=sum(count for _, _, count in held),
         aside=pairs - exchanged,

@@ -7,6 +7,7 @@ from typing import Annotated
 from msgspec import Meta, Struct, field, structs
 
 from medmost.domain.states import PairState
+from medmost.features.clinics.schemas import DisconnectedClinics
 from medmost.features.safety_stops.schemas import SafetyStop
 from medmost.features.tasks.schemas import TaskCounts
 from medmost.operations.base import LocalizedText, Request, operation
@@ -122,6 +123,16 @@ class StalledRoute(Struct, kw_only=True):
     since: str
 
 
+class ChannelActivity(Struct, kw_only=True):
+    """The last successful exchange with a federal service, and the queued records of its data types.
+
+    `last_ok` is an ISO 8601 time in UTC, accurate to a minute. `queued` is None for FERZL.
+    """
+
+    last_ok: str | None = None
+    queued: int | None = None
+
+
 class Status(Struct, kw_only=True):
     """The output of `medmost status --json`."""
 
@@ -140,6 +151,7 @@ class Status(Struct, kw_only=True):
     stalled_routes: list[StalledRoute] = []
     channels: list[str] = []  # the federal services in use
     channels_without_address: list[str] = []
+    channel_activity: dict[str, ChannelActivity] = {}
 
 
 def is_in_sync(status: Status) -> bool:
@@ -288,13 +300,17 @@ class PersonsActs(Struct, kw_only=True):
 
 
 class ShiftReport(Struct, kw_only=True):
-    """The incidents and user actions of a period. `more` is true if either list was truncated."""
+    """The incidents and user actions of a period. `more` is true if either list was truncated.
+
+    `disconnected` describes the present, and is null if every clinic is connected.
+    """
 
     since: float
     until: float
     troubles: list[ShiftTrouble]
     acts: list[PersonsActs]
     more: bool
+    disconnected: DisconnectedClinics | None = None
 
 
 @operation("shift.show", Right.STATE)

@@ -7,6 +7,7 @@ from msgspec import structs
 
 from medmost.app import App
 from medmost.domain.states import View
+from medmost.features.common import disconnected_clinics
 from medmost.features.common.service import kind_title
 from medmost.features.status.schemas import PersonsActs, ShiftReport, ShiftTrouble, ShowShift
 from medmost.store.history import incidents, journal
@@ -33,6 +34,7 @@ async def show_shift(app: App, request: ShowShift) -> ShiftReport:
             troubles=[_report_incident(app, incident) for incident in recent_incidents[:MAX_INCIDENTS]],
             acts=_count_actions(entries[:MAX_ACTIONS]),
             more=len(recent_incidents) > MAX_INCIDENTS or len(entries) > MAX_ACTIONS,
+            disconnected=disconnected_clinics.summarize(tx, app),
         )
 
     return await app.database.read(query)

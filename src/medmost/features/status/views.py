@@ -75,7 +75,15 @@ async def overview(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> 
     now = datetime.now(UTC)
     role = me.role if me else ""
     return build_overview(
-        status, items, reasons, now, lang, titles=ports.titles, coverage=coverage, role=role
+        status,
+        items,
+        reasons,
+        now,
+        lang,
+        titles=ports.titles,
+        coverage=coverage,
+        disconnected=await ports.disconnected(),
+        role=role,
     )
 
 
@@ -136,6 +144,10 @@ async def events(request: WebRequest, ports: Ports) -> ServerSentEvent:
             for system in view.systems:
                 yield ServerSentEventMessage(
                     event=system.side, data=render_template("system.html", lang, system=system)
+                )
+            for channel in view.channels:
+                yield ServerSentEventMessage(
+                    event=channel.key, data=render_template("channel.html", lang, channel=channel)
                 )
             for event, template in LIVE_PARTS.items():
                 yield ServerSentEventMessage(

@@ -138,7 +138,9 @@ async def test_clinics_that_need_attention_come_first(
     assert describe_state(rows[-1], "en") == "nothing counted yet"
     capsys.readouterr()
     print_clinics(rows)
-    assert [line.split()[0] for line in capsys.readouterr().out.splitlines()[1:]] == [row.oid for row in rows]
+    assert [line.split()[0] for line in capsys.readouterr().out.splitlines()[1::2]] == [
+        row.oid for row in rows
+    ]
     await city.env.database.write(lambda tx: safety_stops.hold(tx, "MM-BRAKE-CHURN", at=city.clock.at))
     assert [row.safety_stops for row in await listed(city)] == [[1, 2], *[[2]] * 5]
 
@@ -221,7 +223,7 @@ async def test_silent_clinics_and_laboratories_stand_out(tmp_path: Path) -> None
         await count(3, 4, True)
         assert "have sent nothing for 3 days or more: 1<" in await fetch_page(client, "/?lang=en")
         html = await fetch_page(client, "/clinics?lang=en")
-    assert re.findall(r'<th scope="row">.*?class="pill (\w+)">(.*?)<', html) == [
+    assert re.findall(r'<td data-state .*?class="pill (\w+)">(.*?)<', html) == [
         ("pending", "quiet for 4 d"),
         ("good", "sending"),
         ("pending", "no recent results"),

@@ -60,7 +60,7 @@ async def test_each_group_of_proposals_is_approved_separately(env: ConsoleEnv) -
     async with env.browser("admin") as client:
         page = await fetch(client)
         assert len(page.xpath("//*[@data-proposal]")) == 3
-        results_only, wave = page.xpath("//*[@data-proposal]//form")
+        results_only, wave = page.xpath("//*[@data-proposal]//form[button[@value='connect']]")
         await submit(client, [*wave.form_values(), ("act", "connect")])
         assert await disconnected(env) == dict.fromkeys(CLINICS[:2], everything)
         await submit(client, [*results_only.form_values(), ("act", "connect")])
@@ -81,6 +81,7 @@ async def test_operator_sees_the_connections_without_controls(env: ConsoleEnv) -
     await env.operate("clinics.connect", clinics=CLINICS[:1], actor="senior")
     async with env.browser("operator") as client:
         page = await fetch(client)
-    states = [" ".join(cell.text_content().split()) for cell in page.xpath("//*[@data-connected]")]
-    assert states[:2] == ["not connected awaiting approval", "connected"]
+    states = [" ".join(cell.text_content().split()) for cell in page.xpath("//*[@data-state]")]
+    assert re.fullmatch(r"not connected Records waiting: 0 since .+, senior awaiting approval", states[0])
+    assert states[1] == "sending"
     assert page.xpath("//main//form[@method='post'] | //main//input[@type='checkbox']") == []

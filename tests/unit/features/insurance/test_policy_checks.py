@@ -24,8 +24,8 @@ from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels import policy_checks
 from medmost.store.channels.policy_checks import DAY, PolicyCheck
 from medmost.store.filters import RecordFilter
+from medmost.store.history import channel_successes, journal
 from medmost.store.history import events as event_log
-from medmost.store.history import journal
 from medmost.store.records import links
 from medmost.store.records.links import patient_index
 from medmost.sync.rereads.patient_links import close_link
@@ -109,6 +109,7 @@ async def clinic(directory: Path, *linked: str, **options: Any) -> AsyncIterator
 async def test_only_linked_patients_are_checked_and_at_most_once_a_day(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as env:
         assert await env.run_checks() == [ANNA]
+        assert await env.backend.database.read(lambda tx: channel_successes.last(tx, "ferzl"))
         assert await env.run_checks(0.9) == []
         assert await env.run_checks(20) == []
         assert await env.run_checks(10) == [ANNA]

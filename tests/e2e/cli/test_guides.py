@@ -45,6 +45,9 @@ CHECKED_ELSEWHERE = ("quick-start", "adapt-emias", "backup")
 `test_lost_decisions.py`.
 """
 PREPARATIONS = {
+    # A colleague approves the last proposal of these two pages, which restores the installation.
+    "clinics": "trap 'USER=second medmost clinics connect others' EXIT",
+    "trials": "trap 'USER=second medmost stage approve visit' EXIT",
     "registration": "medmost init unregistered; export MEDMOST_CONFIG=$PWD/unregistered",
     "change-mapping": "mkdir kinds-new; cat > kinds-new/policy.yaml <<END\n"
     + re.findall(r"```yaml\n(.*?)```", read_guide("change-mapping"), re.DOTALL)[0]

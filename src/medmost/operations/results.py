@@ -82,3 +82,25 @@ class Coverage(Struct, frozen=True):
     total: int = 0
     is_sample: bool = False
     causes: tuple[InvisibleRecords, ...] = ()
+
+
+class WaitingRecords(Struct, frozen=True):
+    """The number of records that wait for a connection, including restricted and invalid ones.
+
+    If `margin` is not 0, the number is an estimate with this likely error.
+    """
+
+    count: int = 0
+    margin: int = 0
+
+
+class DisconnectedClinics(Struct, kw_only=True):
+    """The number of known clinics that are not connected for one or more of `kinds`, and their records.
+
+    `others` means that new clinics, and records without a clinic, are not connected either.
+    """
+
+    clinics: int
+    others: bool
+    kinds: list[str]
+    waiting: WaitingRecords

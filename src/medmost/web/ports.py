@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from medmost.auth.oidc import Provider
     from medmost.auth.sessions import Auth
     from medmost.features.citizen.service import CitizenService
-    from medmost.features.clinics.schemas import DisconnectedClinics
+    from medmost.operations.results import DisconnectedClinics
 from medmost.features.status.schemas import Status
 
 T = TypeVar("T")

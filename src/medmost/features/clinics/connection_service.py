@@ -21,11 +21,11 @@ from medmost.features.clinics.schemas import (
     ListClinicConnections,
     ListConnectionProposals,
     RejectConnection,
-    WaitingRecords,
 )
 from medmost.features.common.clinic_names import MAX_CLINICS, clinic_names
 from medmost.features.common.disconnected_clinics import backlogs, clinic_kinds, clinics_in_tables
 from medmost.features.common.service import append_journal_entry, resolve_kinds
+from medmost.operations.results import WaitingRecords
 from medmost.store.controls import clinic_connections, connection_scans
 from medmost.store.controls.clinic_connections import (
     LATER_KINDS,

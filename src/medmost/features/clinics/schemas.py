@@ -7,33 +7,12 @@ from typing import Final, Literal
 from msgspec import Struct, field
 
 from medmost.operations.base import LocalizedText, Request, WriteOperation, operation
+from medmost.operations.results import WaitingRecords
 from medmost.operations.rights import Right
 
 QUIET_AFTER_SECONDS: Final = 3 * 86_400
 """Longer than a weekend."""
 ActivityState = Literal["sending", "quiet", "inactive"]
-
-
-class WaitingRecords(Struct, frozen=True):
-    """The number of records that wait for a connection, including restricted and invalid ones.
-
-    If `margin` is not 0, the number is an estimate with this likely error.
-    """
-
-    count: int = 0
-    margin: int = 0
-
-
-class DisconnectedClinics(Struct, kw_only=True):
-    """The number of known clinics that are not connected for one or more of `kinds`, and their records.
-
-    `others` means that new clinics, and records without a clinic, are not connected either.
-    """
-
-    clinics: int
-    others: bool
-    kinds: list[str]
-    waiting: WaitingRecords
 
 
 class ClinicActivity(Struct, kw_only=True):

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from medmost.features.clinics.schemas import DisconnectedClinics, WaitingRecords
 from medmost.i18n.formatting import describe_count, format_number
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
+from medmost.operations.results import DisconnectedClinics, WaitingRecords
 
 
 def describe_waiting(waiting: WaitingRecords, lang: Lang) -> str:

@@ -14,7 +14,6 @@ import msgspec
 from msgspec import structs
 
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.clinics.schemas import DisconnectedClinics
 from medmost.features.common.connection_texts import describe_disconnected
 from medmost.features.status.choices import (
     BREAKER_LABELS,
@@ -31,7 +30,7 @@ from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, parse
 from medmost.logging import mask
 from medmost.operations.base import Attention
-from medmost.operations.results import Coverage, InvisibleRecords
+from medmost.operations.results import Coverage, DisconnectedClinics, InvisibleRecords
 
 REVIEW_STATES: Final = ("conflict", "invalid", "ambiguous", "quarantined", "refused")
 """The pair states that need an operator's decision."""

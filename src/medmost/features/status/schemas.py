@@ -7,10 +7,10 @@ from typing import Annotated
 from msgspec import Meta, Struct, field, structs
 
 from medmost.domain.states import PairState
-from medmost.features.clinics.schemas import DisconnectedClinics
 from medmost.features.safety_stops.schemas import SafetyStop
 from medmost.features.tasks.schemas import TaskCounts
 from medmost.operations.base import LocalizedText, Request, operation
+from medmost.operations.results import DisconnectedClinics
 from medmost.operations.rights import Right
 
 BLOCKING = (PairState.BEHIND, PairState.REFUSED, PairState.AMBIGUOUS, PairState.QUARANTINED)

@@ -11,18 +11,14 @@ import pytest
 from medmost.dispatch import run
 from medmost.domain.errors import Fatal
 from medmost.features.clinics.cli import print_clinics
-from medmost.features.clinics.schemas import (
-    ListClinicActivity,
-    ListConnectionProposals,
-    RejectConnection,
-    WaitingRecords,
-)
+from medmost.features.clinics.schemas import ListClinicActivity, ListConnectionProposals, RejectConnection
 from medmost.features.common import disconnected_clinics
 from medmost.features.common.connection_texts import describe_waiting
 from medmost.features.status.cli import print_shift
 from medmost.features.status.presenters import View
 from medmost.features.status.schemas import ShowShift, ShowStatus
 from medmost.features.status.views import overview
+from medmost.operations.results import WaitingRecords
 from medmost.server.run import console_ports
 from medmost.store.controls import clinic_connections
 from medmost.store.records.estimates import ClinicSample

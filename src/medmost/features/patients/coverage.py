@@ -16,6 +16,7 @@ from medmost.features.status.collect import status
 from medmost.operations.results import Coverage, InvisibleRecords
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.first_copies import is_recalled
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import personal_kinds
 
@@ -68,12 +69,14 @@ def _representatives(ids: list[int]) -> dict[int, int]:
 
 
 def _count_waiting(tx: Transaction, app: App, withheld: list[int]) -> int:
-    """Count the withheld records that wait for their clinic and are not restricted."""
+    """Count the withheld records that wait only for their clinic."""
     weights = _representatives(withheld)
     count = 0
     for id_, row in pairs.by_ids(tx, app.context.cipher, weights).items():
         reasons = reasons_of(row.pair)
-        if Reason.NOT_CONNECTED in reasons and Reason.RESTRICTED not in reasons:
+        kind = app.context.declared_kind(row.pair.kind)
+        stays_hidden = Reason.RESTRICTED in reasons or is_recalled(row.pair, kind)
+        if Reason.NOT_CONNECTED in reasons and not stays_hidden:
             count += weights[id_]
     return count
 

@@ -130,10 +130,7 @@ NOTIFICATIONS: Final = {
     ),
     "failing": (
         NotificationText("{route}: lasting failure"),
-        NotificationText(
-            "{since}: this work keeps failing, and nothing has succeeded since ({code}).\n"
-            "What to do: {advice}"
-        ),
+        NotificationText("{since}: this work keeps failing ({code}).\nWhat to do: {advice}"),
     ),
     "recovered": (
         NotificationText("{route}: the incident has ended"),

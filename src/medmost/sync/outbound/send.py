@@ -60,6 +60,7 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
     names_other_patient: Callable[[Doc], bool] | None = None
     is_revised: Callable[[Doc], bool] | None = None  # tests for other content than the stored version has
     amend: Callable[[Doc], Doc] | None = None  # builds `doc` from the record as the system returns it
+    retracts: bool = False  # it withdraws or cancels a patient's copy
     passes_trial: bool = False  # it withdraws a wrong copy, which a trial permits
     reads_for_notice: bool = False  # only read the booking, whose notice needs its values
     is_late: bool = False  # only search for the booking, whose time has passed

@@ -144,7 +144,7 @@ EVENT_LABELS: Final = Choices(
         "insurance": Label("a policy differs from FERZL"),
         "link": Label("a link needs review"),
         "outage": Label("system not responding"),
-        "page": Label("invalid responses"),
+        "page": Label("a list cannot be read"),
         "patient": Label("a citizen may have seen wrong data"),
         "quarantined": Label("another patient's data returned"),
         "reading": Label("unusually many records opened"),

@@ -28,6 +28,14 @@ _LINK_CAUSES: Final = {
     "MM-LINK-AGE": NotificationText("The patients' age requires the consent of another person"),
     "": NotificationText("A policy describes another person or was deleted, or a death was reported"),
 }
+_DENIED_LIST: Final = (
+    NotificationText("{system}: no permission to read {kind}"),
+    NotificationText(
+        "Since {since}, the system has denied access to {kind} ({code}), although it accepts other "
+        "requests. Polling is retried from the same position.\n"
+        "What to do: ask the system's administrator to grant medmost permission to read this data type."
+    ),
+)
 _HELD_CLINICS: Final = NotificationText(
     "The hold covers only these clinics: {clinics}. Others join it if their records show the same change."
 )
@@ -76,7 +84,8 @@ def render_notification(
     if text in ("failing", "recovered"):
         values["route"] = route_title(event.kind, event.system, lang)
         values["advice"] = route_advice(event.kind, event.code or "").text(lang)
-    title, body = (part.text(lang).format(**values) for part in NOTIFICATIONS[text])
+    parts = _DENIED_LIST if (text, event.code) == ("page", "MM-SYS-DENIED") else NOTIFICATIONS[text]
+    title, body = (part.text(lang).format(**values) for part in parts)
     if text == "stale" and event.age_seconds is not None:
         summary, _, advice = body.partition("\n")
         body = f"{summary} {describe_delay(event.age_seconds, mask(event.last_error), lang)}\n{advice}"

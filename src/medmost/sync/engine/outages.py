@@ -93,7 +93,7 @@ class OutageMonitor:
         self._subscribed: set[Side] = set()
         self._auth_failed: set[Side] = set()
         self._in_maintenance: set[Side] = set()
-        self._page_errors: set[tuple[Side, str]] = set()
+        self._is_list_failing: dict[tuple[Side, str], bool] = {}
 
     def available_since(self) -> dict[Side, float | None]:
         """Return the start of this process for each system that can be polled now, and None for another."""
@@ -241,24 +241,34 @@ class OutageMonitor:
     async def after_poll(self, side: Side, kind: str, error: MedmostError | None) -> None:
         """Process the result of a polling cycle, emitting an event if a list fails or recovers.
 
-        A single failing list is not an outage. Only a health check decides that the system is unreachable.
+        A single failing list is not an outage. Only a health check decides that the system is unreachable,
+        that status 403 applies to the entire system, and that access is granted again.
         """
         # The poll of a federal channel sends no request to the system.
         is_request = side is Side.EMIAS or self._context.declared_kind(kind).channel in EXCHANGE_CHANNELS
         outage = error
-        if is_request and error is not None and _is_outage(error) and self.reachable[side]:
+        is_denied = error is not None and error.code == "MM-SYS-DENIED"
+        may_start_outage = error is not None and _is_outage(error) and self.reachable[side]
+        may_end_denial = error is None and side in self._auth_failed
+        if is_request and (is_denied or may_start_outage or may_end_denial):
             outage = await self._probe(side)
-        is_rejected = isinstance(error, Refused | Stale) or (
-            isinstance(error, GatewayError) and outage is None
-        )
-        if error is not None and (error.code in LIST_ERROR_CODES or is_rejected):
-            self._page_errors.add((side, kind))
+        is_only_this_list = (is_denied or isinstance(error, GatewayError)) and outage is None
+        if error is None:
+            await self._end_list_incident(side, kind)
+        elif error.code in LIST_ERROR_CODES or isinstance(error, Refused | Stale) or is_only_this_list:
+            self._is_list_failing[side, kind] = True
             await self._emit_event("page", side, kind, error.code)
-        elif error is None and (side, kind) in self._page_errors:
-            self._page_errors.discard((side, kind))
-            await self._emit_event("page-ok", side, kind)
         if is_request:
             await self._update_availability(side, outage)
+
+    async def _end_list_incident(self, side: Side, kind: str) -> None:
+        was_failing = self._is_list_failing.get((side, kind))
+        if was_failing is None:  # the service may have been restarted with a new key
+            ongoing = await self._database.read(partial(incidents.ongoing, events=("page",)))
+            was_failing = any((incident.system, incident.kind) == (side, kind) for incident in ongoing)
+        self._is_list_failing[side, kind] = False
+        if was_failing:
+            await self._emit_event("page-ok", side, kind)
 
     async def _after_maintenance(self, side: Side) -> None:
         """Resume postponed work after a maintenance window.

@@ -44,9 +44,15 @@ groups:
         annotations:
           summary: "{{ $labels.system }} не отвечает / is not responding"
       - alert: MedmostRouteStalled
-        expr: max by (route, system, code) (medmost_route_stalled) == 1
+        expr: max by (route, system, code) (medmost_route_stalled{route!~"ferzl|scheduled-audit|notifications|sign-in"}) == 1
         for: 1m
         labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.route }} {{ $labels.system }}, {{ $labels.code }}: длительный сбой / lasting failure"
+      - alert: MedmostRouteStalled
+        expr: max by (route, system, code) (medmost_route_stalled{route=~"ferzl|scheduled-audit|notifications|sign-in"}) == 1
+        for: 1m
+        labels: {severity: warning}
         annotations:
           summary: "{{ $labels.route }} {{ $labels.system }}, {{ $labels.code }}: длительный сбой / lasting failure"
       - alert: MedmostCommitsStalled

@@ -45,11 +45,13 @@ tests:
     input_series:
       - {series: 'medmost_route_stalled{route="remd",system="gosuslugi",code="MM-SYS-DOWN",instance="a"}', values: 1x10 stale}
       - {series: 'medmost_route_stalled{route="remd",system="gosuslugi",code="MM-SYS-DOWN",instance="b"}', values: 1x10 stale}
+      - {series: 'medmost_route_stalled{route="scheduled-audit",code="MM-AUDIT-REGISTRY"}', values: 1x10 stale}
     promql_expr_test:
-      - expr: &routes 'count by (alertname, route, code) (ALERTS{alertstate="firing",route!=""})'
+      - expr: &routes 'count by (alertname, route, code, severity) (ALERTS{alertstate="firing",route!=""})'
         eval_time: 2m
         exp_samples:
-          - {labels: '{alertname="MedmostRouteStalled",route="remd",code="MM-SYS-DOWN"}', value: 1}
+          - {labels: '{alertname="MedmostRouteStalled",route="remd",code="MM-SYS-DOWN",severity="critical"}', value: 1}
+          - {labels: '{alertname="MedmostRouteStalled",route="scheduled-audit",code="MM-AUDIT-REGISTRY",severity="warning"}', value: 1}
       - {expr: *routes, eval_time: 13m, exp_samples: []}
 
   - name: no process is discovered at all

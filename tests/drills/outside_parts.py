@@ -6,7 +6,7 @@ import asyncio
 import re
 import time
 from contextlib import suppress
-from datetime import datetime
+from datetime import datetime, timedelta
 from types import SimpleNamespace
 from urllib.parse import parse_qs, urlsplit
 
@@ -241,6 +241,13 @@ class FailingSite(Site):
             cookie, url = await page.start_login(None, "en")
             return bool(await page.finish_login(cookie, {"state": parse_qs(url)["state"][0], "code": "c"}))
         return False
+
+    def open_audit_window(self, minutes):
+        start = datetime.fromtimestamp(time.time(), MOSCOW)
+        self.environ["MEDMOST_AUDIT__AT"] = f"daily {start:%H:%M}-{start + timedelta(minutes=minutes):%H:%M}"
+
+    async def audit_states(self):
+        return [run["state"] for run in (await self.operate("runs.list", what="audit"))[1]]
 
     def poll(self):
         for side in self.app.systems:

@@ -11,8 +11,8 @@ import structlog
 
 from medmost import failures
 from medmost.app import App
-from medmost.domain import routes
-from medmost.features.audit.schedule import SCHEDULE, schedule_audit
+from medmost.domain.errors import Transient
+from medmost.features.audit.schedule import SCHEDULE, count_result, schedule_audit
 from medmost.features.audit.schemas import AuditNow
 from medmost.features.audit.sliced import execute_slice as audit_slice
 from medmost.features.migration.schemas import Migrate
@@ -23,7 +23,6 @@ from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.execution import execute_next
 from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import Operate, no_progress
-from medmost.store.history import streaks
 from medmost.store.transaction import Transaction
 
 log = structlog.get_logger()
@@ -104,4 +103,8 @@ async def _execute(app: App, operate: Operate, request: AuditNow | Migrate) -> N
         error = failures.contained(raised, "a background run failed", run=request.run)
         log.warning("background run failed", operation=request.operation, run=request.run, code=error.code)
         if request.actor == SCHEDULE:
-            await streaks.report(app.database, routes.AUDIT, app.context.clock.now(), error.code)
+            now = app.context.clock.now()
+            is_temporary = isinstance(raised, Transient)
+            await app.database.write(
+                lambda tx: count_result(tx, app.config.audit, now, error.code, is_temporary=is_temporary)
+            )

@@ -11,13 +11,14 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from medmost.config.settings import AuditSettings
-from medmost.features.audit.schedule import schedule_audit
+from medmost.features.audit.schedule import count_result, schedule_audit
 from medmost.features.runs import store as runs
 from medmost.features.runs.progress import report_stall
-from medmost.store.history import events, journal
+from medmost.store.history import events, journal, streaks
 from support.memory.database import empty_database
 
 HOUR = 3600.0
+THREE_AM = datetime(2026, 11, 23, 3, tzinfo=ZoneInfo("Europe/Moscow")).timestamp()
 
 
 @pytest.fixture
@@ -77,6 +78,40 @@ def test_schedule_requests_one_audit_per_window(tx: sqlite3.Connection) -> None:
     assert run is not None
     assert (run.actor, run.wish, run.state) == ("schedule", {"repair": True, "scope": "nightly"}, "asked")
     assert schedule_audit(tx, AuditSettings(at=""), night + 48 * HOUR) is None
+
+
+@pytest.mark.parametrize(
+    ("window", "is_temporary", "minutes"),
+    [
+        ("03:00-05:00", True, [0, 10, 30, 60, 105]),
+        ("03:00-12:00", True, [0, 10, 30, 60, 105]),
+        ("03:00-03:30", True, [0, 10]),
+        ("03:00-05:00", False, [0]),
+    ],
+)
+def test_failed_audit_counts_after_its_last_repeat(tx, window, is_temporary, minutes):
+    settings = AuditSettings(at=f"daily {window}")
+    journal.append(tx, "main", THREE_AM - 20 * HOUR, {"act": "init"}, [])
+    started = []
+    for minute in range(0, 300, 5):
+        now = THREE_AM + 60 * minute
+        if schedule_audit(tx, settings, now):
+            started.append(minute)
+            count_result(tx, settings, now, "MM-SYS-DOWN", is_temporary=is_temporary)
+        assert bool(streaks.load(tx)) == (minute >= minutes[-1])
+    assert started == minutes
+
+
+@pytest.mark.parametrize("has_manual_audit", [False, True])
+def test_missed_repeat_counts_unless_another_audit_has_finished(tx, has_manual_audit):
+    settings = AuditSettings()
+    count_result(tx, settings, THREE_AM, "MM-SYS-DOWN", is_temporary=True)
+    if has_manual_audit:
+        count_result(tx, settings, THREE_AM + HOUR, None)
+    assert schedule_audit(tx, settings, THREE_AM + 3 * HOUR) is None
+    assert [streak.code for streak in streaks.load(tx).values()] == (
+        [] if has_manual_audit else ["MM-SYS-DOWN"]
+    )
 
 
 def test_stall_is_reported_once_and_cleared_by_progress(tx: sqlite3.Connection) -> None:

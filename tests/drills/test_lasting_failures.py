@@ -32,6 +32,35 @@ async def portal_writes(site, mode):
     return lambda: site.until_copied(["corrected"], 20 * MINUTE)
 
 
+async def corrections_among_new_results(site, mode):
+    await site.until_copied([site.add_result() for _ in range(3)], 600)
+    site.fail("gosuslugi", mode, lambda request: request.method in ("PUT", "PATCH"))
+    emias = site.clinic.system
+    for ref in emias.live_refs("results"):
+        emias.user_update("results", ref, emias.doc("results", ref) | {"title": "corrected"})
+    site.loop.call_later(5 * MINUTE, site.add_result)
+    return lambda: site.until(lambda: site.copies()["corrected"] == 3, 20 * MINUTE)
+
+
+async def _one_withdrawal_among_cards(site, mode):
+    await site.until_copied([site.add_result()], 600)
+    site.fail("gosuslugi", mode, lambda request: is_write(request) and "/results" in request.url)
+    site.loop.call_later(5 * MINUTE, lambda: site.edit_last("policies", email="new@example.ru"))
+    site.loop.call_later(6 * MINUTE, site.poll)
+
+
+async def deletion(site, mode):
+    await _one_withdrawal_among_cards(site, mode)
+    site.edit_last("results", confidentialityCode="R")
+    return lambda: site.until(lambda: not site.copies(), 20 * MINUTE)
+
+
+async def cancellation(site, mode):
+    await _one_withdrawal_among_cards(site, mode)
+    site.edit_last("results", status="CANCELLED", title="canceled")
+    return lambda: site.until_copied(["canceled"], 20 * MINUTE)
+
+
 async def clinic_writes(site, mode):
     site.fail("emias", mode, is_write)
     name = site.add_booking()
@@ -107,10 +136,21 @@ async def policy_checks(site, mode):
     return lambda: site.until(lambda: site.received["ferzl"], HOUR)
 
 
+async def real_policy_checks(site, mode):
+    site.fail("ferzl", mode, lambda request: b":enp>" in request.body)
+
+    async def check_again():  # as on the next day
+        await site.app.database.write(lambda tx: tx.execute("UPDATE policy_check SET next_at = 0").rowcount)
+
+    return check_again
+
+
 async def scheduled_audit(site, mode):
     site.fail("emias", mode, lambda request: "/vaccinations?pageSize" in request.url)
-    while not any(run["state"] == "failed" for run in (await site.operate("runs.list", what="audit"))[1]):
+    attempts = 1 if mode == "denied" else 2  # the window has room for one repeat
+    while (await site.audit_states()).count("failed") < attempts:
         assert site.loop.now < 25 * HOUR
+        assert not site.notifications
         await asyncio.sleep(MINUTE)
 
     async def audit():
@@ -136,6 +176,9 @@ async def mail(site, mode):
 
 ROUTES = {  # the route, its settings, its limit in minutes, and its modes, of which CI runs the first
     portal_writes: ("writes", "", 15, MODES),
+    corrections_among_new_results: ("writes", "", 15, (500, "denied")),
+    deletion: ("writes", "", 15, (500,)),
+    cancellation: ("writes", "", 15, (500,)),
     clinic_writes: ("writes", "", 15, ("denied", "down", "silent")),
     documents: ("remd", federal_only(), 15, MODES[::-1]),
     signatures: ("signer", federal_only(), 15, MODES),
@@ -152,10 +195,16 @@ ROUTES = {  # the route, its settings, its limit in minutes, and its modes, of w
     new_hub_address: ("fer-address", federal_only(), 0, ("denied",)),
     sign_ins: ("sign-in", "", 0, MODES),
     policy_checks: ("ferzl", FERZL, 60, MODES),
+    real_policy_checks: ("ferzl", FERZL, 60, (500,)),
     scheduled_audit: ("scheduled-audit", "", 0, MODES),
     mail: ("notifications", "", 15, MODES),
 }
-CASES = [(start, mode) for start, (*_, modes) in ROUTES.items() for mode in (modes if IS_FULL else modes[:1])]
+VARIANTS = (deletion, corrections_among_new_results)  # `test_route_progress.py` covers their rules in CI
+CASES = [
+    pytest.param(start, mode, marks=[pytest.mark.release] if start in VARIANTS else [])
+    for start, (*_, modes) in ROUTES.items()
+    for mode in (modes if IS_FULL else modes[:1])
+]
 
 
 @pytest.mark.parametrize(("start", "mode"), CASES)
@@ -203,7 +252,7 @@ def test_lasting_failure_is_reported_once_and_ends_by_itself(tmp_path, monkeypat
         if start is scheduled_audit:
             site.command("sync")
             site.loop.jump(24 * HOUR)
-            site.environ["MEDMOST_AUDIT__AT"] = "daily 00:00-23:59"
+            site.open_audit_window(minutes=25)
         site.serve(scenario)
 
 

@@ -11,7 +11,7 @@ from drills.harness import DAY, MINUTE
 from drills.outside_parts import FERZL, FailingSite, federal_only, is_write
 from medmost.domain.routes import BOOKINGS
 from medmost.store import settings
-from medmost.store.history import events, streaks
+from medmost.store.history import events, incidents, streaks
 
 
 def drill(services=""):
@@ -45,6 +45,67 @@ async def test_bad_record_among_successful_ones_is_no_incident(site):
     site.fail("gosuslugi", "down", is_write)  # a record cannot cause status 503
     assert await site.until(site.notified, 35 * MINUTE) >= 15 * MINUTE
     assert site.notified() == ["MM-NTF-FAILING"]
+
+
+@pytest.mark.release
+@drill()
+async def test_bad_card_among_other_data_types_is_no_incident(site):
+    await wait(site, 1)
+    site.fail("gosuslugi", 500, lambda request: is_write(request) and b"bad@example.ru" in request.body)
+    site.edit_last("policies", email="bad@example.ru")
+    await wait(site, 1)
+    await site.until_copied([site.add_result()], 10 * MINUTE)
+    await wait(site, 16)
+    (streak,) = (await site.app.database.read(streaks.load)).values()
+    assert (streak.route.kind, len(streak.isolated), site.notified()) == ("policy", 1, [])
+
+
+@drill()
+async def test_denied_list_is_one_incident_that_ends_after_a_restart(site):
+    site.fail("emias", "denied", lambda request: "/vaccinations" in request.url)
+    for _ in range(3):
+        await wait(site, 2)
+    (notification,) = site.notifications
+    assert (notification.code, notification.kind) == ("MM-NTF-PAGE", "vaccination")
+    assert "permission" in notification.body
+    assert (await site.signs()).banners == []
+
+    async def after_restart():
+        site.failures.clear()
+        await wait(site, 2)
+        assert await site.app.notifier.open_incidents() == []
+
+    return after_restart
+
+
+@drill()
+async def test_other_lists_do_not_end_the_denial_of_the_health_check(site):
+    site.fail("emias", "denied", lambda request: "/policies" in request.url)
+    for _ in range(3):
+        await wait(site, 1)
+    history = await site.app.database.read(lambda tx: incidents.since(tx, 0, 10))
+    assert [(incident.event, incident.until) for incident in history] == [("token", None)]
+
+
+@drill(federal_only())
+async def test_audit_that_missed_remd_is_repeated(site):
+    site.add_document()
+    await site.until(lambda: site.registry.registered, 10 * MINUTE)
+    await wait(site, 1)
+    site.open_audit_window(minutes=120)
+
+    async def after_restart():
+        site.fail("remd", "down")
+        site.loop.jump(DAY)
+        await wait(site, 3)
+        assert await site.audit_states() == ["done"]
+        site.failures.clear()
+        await wait(site, 11)
+        assert await site.audit_states() == ["done", "done"]
+        assert (await site.signs()).routes == []
+        assert "MM-NTF-FAILING" not in site.notified()
+
+    return after_restart
 
 
 @drill()
@@ -159,6 +220,15 @@ async def test_brief_failure_of_ferzl_is_no_incident(site):
     site.failures.clear()
     await wait(site, 62)
     assert (len(site.received["ferzl"]), site.notified()) == (10, [])
+
+
+@pytest.mark.release
+@drill(FERZL)
+async def test_one_failed_policy_check_is_no_incident(site):
+    site.fail("ferzl", 500, lambda request: len(site.received["ferzl"]) == 9 and b":enp>" in request.body)
+    await wait(site, 64)
+    (streak,) = (await site.app.database.read(streaks.load)).values()
+    assert (streak.failures, site.notified()) == (1, [])
 
 
 @drill(federal_only())

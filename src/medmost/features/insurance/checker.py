@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from functools import partial
 from typing import Final
 from uuid import uuid4
@@ -12,6 +12,7 @@ import structlog
 
 from medmost.domain import routes
 from medmost.domain.errors import Fatal, MedmostError, Refused, Transient, Unusable
+from medmost.domain.routes import Streak
 from medmost.features.insurance.client import DeferredResponse, FerzlClient
 from medmost.features.insurance.results import apply_response, records_to_read, store_token
 from medmost.features.insurance.schedule import PolicyQuery, next_query, schedule_new_links, sweep_next_page
@@ -80,23 +81,44 @@ class PolicyChecker:
         return True
 
     async def _recheck_after_failure(self) -> None:
-        """Send an empty query, because the failed ones wait for a day and cannot show the failure's end."""
+        """Send an empty query, because the failed ones wait for a day and cannot show an outage's end.
+
+        If the empty query has worked all along, it proves nothing, and only a real query ends the failure.
+        """
         streak = await self._database.read(partial(streaks.of_route, route=routes.FERZL))
-        if streak.failures and abs(self._context.clock.now() - streak.last_at) >= RECHECK_SECONDS:
-            with suppress(Transient, Fatal):
-                async with self._counting_result():
-                    await self._client.probe(str(uuid4()))
+        if _is_outage(streak) and abs(self._context.clock.now() - streak.last_at) >= RECHECK_SECONDS:
+            await self._report(await self._probe())
+
+    async def _probe(self) -> str | None:
+        """Send an empty query. Return its error code, or None if the registry responds."""
+        try:
+            await self._client.probe(str(uuid4()))
+        except (Transient, Fatal) as error:
+            return error.code
+        return None
 
     @asynccontextmanager
     async def _counting_result(self) -> AsyncIterator[None]:
         """Count a request to the registry. The rejection of one query is a response too."""
         try:
             yield
-        except MedmostError as error:
-            code = None if isinstance(error, Refused) else error.code
-            await streaks.report(self._database, routes.FERZL, self._context.clock.now(), code)
+        except Refused:
+            await self._report(None)
             raise
-        await streaks.report(self._database, routes.FERZL, self._context.clock.now(), None)
+        except MedmostError as error:
+            await self._count_failure(error.code)
+            raise
+        await self._report(None)
+
+    async def _count_failure(self, code: str) -> None:
+        """Count a failed query, and find out whether an empty one fails too."""
+        streak = await self._database.read(partial(streaks.of_route, route=routes.FERZL))
+        responds = not _is_outage(streak) and await self._probe() is None
+        change = partial(Streak.failed, now=self._context.clock.now(), code=code, may_be_bad_record=responds)
+        await self._database.write(partial(streaks.update, seen=streak, change=change))
+
+    async def _report(self, code: str | None) -> None:
+        await streaks.report(self._database, routes.FERZL, self._context.clock.now(), code)
 
     async def _schedule_checks(self) -> None:
         now = self._context.clock.now()
@@ -140,3 +162,8 @@ class PolicyChecker:
         if self._is_idle:
             return IDLE_POLL_SECONDS
         return min(self._base_delay_seconds * 2.0 ** min(self._failures, 20), MAX_BACKOFF_SECONDS)
+
+
+def _is_outage(streak: Streak) -> bool:
+    """Return whether an empty query has failed too."""
+    return bool(streak.failures) and not streak.may_be_bad_record

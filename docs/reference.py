@@ -59,6 +59,7 @@ HEADERS = {
     "errors": {"en": ("Code", "Meaning", "Action"), "ru": ("Код", "Описание", "Действия")},
     "metrics": {"en": ("Metric", "Type", "Labels", "Description"),
                 "ru": ("Метрика", "Тип", "Метки", "Описание")},
+    "routes": {"en": ("Route", "Work", "Reported after"), "ru": ("Маршрут", "Операции", "Порог")},
     "api": {"en": ("Request", "Description", "Permission"), "ru": ("Запрос", "Описание", "Право")},
     "limits": {"en": ("Input", "Limit", "If exceeded"), "ru": ("Данные", "Предел", "При превышении")},
     "rights": {"en": ("Permission", "Roles"), "ru": ("Право", "Роли")},
@@ -261,7 +262,14 @@ def metrics(lang: str) -> str:
         (f"`{name}`", kind, ", ".join(f"`{label}`" for label in labels) or "—", translations.get(name, text))
         for name, (kind, labels, text) in metric_families().items()
     ]
-    return table(HEADERS["metrics"][lang], rows)
+    return f"{table(HEADERS['metrics'][lang], rows)}\n\n{routes(lang)}"
+
+
+def routes(lang: str) -> str:
+    """Return the sections about alerts, routes and their incidents."""
+    texts = catalog("routes")
+    rows = ((names, *cells[lang]) for names, cells in texts["routes"].items())
+    return str(texts[lang]).strip().format(routes=table(HEADERS["routes"][lang], rows))
 
 
 @cache

@@ -109,6 +109,35 @@ async def test_merged_patient_continues_as_the_survivor(
         assert set(clinic.server.records["Patient"]) == {"p", "new"}
 
 
+@pytest.mark.parametrize("is_same_person", [True, False])
+async def test_merge_into_the_original_ends_the_hold_of_a_duplicate(tmp_path: Path, is_same_person) -> None:
+    newborn = {"name": [{"family": "Пробин", "given": ["Лев"]}], "gender": "male", "birthDate": "2026-01-02"}
+    second = patient("second", **{} if is_same_person else newborn)
+    clinic = Clinic(patient())
+    async with clinic.synchronized(tmp_path) as app:
+        clinic.put(second)
+        copies = await gosuslugi_docs(app, "policy")
+        assert "ambiguous" in await app.states("policy")
+        clinic.put(second | {"active": False, "link": [{"type": "replaced-by", "other": ref("Patient/p")}]})
+        assert await gosuslugi_docs(app, "policy") == copies
+        assert ("ambiguous" in await app.states("policy")) != is_same_person
+        if is_same_person:
+            clinic.put(report(subject=ref("Patient/second")))
+            assert len(await gosuslugi_docs(app, "result")) == 1
+            assert (await app.states("policy"), clinic.server.written) == ({"level": 1}, [])
+
+
+async def test_vaccination_in_the_future_is_held_until_its_date_is_corrected(tmp_path: Path) -> None:
+    clinic = Clinic(patient(), immunization(occurrenceDateTime="2062-10-01"))
+    async with clinic.synchronized(tmp_path) as app:
+        assert (clinic.server.written, await app.states("vaccination")) == ([], {"invalid": 1})
+        assert await gosuslugi_docs(app, "vaccination") == []
+        clinic.put(
+            immunization(occurrenceDateTime=(clinic.server.now + timedelta(days=1)).date().isoformat())
+        )
+        assert len(await gosuslugi_docs(app, "vaccination")) == 1
+
+
 @pytest.mark.parametrize("ignores", [set(), {"sort"}, {"links"}])
 @pytest.mark.parametrize("seconds", [0, 1])
 async def test_no_resource_is_skipped_if_another_changes_during_the_scan(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from datetime import date, timedelta
 from functools import lru_cache
 
 from medmost.domain.record import Doc
@@ -41,6 +42,11 @@ def immunization(record: Normalized, graph: Graph) -> None:
         record.unread.append("isSubpotent")
     if occurred := string(doc, "occurrenceDateTime"):
         doc["occurrenceDateTime"] = local_day(occurred)
+        tomorrow = date.fromisoformat(graph.today) + timedelta(days=1)  # it has begun in an eastern time zone
+        if (
+            doc["occurrenceDateTime"] > tomorrow.isoformat()
+        ):  # a mistyped year, or a dose that is only planned
+            record.unread.append("occurrenceDateTime")
     _merge_protocols(doc, graph.terms)
     _set_vaccine(doc, graph.terms)
     _set_performers(doc, graph)

@@ -41,6 +41,8 @@ class Statement(NamedTuple):
         sole_organisms: The names of susceptibility rows, each with the only organism in its panel.
         conditions: The digests of the warnings about the specimens. They are compared only if both versions
             have them, because release 0.8.0 stored none.
+        notes: The digests of the lines of the notes on the specimens and the report, in order. They are
+            compared only if both versions have them, because release 0.9.0 stored none.
     """
 
     findings: Findings
@@ -51,9 +53,10 @@ class Statement(NamedTuple):
     facts: tuple[bytes, ...] | None = None
     sole_organisms: Sequence[Sequence[str]] = ()
     conditions: tuple[bytes, ...] | None = None
+    notes: tuple[bytes, ...] | None = None
 
     def agrees_with(self, other: Statement) -> bool:
-        details = ((self.facts, other.facts), (self.conditions, other.conditions))
+        details = ((self.facts, other.facts), (self.conditions, other.conditions), (self.notes, other.notes))
         has_same_details = all(None in both or both[0] == both[1] for both in details)
         return has_same_details and self.findings == other.findings
 

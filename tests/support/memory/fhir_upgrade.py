@@ -1,4 +1,4 @@
-"""Read FHIR resources as release 0.8.0 did, and verify them after the upgrade."""
+"""Read FHIR resources as releases 0.8.0 and 0.9.0 did, and verify them after the upgrade."""
 
 from __future__ import annotations
 
@@ -10,14 +10,24 @@ from medmost.domain.record import Side
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.verification import Verification
 from medmost.systems.fhir import normalize
-from medmost.systems.fhir.normalize import context, references, visit_actors
+from medmost.systems.fhir.normalize import context, observations, references, report, visit_actors
 from support.memory.fhir_clinic import FILE, Clinic
 
 AUDIT = AuditSettings()
 
 
+def read_without_notes(patch: pytest.MonkeyPatch) -> None:
+    """Omit repeated notes, notes on specimens and reports, and flags without a code, as release 0.9.0 did."""
+    note_texts = observations.note_texts
+    patch.setattr(observations, "note_texts", lambda resource: tuple(dict.fromkeys(note_texts(resource))))
+    patch.setattr(observations, "_uncoded_flags", lambda _: [])
+    patch.setattr(report, "note_lines", lambda *_: [])
+    patch.setattr(report, "note_digests", lambda *_: None)
+
+
 def read_as_released(patch: pytest.MonkeyPatch) -> None:
-    """Take the first Practitioner for the doctor, and derive no names or conditions."""
+    """Take the first Practitioner for the doctor, and derive no names or conditions, as release 0.8.0 did."""
+    read_without_notes(patch)
     diagnostic_report = normalize._NORMALIZERS["DiagnosticReport"]
     appointment = normalize._NORMALIZERS["Appointment"]
 

@@ -49,9 +49,10 @@ class ResultMarks:
         statement = self.statement(doc)
         return statement and digest(statement.findings)
 
-    def conditions(self, doc: Doc | None) -> tuple[bytes, ...] | None:
+    def details_digest(self, doc: Doc | None) -> bytes | None:
+        """Return the digest of a document's findings together with its warnings and notes."""
         statement = self.statement(doc)
-        return None if statement is None else statement.conditions
+        return statement and digest([statement.findings, statement.conditions, statement.notes])
 
     def rendered(self, pair: Pair, reading: Reading) -> Reading:
         """Return a reading of the clinic's record in the form of `Pair.emias.current`."""
@@ -111,7 +112,13 @@ class ResultMarks:
             difference = None  # the source has always had it
         correction = pair.correction if is_current or difference is None else None
         pair.shown = Shown(
-            statement.findings, correction, source.stamp, difference, statement.facts, statement.conditions
+            statement.findings,
+            correction,
+            source.stamp,
+            difference,
+            statement.facts,
+            statement.conditions,
+            statement.notes,
         )
 
     def mark(self, pair: Pair, doc: Doc | None, reading: Reading, stamp: datetime | None, now: float) -> None:
@@ -223,4 +230,5 @@ def _stated_by_connector(doc: Doc) -> Statement | None:
         facts=msgspec.convert(stated.get("facts"), tuple[bytes, ...] | None),
         sole_organisms=stated.get("sole_organisms", ()),
         conditions=msgspec.convert(stated.get("conditions"), tuple[bytes, ...] | None),
+        notes=msgspec.convert(stated.get("notes"), tuple[bytes, ...] | None),
     )

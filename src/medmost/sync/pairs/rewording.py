@@ -29,12 +29,8 @@ def has_other_findings(context: Context, pair: Pair, record: MappedObservation) 
     if observation.side is not Side.EMIAS or pair.kind not in context.normalized_kinds:
         return False
     marks = context.marks(pair.kind)
-    docs = (observation.doc, pair.emias.doc)
-    # A document that release 0.8.0 stored is replaced once, so that a later warning counts as a correction.
-    has_specimen = record.reading is not None and record.reading.fields.get("specimen") is not None
-    if has_specimen and marks.conditions(docs[0]) != marks.conditions(docs[1]):
-        return True
-    return marks.apply and marks.findings_digest(docs[0]) != marks.findings_digest(docs[1])
+    # An earlier release's document is replaced once, so that a later warning or note counts as a correction.
+    return marks.details_digest(observation.doc) != marks.details_digest(pair.emias.doc)
 
 
 def corrects_participants(pair: Pair, record: MappedObservation) -> bool:

@@ -1,4 +1,4 @@
-"""Visits and results that release 0.8.0 has delivered gain details, and that is not the clinic's edit."""
+"""Visits and results that an earlier release has delivered gain details, which is not the clinic's edit."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from support.memory.fhir_offices import (
     slot_of,
     visit,
 )
-from support.memory.fhir_upgrade import AUDIT, read_as_released, verify
+from support.memory.fhir_upgrade import AUDIT, read_as_released, read_without_notes, verify
 from support.memory.results import differences, repair, withdraw_consent
 
 REFERRER = participant("Practitioner/d3", "REF")
@@ -32,11 +32,11 @@ WARNING = "Состояние биоматериала: признан непр�
 
 
 @asynccontextmanager
-async def upgraded(clinic: Clinic, folder):
-    """Yield a medmost whose records were delivered by release 0.8.0."""
+async def upgraded(clinic: Clinic, folder, release=read_as_released):
+    """Yield a medmost whose records were delivered by an earlier release, by default 0.8.0."""
     times = stated_times(FILE.collections, FILE, AUDIT)
     with pytest.MonkeyPatch.context() as patch:
-        read_as_released(patch)
+        release(patch)
         async with clinic.synchronized(folder, stated_times=times) as app:
             patch.undo()
             yield app
@@ -185,3 +185,33 @@ async def test_warning_after_the_upgrade_is_a_correction(tmp_path, is_signed) ->
             await verify(clinic, app, "result")
             assert conclusion(app).startswith(f"Результат {word}")
             assert (WARNING in conclusion(app)) == (specimen is UNFIT)
+
+
+@pytest.mark.parametrize("is_signed", [False, True])
+async def test_notes_and_flags_of_a_delivered_result_are_no_correction(tmp_path, is_signed) -> None:
+    clinic = laboratory(SERUM | {"note": [{"text": "Пересдать"}]})
+    clinic.put(observation(valueInteger=7, interpretation=[{"text": "LL"}], note=[{"text": "R"}] * 2))
+    async with upgraded(clinic, tmp_path, read_without_notes) as app:
+        if is_signed:
+            sign_results(app)
+        assert await verify(clinic, app, "result") == 0
+        await withdraw_consent(app)
+        await app.synchronize()
+        await app.link(POLICY)
+        await app.synchronize()
+        assert (len(app.gosuslugi.written("result")), await differences(app)) == (1 if is_signed else 2, [])
+        assert {text in conclusion(app) for text in ("Пересдать", "R; R", "Внимание")} == {not is_signed}
+        assert "Результат" not in conclusion(app)
+
+
+async def test_note_after_the_upgrade_corrects_a_signed_document(tmp_path) -> None:
+    untyped = {"resourceType": "Specimen", "id": "u"}
+    clinic = laboratory(untyped)
+    async with upgraded(clinic, tmp_path, read_without_notes) as app:
+        sign_results(app)
+        assert (await verify(clinic, app, "result"), len(app.gosuslugi.written("result"))) == (0, 1)
+        for text, word in (("Пересдать", "дополнен"), ("Не пересдавать", "исправлен")):
+            clinic.put(untyped | {"note": [{"text": text}]})
+            assert await verify(clinic, app, "result") == 1
+            assert conclusion(app).startswith(f"Результат {word}")
+            assert conclusion(app).endswith(text)

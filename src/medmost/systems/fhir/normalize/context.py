@@ -15,6 +15,7 @@ from medmost.domain.marks import SPECIMEN, SUSCEPTIBILITIES, mentions
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import date_text, day_of, element, instant, is_partial, label, string
 from medmost.systems.fhir.graph import Graph, Normalized
+from medmost.systems.fhir.normalize.notes import specimen_notes
 from medmost.systems.fhir.normalize.observations import ResultRow, Specimen
 from medmost.systems.fhir.normalize.specimen_conditions import warnings_of
 from medmost.systems.fhir.normalize.vocabulary import specimen_type, stated_name
@@ -61,7 +62,9 @@ def read_specimen(reference: Doc, container: Doc, record: Normalized, graph: Gra
         stated_name(element(element(specimen, "collection"), "bodySite")),
     )
     full_name = ", ".join(filter(None, (name, "" if mentions(name, site) else site)))
-    return Specimen(full_name, collected_at, stated, warnings_of(specimen, graph.terms))
+    is_contained = string(reference, "reference").startswith("#")
+    notes = specimen_notes(specimen, container if is_contained else specimen, record.doc, graph)
+    return Specimen(full_name, collected_at, stated, warnings_of(specimen, graph.terms), notes)
 
 
 def earliest_time(rows: list[ResultRow], specimens: list[Specimen]) -> str:
@@ -162,7 +165,7 @@ def _is_susceptibility(row: ResultRow) -> bool:
 
 def _has_category(row: ResultRow) -> bool:
     return row.value in ("S", "I", "R") or not SUSCEPTIBILITIES.isdisjoint(
-        (row.value.casefold(), *row.remarks)
+        (row.value.casefold(), *row.phrases)
     )
 
 

@@ -59,6 +59,7 @@ class Specimen:
     collected_at: str = ""
     stated: tuple[str, ...] = ()  # its type and body site in the source's own words
     warnings: tuple[tuple[str, str], ...] = ()  # see `specimen_conditions.warnings_of`
+    notes: tuple[str, ...] = ()  # see `notes.specimen_notes`
 
 
 @dataclass(eq=False)
@@ -74,6 +75,12 @@ class ResultRow:
     specimen: Specimen | None = None
     id: str = ""
     derived_from: tuple[str, ...] = ()  # the IDs of other rows
+    notes: tuple[str, ...] = ()
+
+    @property
+    def phrases(self) -> list[str]:
+        """The remarks and the single notes, any of which can state a critical value or a susceptibility."""
+        return list(dict.fromkeys([*self.remarks, *self.notes]))
 
     @property
     def ancestors(self) -> list[ResultRow]:
@@ -96,7 +103,7 @@ def row_of(
         if member not in _CONSUMED and not member.startswith("value")
     }
     doc["code"] = with_code_first(concept, test or code_in(concept, ""))
-    row = ResultRow(doc, name)
+    row = ResultRow(doc, name, notes=note_texts(observation))
     if status != "cancelled":
         _read_value(row, observation, path)
         _read_ranges(row, observation, path)
@@ -104,7 +111,8 @@ def row_of(
     if reason := element(observation, "dataAbsentReason"):
         has_result = bool(is_group or row.value or "interpretation" in observation)
         row.remarks += filter(None, [_absence_remark(reason, has_result=has_result)])
-    row.remarks += filter(None, (string(note, "text") for note in elements(observation, "note")))
+    # A comment can have one note for each line. They form one remark, so that repeated lines are retained.
+    row.remarks += filter(None, ["; ".join(row.notes)])
     is_empty = not (row.value or row.remarks or "interpretation" in doc)
     if not name and not (is_empty and is_group):  # a heading needs no name
         raise UnreadableError(f"{path}.code")
@@ -123,12 +131,16 @@ def row_of(
     return row
 
 
+def note_texts(resource: Doc) -> tuple[str, ...]:
+    return tuple(filter(None, (string(note, "text") for note in elements(resource, "note"))))
+
+
 def _is_critical(remark: str) -> bool:
     return remark.startswith(CRITICAL)
 
 
 def critical_remark(row: ResultRow) -> str:
-    return next((FINDINGS[code] for code in ("LL", "HH", "AA") if FINDINGS[code] in row.remarks), "")
+    return next((FINDINGS[code] for code in ("LL", "HH", "AA") if FINDINGS[code] in row.phrases), "")
 
 
 def _absence_remark(reason: Doc, *, has_result: bool) -> str:
@@ -272,9 +284,27 @@ def _read_interpretations(row: ResultRow, observation: Doc, path: str) -> None:
             flags[local[0][1]] = copied(concept)  # the mapping's dictionary decides, and may hold the record
         elif not code:
             row.remarks.append(required_label(concept, f"{path}.interpretation[{index}]"))
-    if flags.keys() & {"L", "H"}:
-        flags.pop("A", None)  # "high" already implies "abnormal"
+    letters = _uncoded_flags(observation)
+    with_letters = _most_specific(
+        {_FLAGS[code]: {"coding": [{"code": _FLAGS[code]}]} for code in letters} | flags
+    )
+    if len(with_letters) == 1:  # a letter that contradicts another flag, as "H" for "hemolyzed", is only text
+        flags = with_letters
+        row.remarks += [FINDINGS[code] for code in letters if code in FINDINGS]
+    flags = _most_specific(flags)
     if len(flags) > 1:
         raise UnreadableError(f"{path}.interpretation")
     if flags:
         row.doc["interpretation"] = list(flags.values())
+
+
+def _uncoded_flags(observation: Doc) -> list[str]:
+    """Return the flags, such as "LL", that are sent as the text of an interpretation without a code."""
+    concepts = elements(observation, "interpretation")
+    texts = (label(concept) for concept in concepts if not any(code for _, code in codes(concept)))
+    return [text for text in texts if text in _FLAGS]
+
+
+def _most_specific(flags: dict[str, Doc]) -> dict[str, Doc]:
+    """Omit "abnormal" if "low" or "high" already implies it."""
+    return {flag: concept for flag, concept in flags.items() if flag != "A" or not flags.keys() & {"L", "H"}}

@@ -36,6 +36,7 @@ from medmost.systems.fhir.normalize.context import (
     sole_organisms,
 )
 from medmost.systems.fhir.normalize.findings import facts_of, findings_of
+from medmost.systems.fhir.normalize.notes import note_digests, note_lines
 from medmost.systems.fhir.normalize.observations import (
     AT_THE_CLINIC,
     ResultRow,
@@ -91,26 +92,37 @@ def diagnostic_report(
             ],
             "facts": msgspec.to_builtins(facts_of(source, rows, specimens)),
             "conditions": msgspec.to_builtins(condition_digests(rows, specimens)),
+            "notes": msgspec.to_builtins(note_digests(source, rows, specimens)),
             "sole_organisms": sole_organisms(rows),
             "headlines": len(headlines),
             "context": context,
             "correction": correction,
         }
         doc[ADDED] = {STATED: stated}
-    lines += [*texts, *_remark_lines(rows)]
+    remarks = _remark_lines(rows)
+    lines += [*texts, *remarks.values(), *note_lines(source, rows, specimens)]
     if is_incomplete or not all(findings):
         lines.append(f"Часть сведений здесь не показана: {AT_THE_CLINIC}")
     conditions = condition_lines(rows, specimens)
     lines = [*headlines, correction, *context, *conditions, *lines, *_set_times(doc, taken_at), *performers]
     if any(lines):
-        doc["conclusion"] = "\n".join(dict.fromkeys(filter(None, lines)))
+        doc["conclusion"] = _conclusion(lines, comments={line for row, line in remarks.items() if row.notes})
+
+
+def _conclusion(lines: list[str], *, comments: set[str]) -> str:
+    """Join the lines. Only comments may repeat, as the same drug's note does for two organisms."""
+    shown: list[str] = []
+    for line in filter(None, lines):
+        if line in comments or line not in shown:
+            shown.append(line)
+    return "\n".join(shown)
 
 
 def _remarks_in_name(row: ResultRow) -> list[str]:
     """Return the remarks that must be next to the value, because other rows may have the same name."""
     return [
         *filter(None, [critical_remark(row)]),
-        *(text for text in row.remarks if text in SUSCEPTIBILITIES),
+        *(text for text in row.phrases if text in SUSCEPTIBILITIES and text != row.value),
     ]
 
 
@@ -118,14 +130,14 @@ def _marked_name(row: ResultRow) -> str:
     return marked_name(row.name, ", ".join(remarks)) if (remarks := _remarks_in_name(row)) else row.name
 
 
-def _remark_lines(rows: list[ResultRow]) -> list[str]:
+def _remark_lines(rows: list[ResultRow]) -> dict[ResultRow, str]:
     """Return the lines with the rows' remarks. A susceptibility needs a name that identifies its row."""
     counts = Counter(row.name for row in rows)
     remarks = (
-        (row.name, [text for text in row.remarks if counts[row.name] == 1 or text not in SUSCEPTIBILITIES])
+        (row, [text for text in row.remarks if counts[row.name] == 1 or text not in SUSCEPTIBILITIES])
         for row in rows
     )
-    return [f"{name}: {'; '.join(texts)}" for name, texts in remarks if texts]
+    return {row: f"{row.name}: {'; '.join(texts)}" for row, texts in remarks if texts}
 
 
 def _headlines(rows: list[ResultRow]) -> list[str]:

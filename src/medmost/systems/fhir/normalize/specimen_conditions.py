@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
-
 from medmost.domain.findings import digest
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import codes, elements, label
@@ -44,28 +42,32 @@ def warnings_of(specimen: Doc, terms: Terminology) -> tuple[tuple[str, str], ...
 
 
 def condition_lines(rows: list[ResultRow], specimens: list[Specimen]) -> list[str]:
-    """Return a line for each specimen with a warning. One of several is identified by its type or rows."""
-    users = _users(rows, specimens)
-    counts = Counter(specimen.name for specimen in users)
+    """Return a line for each specimen with a warning."""
+    users = rows_by_specimen(rows, specimens)
     lines = []
-    for specimen, own_rows in users.items():
-        is_named = bool(specimen.name) and counts[specimen.name] == 1
-        subject = specimen.name if is_named else "; ".join(row.name for row in own_rows) or specimen.name
-        suffix = f" ({subject})" if subject and len(users) > 1 else ""
+    for specimen in users:
         if texts := dict.fromkeys(shown for _, shown in specimen.warnings):
+            suffix = specimen_suffix(specimen, users)
             lines.append(f"Состояние биоматериала{suffix}: {'; '.join(texts)}")
     return lines
 
 
+def specimen_suffix(specimen: Specimen, users: dict[Specimen, list[ResultRow]]) -> str:
+    """Return the text that identifies one of several specimens, by its type or else by its rows."""
+    is_named = bool(specimen.name) and sum(other.name == specimen.name for other in users) == 1
+    subject = specimen.name if is_named else "; ".join(row.name for row in users[specimen]) or specimen.name
+    return f" ({subject})" if subject and len(users) > 1 else ""
+
+
 def condition_digests(rows: list[ResultRow], specimens: list[Specimen]) -> list[bytes]:
     """Return the digests for `Statement.conditions`. They are stored, so their form must not change."""
-    users = _users(rows, specimens)
+    users = rows_by_specimen(rows, specimens)
     return sorted(
         {digest([specimen.stated, stated]) for specimen in users for stated, _ in specimen.warnings}
     )
 
 
-def _users(rows: list[ResultRow], specimens: list[Specimen]) -> dict[Specimen, list[ResultRow]]:
+def rows_by_specimen(rows: list[ResultRow], specimens: list[Specimen]) -> dict[Specimen, list[ResultRow]]:
     """Return every specimen of a report, with the rows that refer to it directly or through a panel."""
     users: dict[Specimen, list[ResultRow]] = {specimen: [] for specimen in specimens}
     for row in rows:

@@ -1,0 +1,109 @@
+"""No comment on a result is dropped silently, and none about another person is shown."""
+
+from __future__ import annotations
+
+import pytest
+
+from support.memory.fhir import BASE
+from support.memory.fhir_clinic import OTHER_POLICY, Clinic, coded, observation, patient, policy, ref, report
+
+LINES = ["E. coli", "Ампициллин", "устойчив", "Klebsiella", "Ампициллин", "устойчив"]
+NOTES = [{"text": line} for line in LINES]
+TEXT = "\n".join(LINES)
+NOT_SHOWN = "здесь не показано, полный результат можно получить в медицинской организации"
+REPORT_NOTE = "http://hl7.org/fhir/5.0/StructureDefinition/extension-DiagnosticReport.note"
+SPECIMEN = {"resourceType": "Specimen", "id": "u", "note": NOTES}
+
+
+async def result(*resources: dict) -> dict:
+    return await Clinic(patient(), *resources).fields("result", "r")
+
+
+async def test_repeated_notes_on_values_are_retained() -> None:
+    values = [observation(id_, code={"text": "Посев"}, valueString="E. coli", note=NOTES) for id_ in "ab"]
+    fields = await result(*values, report("Observation/a", "Observation/b"))
+    assert fields["conclusion"].splitlines() == [f"Посев: {'; '.join(LINES)}"] * 2
+    assert len(fields["observations"]) == 2
+
+
+async def test_one_of_several_notes_marks_a_critical_value() -> None:
+    notes = [{"text": "критически высокое значение"}, {"text": "Врач извещён"}]
+    fields = await result(observation(valueInteger=30, note=notes), report("Observation/o"))
+    assert fields["conclusion"].startswith("Внимание")
+
+
+@pytest.mark.parametrize(
+    ("values", "expected"),
+    [
+        ([{"valueAnnotation": note} for note in NOTES], TEXT),
+        ([{"valueString": TEXT}], TEXT),
+        ([{"valueReference": ref("Basic/b")}], NOT_SHOWN),
+    ],
+)
+async def test_note_on_the_report(values: list[dict], expected: str) -> None:
+    fields = await result(report(extension=[{"url": REPORT_NOTE} | value for value in values]))
+    assert fields["conclusion"] == f"Примечание к результату: {expected}"
+
+
+@pytest.mark.parametrize(
+    ("members", "is_shown"),
+    [
+        ({}, True),
+        ({"subject": ref("Patient/p")}, True),
+        ({"subject": ref(f"{BASE}/Patient/p/_history/1")}, True),
+        ({"subject": {"identifier": policy()}}, True),
+        ({"subject": {"identifier": policy(OTHER_POLICY)}}, False),
+        ({"subject": ref("Patient/newborn") | {"identifier": policy()}}, False),
+        ({"subject": ref("https://other.example/Patient/p")}, False),
+        ({"subject": ref("Group/p")}, False),
+        ({"subject": {"display": "Донор"}}, False),
+        ({"status": "entered-in-error"}, False),
+        ({"note": TEXT}, False),
+    ],
+)
+async def test_note_on_a_specimen_is_shown_only_to_its_patient(members: dict, is_shown: bool) -> None:
+    clinic = Clinic(patient(), patient("newborn"), SPECIMEN | members, report(specimen=[ref("Specimen/u")]))
+    fields = await clinic.fields("result", "r")
+    assert fields["conclusion"] == f"Примечание к биоматериалу: {TEXT if is_shown else NOT_SHOWN}"
+    assert ("Klebsiella" in str((await clinic.record("result", "r")).doc)) == is_shown
+
+
+async def test_notes_on_the_specimens_of_a_panel_and_its_member() -> None:
+    fields = await result(
+        SPECIMEN | {"type": {"text": "Кровь"}},
+        SPECIMEN | {"id": "v", "note": [{"text": "Гемолиз"}]},
+        observation("panel", hasMember=[ref("Observation/o")], specimen=ref("Specimen/u")),
+        observation(valueInteger=5, specimen=ref("Specimen/v")),
+        report("Observation/panel"),
+    )
+    assert fields["conclusion"].endswith(f"(Кровь): {TEXT}\nПримечание к биоматериалу (Глюкоза): Гемолиз")
+
+
+async def test_label_on_a_note_withholds_the_result() -> None:
+    url = "http://hl7.org/fhir/uv/security-label-ds4p/StructureDefinition/extension-inline-sec-label"
+    note = {"text": "Только врачу", "extension": [{"url": url, "valueCoding": {"code": "R"}}]}
+    on_specimen = report(specimen=[ref("Specimen/u")])
+    on_report = report(extension=[{"url": REPORT_NOTE, "valueAnnotation": note}])
+    for labeled in (on_specimen, on_report):
+        clinic = Clinic(patient(), SPECIMEN | {"note": [note]}, labeled)
+        doc = (await clinic.record("result", "r")).doc
+        assert doc["extension"][0] == {"url": "urn:medmost:confidentiality", "valueCode": "R"}
+
+
+@pytest.mark.parametrize(
+    ("text", "others", "flag", "is_critical"),
+    [
+        ("H", [], "high", False),
+        ("LL", [], "low", True),
+        ("HH", [coded("A")], "high", True),
+        ("HH", [coded("L")], "low", False),
+        ("H", [{"text": "L"}], None, False),
+        ("\N{CYRILLIC CAPITAL LETTER EN}", [], None, False),
+    ],
+)
+async def test_flag_without_a_code(text: str, others: list, flag: str | None, is_critical: bool) -> None:
+    value = observation(valueInteger=5, interpretation=[{"text": text}, *others])
+    fields = await result(value, report("Observation/o"))
+    assert fields["observations"][0]["flag"] == flag
+    assert fields["conclusion"].startswith("Внимание") == is_critical
+    assert f"Глюкоза: {text}" in fields["conclusion"]

@@ -31,6 +31,7 @@ def finish(work: UnitOfWork, **entry: object) -> None:
 
     Each step checks what has changed, so it costs no query otherwise.
     """
+    swaps.hand_over_copies(work)  # first, because a replaced record is no deletion for a safety stop
     # Responses to medmost's own writes and operators' actions never count toward a safety stop.
     if work.received is not None:
         safety_stops.check_safety_stops(work)

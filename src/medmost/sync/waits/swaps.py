@@ -6,6 +6,7 @@ deleted and created again, which frees its place for the other. Records at EMIAS
 
 from __future__ import annotations
 
+from collections import defaultdict
 from typing import Final
 
 from medmost.domain.kinds import Kind, Style
@@ -14,7 +15,7 @@ from medmost.domain.record import BOTH, Sent, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.first_copies import has_had_copy
-from medmost.sync.pairs.replan import release_key_duplicates, replan
+from medmost.sync.pairs.replan import merge_halves, release_key_duplicates, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.waits import slot_waits
 
@@ -88,14 +89,42 @@ def yield_key(work: UnitOfWork, row: PairRow, side: Side) -> None:
     replan(work, row)
 
 
+def hand_over_copies(work: UnitOfWork) -> None:
+    """Give the copy of a deleted directory record to the record that is held as its duplicate.
+
+    Staff have entered a schedule again under new IDs, and polling reads new records before deletions.
+    """
+    deleted: defaultdict[tuple[str, Side], list[PairRow]] = defaultdict(list)
+    for row in [work.rows[id_] for id_ in sorted(work.dirty)]:
+        kind = work.context.declared_kind(row.pair.kind)
+        if kind.personal or kind.is_policy or kind.source is None:
+            continue
+        if row.key_live and row.pair.side(kind.source).presence == Presence.GONE:
+            deleted[kind.name, kind.source].append(row)
+    for (name, source), rows in deleted.items():
+        work.preload_keys(name, [row.key_index for row in rows if row.key_index])
+        for row in rows:
+            _hand_over_copy(work, row, source)
+
+
+def _hand_over_copy(work: UnitOfWork, row: PairRow, source: Side) -> None:
+    for successor in work.with_key(row.pair.kind, row.key_index):
+        if successor.pair.holds == {Hold.DUPLICATE}:
+            successor.pair.holds.clear()
+            if merge_halves(work, row, successor, except_side=source):
+                work.count_change(successor.pair.id, source)
+                return
+            successor.pair.holds.add(Hold.DUPLICATE)
+
+
 def release_handed_over_keys(work: UnitOfWork) -> None:
-    """Resume personal records that were held as duplicates of a record which has changed or lost its key.
+    """Resume records that were held as duplicates of a record which has changed or lost its key.
 
     `slot_waits` does the same for kinds that occupy time slots.
     """
     for row in [work.rows[id_] for id_ in sorted(work.dirty)]:
         kind = work.context.declared_kind(row.pair.kind)
-        if not kind.personal or kind.releases_key or row.stored is None:
+        if kind.is_policy or kind.releases_key or row.stored is None:
             continue
         previous_key = work.key_at_load(row.pair.id)
         if previous_key not in (None, row.key_index):
@@ -113,10 +142,14 @@ def _release_successor(work: UnitOfWork, row: PairRow, side: Side) -> None:
     if row.key_index is None or row.pair.holds - {Hold.DUPLICATE}:
         return
     kind = work.context.kind(row.pair.kind)
+    if not kind.personal and row.key_live:
+        return  # its copy is handed over or deleted first
     work.preload_keys(kind.name, [row.key_index])
     others = work.with_key(kind.name, row.key_index)
     remaining = [other for other in others if other.pair.side(side).presence == Presence.HERE]
-    same_patient = all(work.same_patient(row.patient_index, other.patient_index) for other in remaining)
+    same_patient = not kind.personal or all(
+        work.same_patient(row.patient_index, other.patient_index) for other in remaining
+    )
     if not (remaining or row.pair.holds) or (same_patient and kind.source is not side):
         return
     if not row.pair.closed:

@@ -18,6 +18,7 @@ from medmost.mapping.load import load_mappings
 from medmost_demo.fhir_clinic import FHIR_KINDS, clinic_records, fill
 from services.brokers import broker, entry_of, exclusive_server
 from simulation import documents
+from support.e2e import fhir_schedules
 from support.e2e.fhir_kills import replace_emias, run_scenario
 from support.e2e.processes import command, medmost, simulator_process, until
 from support.memory import fhir_clinic
@@ -190,6 +191,65 @@ async def test_results_and_bookings_pass_the_limits_of_nginx(
             assert set((await copies()).values()) == {1}
     log = Path(gateway["home"], "access.log").read_text()
     assert "requests=REJECTED" in log or "connections=REJECTED" in log
+
+
+async def test_schedule_is_entered_again_while_citizens_book(tmp_path: Path) -> None:
+    with exclusive_server("hapi") as url:
+        async with simulator_process(tmp_path, people=10, seed=77) as systems:
+            replace_emias(systems, "tagged", url)
+            (systems.folder / "systems").mkdir()
+            (systems.folder / "systems/tagged.yaml").write_text(
+                TAGGED_SYSTEM.replace("limited", fhir_schedules.TAG)
+            )
+            links = tmp_path / "links.csv"
+            links.write_text(f"oid,policy_number,consent\n1000000077,{fhir_schedules.POLICY},бланк № 17\n")
+            schedules = fhir_schedules.Schedules(systems, url)
+            try:
+                await schedules.prepare()
+                imported = await command(systems, "link", "import", str(links))
+                assert imported.code == 0, str(imported)
+                async with medmost(systems, poll=(1, 1)):
+                    await edit_while_booking(schedules)
+            finally:
+                await schedules.clear()
+
+
+async def edit_while_booking(schedules: fhir_schedules.Schedules) -> None:
+    """Replace the times 0 to 5 with 1 to 6. Only the first doctor has visits before the edit."""
+    first, second = fhir_schedules.DOCTORS
+    old_times = range(6)
+    new_times = range(1, 7)
+
+    async def are_offered(times: range) -> bool:
+        return await schedules.offers(first, times) and await schedules.offers(second, times)
+
+    for doctor in (first, second):
+        await schedules.enter(doctor, "old", old_times)
+    await schedules.book_at_desk(first, "old", 1)
+    await until(lambda: are_offered(old_times), "the old slots", within=120)
+    expected = {await schedules.book(first, 2)}
+    assert await until(schedules.confirmed, "the first booking", within=120) == expected
+    earlier = await schedules.stored("Appointment")
+
+    await schedules.remove(second, "old", old_times)
+    await schedules.enter(second, "new", new_times)
+    racing = await schedules.book(first, 3)
+    await schedules.remove(first, "old", old_times)
+    await schedules.enter(first, "new", new_times)
+    await until(lambda: are_offered(new_times), "the new slots", within=120)
+    for doctor, time in ((first, 0), (second, 0), (first, 1)):  # removed, or taken at the desk
+        await schedules.book(doctor, time)
+    expected |= {await schedules.book(first, 4), await schedules.book(second, 1)}
+
+    assert await until(schedules.confirmed, "every answer", within=120) - {racing} == expected
+    visits = await schedules.stored("Appointment")
+    assert all(visit in visits for visit in earlier)
+    used = sorted(visit["slot"][0]["reference"] for visit in visits if visit not in earlier)
+    assert [slot for slot in used if not slot.endswith("-3")] == [
+        f"Slot/{first}-new-4",
+        f"Slot/{second}-new-1",
+    ]
+    assert len(used) <= 3
 
 
 async def test_each_change_is_delivered_once_despite_ten_kills(tmp_path: Path) -> None:

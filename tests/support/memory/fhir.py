@@ -219,6 +219,10 @@ class FhirServer:
             return updated >= datetime.fromisoformat(value.removeprefix("ge"))
         if name == "start" and value.startswith("ge"):
             return datetime.fromisoformat(resource["start"]) >= datetime.fromisoformat(value[2:])
+        if name in ("date", "start") and value.startswith("lt"):
+            return datetime.fromisoformat(resource["start"]) < datetime.fromisoformat(value[2:])
+        if name == "actor" and "participant" in resource:
+            return self._matches(resource, "patient", value)
         if name in ("date", "start"):
             return datetime.fromisoformat(resource["start"]) == datetime.fromisoformat(value)
         if name in _REFERENCE_PARAMETERS:

@@ -21,8 +21,9 @@ from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.templates import filled_all
 from medmost.systems.error_mapping import before_write, invalid_response_error, may_be_rejection, stale_error
 from medmost.systems.fhir.bundles import member
-from medmost.systems.fhir.client import FhirClient
+from medmost.systems.fhir.client import GONE, FhirClient
 from medmost.systems.fhir.datatypes import instant
+from medmost.systems.fhir.read_log import ReadLog
 from medmost.systems.fhir.slots import OCCUPYING, UPCOMING, VACATED, Slots, freed
 from medmost.systems.http.calls import Call, SystemResponse
 from medmost.systems.http.client import HttpClient, encode_json
@@ -87,14 +88,14 @@ class Change:
 class Bookings:
     """The Appointment writes of one server. `until` is a monotonic deadline."""
 
-    def __init__(self, http: HttpClient, client: FhirClient, system: SystemFile) -> None:
+    def __init__(self, http: HttpClient, client: FhirClient, system: SystemFile, read_log: ReadLog) -> None:
         self._http = http
         self._client = client
         self._system = system
         self._options = system.fhir or FhirOptions()
         self._root = system.records.removesuffix("/{collection}")
         self._is_known_nonatomic = False
-        self.slots = Slots(client, self.update_slot)
+        self.slots = Slots(client, self.update_slot, read_log)
 
     async def write(self, change: Change, send: Send, until: float) -> SystemResponse:
         """Apply a change to any resource, and return the response for that resource."""
@@ -106,7 +107,7 @@ class Bookings:
         if change.reserves:
             with before_write():
                 slot = await self.slots.reserve(change.requested, owner, until)
-                if slot is None and change.is_move:
+                if slot is None and (change.is_move or not self._has_ended(change.resource)):
                     await self.slots.require_no_slots(change.requested, until)
             change.assign(slot)
         try:
@@ -116,6 +117,11 @@ class Bookings:
             if change.reserves:
                 await self._release(_without_slots_of(change.resource, change.stored), owner, until)
             raise
+
+    def _has_ended(self, appointment: Doc) -> bool:
+        """Return whether a visit is history, as in a migration. Clinics purge their past Slots."""
+        end = instant(appointment.get("end") or appointment.get("start"))
+        return end is not None and end < self._client.server_time.now()
 
     async def _has_transactions(self, until: float) -> bool:
         requests = (self._system.create, self._system.change, self._system.delete)
@@ -212,10 +218,10 @@ class Bookings:
             headers={"If-Match": request["ifMatch"]},
             body=encode_json(slot),
             content_type=self._system.accepts,
-            ok=(200, 204, 409),
+            ok=(200, 204, 409, GONE),
             kind="Slot",
         )
-        if (await self._http.call(call)).status == 409:
+        if (await self._http.call(call)).status in (409, GONE):
             raise stale_error(self._http.side)
 
 

@@ -54,6 +54,9 @@ class Moves:
             return change
         link = await self._linked(schedule, "Schedule", until)
         stored, normalized = await self._read_schedule(link, write.kind, until)
+        if link and not stored:  # staff have deleted the Schedule, and may have entered it again
+            link = await self._by_identifier(schedule.after, "Schedule", until)
+            stored, normalized = await self._read_schedule(link, write.kind, until)
         doctors = {_value(actor) for actor in of_type(elements(normalized, "actor"), "Practitioner")} - {""}
         leaves_schedule = not schedule.is_edited and bool(doctors) and _value(doctor.after) not in doctors
         is_relocated = schedule.is_replaced or (
@@ -66,7 +69,8 @@ class Moves:
         if is_relocated:
             _unlink_previous_doctor(change.resource, doctor)
             self._replace_places(change.resource, current, _new_places(write, current, stored, normalized))
-        destination: Doc = {"supportingInformation": [link], "participant": []}
+        named = {} if is_relocated and leaves_schedule else _logical(schedule.after, "Schedule")
+        destination: Doc = {"supportingInformation": [named | link], "participant": []}
         if not link:
             destination["participant"] = [{"actor": await self._linked(doctor, "Practitioner", until)}]
         return replace(change, destination=destination, is_relocated=is_relocated)
@@ -76,7 +80,10 @@ class Moves:
         target = self._reader.graph().target(actor.after)
         if target is not None and target.type == type_ and not actor.is_edited:
             return {"reference": actor.after["reference"]}
-        logical: Doc = {"type": type_, "identifier": {"value": _value(actor.after)}}
+        return await self._by_identifier(actor.after, type_, until)
+
+    async def _by_identifier(self, reference: Doc, type_: str, until: float) -> Doc:
+        logical = _logical(reference, type_)
         await self._link(logical, {}, until)
         return {"reference": logical["reference"]} if "reference" in logical else {}
 
@@ -121,6 +128,10 @@ class Moves:
 
 def _value(reference: Doc) -> str:
     return value_of(element(reference, "identifier"))
+
+
+def _logical(reference: Doc, type_: str) -> Doc:
+    return {"type": type_, "identifier": {"value": _value(reference)}}
 
 
 def _references(doc: Doc) -> list[Doc]:

@@ -1,6 +1,6 @@
-"""A persistent set of the resource types that this installation has read.
+"""A persistent set of the resource types, and of the Schedules with Slots, that this installation has read.
 
-It distinguishes a type that the server has stopped returning from one that it never had.
+It distinguishes resources that the server has stopped returning from those that it never had.
 """
 
 from __future__ import annotations
@@ -31,6 +31,12 @@ class ReadLog:
 
     async def has_type(self, type_: str) -> bool:
         return type_ in self._types or await self._has_any([f"read:{type_}"])
+
+    async def add_slots_of(self, schedules: Collection[str]) -> None:
+        await self._add([f"slots:{schedule}" for schedule in schedules])
+
+    async def has_slots_of(self, schedules: Collection[str]) -> bool:
+        return await self._has_any([f"slots:{schedule}" for schedule in schedules])
 
     async def _add(self, keys: list[str]) -> None:
         if self.store is not None:

@@ -6,9 +6,10 @@ mark is a durable record of the intent, from which `finish` completes the work a
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from datetime import timedelta
+from functools import partial
 
 from medmost.domain.errors import Refused, Stale
 from medmost.domain.record import Doc, Side
@@ -17,6 +18,8 @@ from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.client import PER_REQUEST, FhirClient
 from medmost.systems.fhir.datatypes import descendants, instant
 from medmost.systems.fhir.graph import Target, parse_reference
+from medmost.systems.fhir.read_log import ReadLog
+from medmost.systems.fhir.removed_slots import RemovedSlots
 from medmost.translation import gettext as _
 
 RESERVATION = "urn:medmost:booking"
@@ -36,9 +39,20 @@ Update = Callable[[Doc, float], Awaitable[object]]
 
 
 class Slots:
-    def __init__(self, client: FhirClient, update: Update) -> None:
+    def __init__(self, client: FhirClient, update: Update, log: ReadLog) -> None:
         self._client = client
         self._update = update
+        self._log = log
+
+    async def record_schedules(self, slots: Iterable[Doc]) -> None:
+        """Record that the Schedules of these normalized Slots use Slots."""
+        await self._log.add_slots_of(self._schedule_names([slot.get("schedule") for slot in slots]))
+
+    def _schedule_names(self, references: object) -> set[str]:
+        """Return the literal references and the business identifiers, which outlast a deleted Schedule."""
+        typed = (entry for __, entry in descendants(references) if entry.get("type") == "Schedule")
+        values = {str(value) for entry in typed if (value := member(entry, "identifier", "value"))}
+        return values | {f"Schedule/{target.id}" for target in self._targets(references, "Schedule")}
 
     async def _choose(self, appointment: Doc, owner: str, until: float) -> Doc | None:
         """Return the appointment's Slot as it must be stored, or None if there is no Slot at that time.
@@ -56,12 +70,13 @@ class Slots:
         own = [slot for slot in busy if _mark(slot, RESERVATION) == owner or slot["id"] in occupied]
         available = own + [slot for slot in usable if slot.get("status") == "free"]
         if fitting := [slot for slot in available if _fits(appointment, slot)]:
+            is_rival = partial(_is_rival, appointment=appointment, owner=owner)
+            if await RemovedSlots(self._client, until).is_occupied(fitting[0], appointment, is_rival):
+                raise self._taken_error()
             return _marked(freed(fitting[0]), RESERVATION, owner) | {"status": "busy"}
         if available:
             raise self._misfit_error()
-        raise rejection_error(
-            self._side, RemoteError("slot-taken", _("The slot is already taken").ru, means="slot_taken")
-        )
+        raise self._taken_error()
 
     async def reserve(self, appointment: Doc, owner: str, until: float) -> Doc | None:
         """Store and return the result of `_choose`."""
@@ -76,15 +91,25 @@ class Slots:
         raise retry_later_error(self._side, None)
 
     async def require_no_slots(self, appointment: Doc, until: float) -> None:
-        """Reject a move that has found no Slot, unless neither the visit nor its new Schedule has any."""
-        if "Slot" in self._client.unavailable:
-            return
+        """Reject a request that has found no Slot, unless neither the visit nor its Schedule has had any."""
+        if "Slot" not in self._client.unavailable and await self._uses_slots(appointment, until):
+            raise self._taken_error()
+
+    async def _uses_slots(self, appointment: Doc, until: float) -> bool:
         if self._targets(appointment.get("slot"), "Slot"):
-            raise self._misfit_error()
-        if schedules := await self._schedules(appointment, until):
-            page = await self._client.page("/Slot", {"schedule": _references(schedules), "_count": 1}, until)
-            if any(self._is_in(slot, schedules) for slot in page.resources("Slot")):
-                raise self._misfit_error()
+            return True
+        schedules = await self._schedules(appointment, until)
+        names = self._schedule_names(appointment.get("supportingInformation"))
+        if await self._log.has_slots_of(names | {f"Schedule/{id_}" for id_ in schedules}):
+            return True
+        if not schedules:
+            return False
+        page = await self._client.page("/Slot", {"schedule": _references(schedules), "_count": 1}, until)
+        return any(self._is_in(slot, schedules) for slot in page.resources("Slot"))
+
+    def _taken_error(self) -> Refused:
+        reason = _("The slot is already taken").ru
+        return rejection_error(self._side, RemoteError("slot-taken", reason, means="slot_taken"))
 
     def _misfit_error(self) -> Refused:
         reason = _("The visit does not fit into one slot of the schedule").ru
@@ -206,9 +231,7 @@ class Slots:
         return {
             target.id
             for other in await self._client.search("Appointment", parameters, until)
-            if other.get("status") in OCCUPYING
-            and other.get("id") != appointment.get("id")
-            and not any(entry.get("value") == owner for __, entry in descendants(other.get("identifier")))
+            if _is_rival(other, appointment, owner)
             for target in self._targets(other.get("slot"), "Slot")
         }
 
@@ -216,6 +239,12 @@ class Slots:
         references = (str(entry.get("reference")) for __, entry in descendants(value))
         targets = (parse_reference(reference, self._client.bases) for reference in references)
         return [target for target in targets if target is not None and target.type == type_]
+
+
+def _is_rival(other: Doc, appointment: Doc, owner: str) -> bool:
+    """Return whether `other` is an active visit, and not the booking itself."""
+    has_owner = any(entry.get("value") == owner for __, entry in descendants(other.get("identifier")))
+    return other.get("status") in OCCUPYING and other.get("id") != appointment.get("id") and not has_owner
 
 
 def _references(schedules: set[str]) -> str:

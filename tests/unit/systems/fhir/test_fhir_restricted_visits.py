@@ -22,9 +22,12 @@ from support.memory.fhir_clinic import (
     patient,
     slot,
 )
+from support.memory.fhir_offices import participant
+from support.memory.fhir_upgrade import verify
 from support.memory.samples import document
 
 AT_PORTAL = MAPPINGS["visit"].write(Side.GOSUSLUGI, BOOKING, None)
+MEETING = appointment(participant=[participant("Patient/p", required="information-only")])
 
 
 def label(clinic: Clinic, code: str) -> None:
@@ -113,3 +116,31 @@ async def test_visit_of_the_built_in_mapping_follows_its_confidentiality_code(tm
         await app.synchronize()
         stored = app.emias.doc("visit", ref)
         assert (stored["status"], stored["confidentialityCode"]) == ("CANCELLED", "N")
+
+
+async def test_doctors_meeting_is_shown_only_once_the_patient_is_invited(tmp_path: Path) -> None:
+    clinic = Clinic(*directory(), patient(), slot(status="busy"), MEETING)
+    async with clinic.synchronized(tmp_path) as app:
+        assert (app.gosuslugi.written("visit"), await app.states("visit")) == ([], {"withheld": 1})
+        clinic.put(appointment(participant=[participant("Patient/p", required="optional")]))
+        await app.synchronize()
+        assert shown(app) == ["Записан"]
+
+
+@pytest.mark.parametrize("action", ["none", "cancel", "comment", "delete"])
+async def test_earlier_copy_of_a_meeting_is_withdrawn(tmp_path: Path, action: str) -> None:
+    clinic = Clinic(*directory(), patient(), slot(status="busy"))
+    async with clinic.synchronized(tmp_path) as app:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr("medmost.systems.fhir.normalize.directory.excludes_patient", lambda _: False)
+            clinic.put(MEETING)
+            await app.synchronize()
+        (copy,) = app.gosuslugi.refs("visit")
+        edits = {"cancel": {"Статус записи": "Отменена"}, "comment": {"Комментарий": "Опоздаю"}}
+        if action == "delete":
+            app.gosuslugi.remove("visit", copy)
+        elif action in edits:
+            app.gosuslugi.edit("visit", copy, **edits[action])
+        await app.synchronize()
+        await verify(clinic, app, "visit")
+        assert (shown(app), clinic.server.written, await app.states("visit")) == ([], [], {"withheld": 1})

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from medmost.domain.record import Doc
+from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.comments import citizens_part
 from medmost.systems.fhir.contacts import address_text, keep_current_contacts
 from medmost.systems.fhir.datatypes import (
@@ -17,6 +19,7 @@ from medmost.systems.fhir.datatypes import (
 )
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.identifiers import CLINICS, INN, OGRN, SCHEDULE, current_identifier, put_first
+from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.participants import is_vacant_role
 from medmost.systems.fhir.normalize.places import name_room, workplaces
 from medmost.systems.fhir.normalize.visit_actors import set_doctor_and_place
@@ -67,6 +70,13 @@ def slot(record: Normalized, _graph: Graph) -> None:
     if doc.get("status") == "busy-tentative":
         doc["status"] = "busy"
     trim_fractions(doc, "start", "end")
+
+
+def excludes_patient(doc: Doc) -> bool:
+    """Return whether a normalized Appointment is about its patient, who may not even know of it."""
+    participants = objects(doc.get("participant"))
+    patients = [entry for entry in participants if member(entry, "actor", "type") == "Patient"]
+    return bool(patients) and all(entry.get("required") == "information-only" for entry in patients)
 
 
 def appointment(record: Normalized, graph: Graph) -> None:

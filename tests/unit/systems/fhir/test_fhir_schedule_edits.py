@@ -1,0 +1,146 @@
+"""Slots and Schedules that are entered again replace the deleted ones, and no time is booked wrongly."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.errors import Refused
+from medmost.domain.record import Side
+from medmost.store.controls import safety_stops
+from support.memory.app import MemoryEnv
+from support.memory.fhir_clinic import BOOKING, MAPPINGS, Clinic, ref
+from support.memory.fhir_offices import (
+    at,
+    offices,
+    participant,
+    place,
+    schedule,
+    shown_visits,
+    slot_of,
+    visit,
+)
+from support.memory.fhir_upgrade import verify
+
+DOCTOR = participant("Practitioner/d1")
+NEW_SCHEDULE = schedule(1) | {"id": "new", "identifier": [{"system": "urn:medmost:schedule", "value": "s1"}]}
+
+
+def new_slot(clock: str, status: str = "free") -> dict:
+    slot = slot_of(1, clock, status)
+    return slot | {"id": f"new-{slot['id']}", "schedule": ref("Schedule/new")}
+
+
+def enter_again(clinic: Clinic, *slots: dict) -> None:
+    for id_ in list(clinic.server.records["Slot"]):
+        clinic.server.remove("Slot", id_)
+    clinic.server.remove("Schedule", "s1")
+    clinic.put(NEW_SCHEDULE, *slots)
+
+
+def shown_slots(app: MemoryEnv) -> list[str]:
+    return [app.gosuslugi.doc("slot", id_)["Состояние"] for id_ in app.gosuslugi.refs("slot")]
+
+
+async def assert_taken(clinic: Clinic, clock: str, **fields) -> None:
+    with pytest.raises(Refused) as caught:
+        await clinic.create("visit", BOOKING | place(1, clock) | fields)
+    assert (caught.value.means, clinic.server.written) == ("slot_taken", [])
+
+
+async def test_new_ids_take_over_the_copies_without_a_safety_stop(tmp_path: Path) -> None:
+    clocks = [f"{hour:02}:{minute:02}" for hour in range(7, 22) for minute in (0, 15, 30, 45)]
+    clinic = Clinic(*offices(), *(slot_of(1, clock) for clock in clocks))
+    async with clinic.synchronized(tmp_path) as app:
+        assert app.context.limits.deletes.of(2 * len(clocks)) < len(clocks)
+        clinic.sent.clear()
+        enter_again(clinic, new_slot(clocks[0], "busy"), *map(new_slot, clocks[1:]))
+        await app.synchronize()
+        assert await app.database.read(safety_stops.active) == []
+        assert (await app.states("slot"), await app.states("schedule")) == ({"level": 60}, {"level": 3})
+        assert (sorted(shown_slots(app)), len(clinic.sent)) == (["Занято"] + ["Свободно"] * 59, 1)
+
+
+async def test_slot_without_a_copy_is_replaced_twice(tmp_path: Path) -> None:
+    clinic = Clinic(*offices())
+    async with clinic.synchronized(tmp_path) as app:
+        clinic.put(*(slot_of(1, "09:00") | {"id": id_} for id_ in "abc"))
+        await app.engine.poll_once()
+        for id_ in "ab":
+            clinic.server.remove("Slot", id_)
+        await app.synchronize()
+        assert (shown_slots(app), await app.states("slot")) == (["Свободно"], {"level": 1})
+
+
+@pytest.mark.parametrize(("participants", "is_deleted"), [([DOCTOR], True), ([DOCTOR], False), ([], False)])
+async def test_visit_keeps_the_time_of_its_removed_slot(participants: list[dict], is_deleted: bool) -> None:
+    *slots, earlier = visit(*participants)
+    clinic = Clinic(*offices(), *slots, earlier)
+    enter_again(clinic, *map(new_slot, ("08:45", "08:50", "09:00", "09:10", "09:15")), slot_of(2, "09:00"))
+    if not is_deleted:
+        clinic.put(schedule(1), slot_of(1, "09:00", "entered-in-error"))
+    for clock in ("08:50", "09:00", "09:10"):
+        await assert_taken(clinic, clock)
+    for doctor, clock in ((2, "09:00"), (1, "08:45"), (1, "09:15")):
+        created = await clinic.create("visit", BOOKING | place(doctor, clock), f"mm-{clock}")
+    with pytest.raises(Refused, check=lambda error: error.means == "slot_taken"):
+        await clinic.update("visit", created.ref, **place(1, "09:00"))
+    clinic.put(earlier | {"status": "cancelled"})
+    await clinic.update("visit", created.ref, **place(1, "09:00"))
+
+
+async def test_earlier_booking_moves_within_the_new_schedule() -> None:
+    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    created = await clinic.create("visit", BOOKING | place(1, "09:00"))
+    enter_again(clinic, new_slot("09:10"))
+    with pytest.raises(Refused, check=lambda error: error.means == "slot_taken"):
+        await clinic.update("visit", created.ref, **place(1, "09:30"))
+    await clinic.update("visit", created.ref, **place(1, "09:10"))
+    assert clinic.server.records["Appointment"][created.ref]["slot"] == [ref("Slot/new-s1-0910")]
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+async def test_schedule_that_has_lost_all_slots_accepts_no_booking(tmp_path: Path, is_upgraded: bool) -> None:
+    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    async with clinic.synchronized(tmp_path) as app:
+        if is_upgraded:
+            clinic.put(slot_of(3, "09:00"))
+            await app.synchronize()
+            await app.database.write(lambda tx: tx.execute("DELETE FROM membership"))
+            await verify(clinic, app, "slot")
+        clinic.server.remove("Slot", "s1-0900")
+        await assert_taken(clinic, "09:00", schedule_id=None)
+        clinic.server.remove("Schedule", "s1")
+        await app.synchronize()
+        await assert_taken(clinic, "09:00")
+        for doctor in (1, 2):  # the second doctor has never had Slots
+            booking = BOOKING | place(doctor, "09:00")
+            app.gosuslugi.put("visit", MAPPINGS["visit"].write(Side.GOSUSLUGI, booking, None))
+        await app.synchronize()
+        assert [shown["status"] for shown in shown_visits(app)] == ["rejected", "booked"]
+
+
+async def test_slot_that_is_deleted_during_its_reservation_is_taken() -> None:
+    clinic = Clinic(*offices(), slot_of(1, "09:00"), slot_of(1, "09:15"))
+
+    def delete_first(request) -> None:
+        if request.method == "PUT" and "s1-0900" in clinic.server.records["Slot"]:
+            clinic.server.remove("Slot", "s1-0900")
+
+    clinic.server.before = delete_first
+    await assert_taken(clinic, "09:00")
+
+
+async def test_past_visit_needs_no_slot() -> None:
+    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    past = at("09:00").replace("2030", "2020")
+    await clinic.create("visit", BOOKING | place(1, "09:00") | {"starts_at": past, "ends_at": past})
+    assert [resource["start"] for resource in clinic.server.written] == [past]
+
+
+async def test_server_that_rejects_the_search_for_visits_accepts_bookings() -> None:
+    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic.server.before = lambda r: clinic.server.reject(400, "no") if "date=lt" in r.url else None
+    await clinic.create("visit", BOOKING | place(1, "09:00"))
+    assert clinic.server.written[-1]["slot"] == [ref("Slot/s1-0900")]

@@ -26,7 +26,15 @@ from medmost.features.mappings.coverage import absence_warning, coverage_of
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
 from medmost.systems.channels import FederalRouter
-from medmost.systems.contract import Health, MayHideDeletes, MayHideOrders, Page, System, complete_record
+from medmost.systems.contract import (
+    Health,
+    MayHideDeletes,
+    MayHideOrders,
+    MayLagBehindGateway,
+    Page,
+    System,
+    complete_record,
+)
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -108,6 +116,8 @@ async def _check_system(
         return findings
     _check_token(findings, health)
     _check_clock(findings, health)
+    if isinstance(system, MayLagBehindGateway):
+        _check_gateway_clock(findings, system.gateway_lag_seconds())
     samples = [(FindingsBuilder(system.side), mapping) for mapping in mappings.values()]
     # Fetch the samples concurrently, so that an unresponsive system costs only one timeout.
     sample_sizes = await asyncio.gather(
@@ -202,6 +212,15 @@ def _check_token(findings: FindingsBuilder, health: Health) -> None:
         findings.add("TOKEN", "warning", _("no token was obtained"))
         return
     findings.add("TOKEN", "ok", _("the token is accepted, {seconds} s left").format(seconds=seconds))
+
+
+def _check_gateway_clock(findings: FindingsBuilder, lag_seconds: float) -> None:
+    if lag_seconds > SKEW_WARNING_SECONDS:
+        message = _(
+            "the server's clock is {seconds:.0f} s behind the Date header of its responses, so changes can "
+            "arrive late; synchronize the clocks of the server and its gateway"
+        )
+        findings.add("CLOCK", "warning", message.format(seconds=lag_seconds))
 
 
 def _check_clock(findings: FindingsBuilder, health: Health) -> None:

@@ -28,6 +28,7 @@ class Bundle:
     time: datetime  # the server's clock
     is_assembled: bool = False  # from several responses, between which the list may have changed
     skipped: int = 0  # the number of entries that the server fails to return
+    created_at: datetime | None = None  # the Bundle's own time, which no gateway replaces
 
     @property
     def matches(self) -> list[Doc]:

@@ -19,7 +19,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from medmost.domain.errors import MedmostError
-from medmost.domain.record import Doc, Observation
+from medmost.domain.record import Doc, ListedVersions, Observation, epoch_ms
 from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.systems.adapter.paging.lists import PageReader
 from medmost.systems.adapter.templates import filled_all
@@ -171,7 +171,7 @@ class ChangeFeed:
         number = cursor.get("number")
         number = number if isinstance(number, int) else 0
         if (finished := instant(cursor.get("after") or cursor.get("since"))) is not None:
-            since = self._text(finished - self._lists.overlap)
+            since = self._text(finished - self._lists.overlap - self._client.lag)
             return {"from": since, "deletes": since, "number": number + 1}
         return cursor | {"number": number} if instant(cursor.get("started")) else {"number": 1}
 
@@ -239,7 +239,7 @@ class ChangeFeed:
         The new part would give the old report a version that replaces the current one, even a retraction.
         """
         listed = {ref_of(report): _version(report) for report in reports}
-        since = microseconds(listed_at - CLOCK_ROUNDING)
+        since = microseconds(listed_at - self._client.lag - CLOCK_ROUNDING)
         doubtful = {record.ref for record in page.observations if record.version >= since} & listed.keys()
         current = set(map(_version, await self._reader.find_all(cycle.kind, doubtful, failed=set())))
         outdated = {ref for ref in doubtful if listed[ref] not in current}
@@ -276,8 +276,7 @@ class ChangeFeed:
         if has_parts:
             changed = [resource for resource in resources if not cycle.is_handled(_version(resource))]
         elif known is not None:
-            versions = {str(r.get("id")): self._reader.own_version(r) or 0 for r in resources}
-            unchanged = await known(cycle.kind, versions)
+            unchanged = await known(cycle.kind, self._listed_versions(resources))
             changed = [resource for resource in resources if resource.get("id") not in unchanged]
         parts: list[Doc] = []
         needed, headers = await self._split_unlinked(cycle, changed)
@@ -292,6 +291,14 @@ class ChangeFeed:
             cycle.add((_LOADED, version) for version in map(_version, parts) if not cycle.is_handled(version))
         unchanged_count = len(resources) - len(changed)
         return Page((*records, *related), cycle.cursor, batch.total, unchanged_count, skipped=batch.skipped)
+
+    def _listed_versions(self, resources: list[Doc]) -> ListedVersions:
+        versions = ListedVersions()
+        for resource in resources:
+            id_ = str(resource.get("id"))
+            versions[id_] = self._reader.own_version(resource) or 0
+            versions.modified_ms[id_] = epoch_ms(instant(member(resource, "meta", "lastUpdated")))
+        return versions
 
     async def _split_unlinked(
         self, cycle: _Cycle, resources: list[Doc]

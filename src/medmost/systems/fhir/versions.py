@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from itertools import dropwhile
 from typing import Any
 
 from msgspec.structs import replace
@@ -32,24 +33,62 @@ def counter(version_id: Any) -> int | None:
     return int(text) if _COUNTER.fullmatch(text) else None
 
 
+def counter_of(resource: Doc) -> int | None:
+    return counter(member(resource, "meta", "versionId"))
+
+
+def is_time(version: int) -> bool:
+    """Return whether a version was derived from a time and not from a counter."""
+    return version > 0 and counter(version) is None
+
+
 def microseconds(moment: datetime) -> int:
     return (moment - BEGINNING) // timedelta(microseconds=1)
 
 
 def version_of(resource: Doc, parts: Sequence[Doc] = (), *, by_time: bool = False) -> int | None:
     """Return a record's version, or None if the resource has neither a counter nor a timestamp."""
-    number = counter(member(resource, "meta", "versionId"))
+    number = counter_of(resource)
     if number is not None and not by_time:
         return number
     resources = [resource, *parts]
     stamps = [stamp for r in resources if (stamp := instant(member(r, "meta", "lastUpdated")))]
-    tie_break = sum(counter(member(r, "meta", "versionId")) or 0 for r in resources)
+    tie_break = sum(counter_of(r) or 0 for r in resources)
     return microseconds(max(stamps)) + min(tie_break, MAX_TIE_BREAK) if stamps else None
 
 
 def version_of_deletion(deleted_at: datetime) -> int:
     """Return a version that is later than any change up to that time, at the precision of the timestamp."""
     return microseconds(deleted_at) + (MAX_TIE_BREAK if deleted_at.microsecond else 999_999)
+
+
+def version_of_undated_deletion(
+    requested_at: datetime, history: Sequence[Doc], stored: StoredVersion | None
+) -> int:
+    """Return a version that follows the deleted ones, and precedes a resource that is stored again.
+
+    Args:
+        requested_at: A time on the server's clock before the read that found the resource deleted.
+        history: The entries of the resource's history, the newest first.
+        stored: The version that medmost had before that read.
+    """
+    earlier = dropwhile(lambda entry: member(entry, "request", "method") != "DELETE", history)
+    stamps = (instant(member(entry, "resource", "meta", "lastUpdated")) for entry in earlier)
+    version = microseconds(max([requested_at, *filter(None, stamps)])) + MAX_TIE_BREAK
+    return max(version, stored.version + 1) if stored and stored.exists else version
+
+
+def orders_deletion(version: int, stored: StoredVersion | None) -> bool:
+    """Return whether a deletion's version can be compared with those of its record.
+
+    A deletion is never the first version, so only a server that does not count gives it that number.
+    """
+    return is_time(version) or (version > 1 and not (stored and is_time(stored.version)))
+
+
+def repeats_counter(record: Observation, stored: StoredVersion) -> bool:
+    """Return whether a record has changed although its counter has not."""
+    return record.version == stored.version and compare_times(stored.modified_ms, record.modified_ms) > 0
 
 
 def after_stored(record: Observation, stored: StoredVersion | None) -> Observation:

@@ -14,6 +14,7 @@ from medmost.store.database import Database
 from medmost.store.records import memberships, pairs
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
+from medmost.sync.matching.find_pair import is_for_other_patient
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -61,6 +62,20 @@ class FhirState:
             return {header.ref for header in headers if _is_unlinked(work, header)}
 
         return await self._database.read(read) if headers else set()
+
+    async def is_for_other_patient(self, record: Observation) -> bool:
+        def read(tx: Transaction) -> bool:
+            work = WorkingSet(tx, self._context)
+            work.preload_refs(record.kind, Side.EMIAS, [record.ref])
+            pair_id, _ = work.alias(record.kind, Side.EMIAS, record.ref)
+            if (row := work.rows.get(pair_id or 0)) is None:
+                return False
+            mapped = self._context.map_observation(record)
+            if row.pair.is_policy:
+                return mapped.key_index not in (None, row.key_index)
+            return is_for_other_patient(work, row, mapped)
+
+        return await self._database.read(read)
 
     def restricts(self, kind: str, doc: Doc) -> bool:
         return self._context.mappings[kind].read(Side.EMIAS, doc).restricted

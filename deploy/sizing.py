@@ -17,7 +17,13 @@ from typing import NamedTuple
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "src"))  # medmost need not be installed
 
-from medmost.domain.traffic.pass_costs import MAX_CONCURRENT_SEARCHES, PassCost, ReportShape, cost_of_reports
+from medmost.domain.traffic.pass_costs import (
+    IDS_PER_SEARCH,
+    MAX_CONCURRENT_SEARCHES,
+    PassCost,
+    ReportShape,
+    cost_of_reports,
+)
 
 RESULTS = Path(__file__).with_name("city.json")
 DEFAULT_ASSUMPTIONS: dict[str, float] = {
@@ -201,7 +207,8 @@ def waiting_hours(people: float, assumptions: Mapping[str, float]) -> float:
     for kind, volume in kinds.items():
         records = volume.pairs + volume.unlinked_pairs
         results = records if kind == "result" else 0
-        cost = read_cost(records, results, results, assumptions, is_full=True)
+        panel_searches = PassCost(0, 0, results * assumptions["fhir_parts_a_result"] / IDS_PER_SEARCH)
+        cost = read_cost(records, results, results, assumptions, is_full=True).plus(panel_searches)
         seconds = max(seconds, read_seconds(cost, calls_a_second, 0, assumptions["latency_ms"]))
     return seconds / 3600
 

@@ -14,6 +14,7 @@ import pytest
 
 from medmost.sync.rereads.pass_costs import CostEstimate
 from medmost.systems.fhir import reader
+from medmost.systems.http.limits import request_purpose
 from simulation.lasting_installation import PATIENTS, installation
 from support.memory.fhir_clinic import coded, observation, patient, policy, ref, report
 
@@ -57,7 +58,8 @@ def promise_of(site, group):
 async def run_pass(site, group="recent"):
     """Return the requests of one pass."""
     site.gateways["emias"].requests.clear()
-    assert await site.app.verification._run_pass(promise_of(site, group)) is None
+    with request_purpose("audit"):  # as in `medmost sync`
+        assert await site.app.verification._run_pass(promise_of(site, group)) is None
     return list(site.gateways["emias"].requests)
 
 

@@ -24,6 +24,8 @@ class RemoteClock:
         self._cycle_starts: dict[str, tuple[datetime, float]] = {}
         # Remote time minus local time. It is displayed to users and used by the `latest` ownership rule.
         self.skew_seconds: float | None = None
+        # How far a FHIR server's own time is behind the Date header, from which the skew is measured.
+        self.lag_seconds = 0.0
         self._monotonic_offset: float | None = None
 
     def observe(self, remote_time: datetime, age_seconds: float = 0.0) -> None:

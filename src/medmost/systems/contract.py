@@ -183,13 +183,6 @@ class MayHideOrders(Protocol):
 
 
 @runtime_checkable
-class MayLagBehindGateway(Protocol):
-    """A system that reports its own time in addition to the Date header, which a gateway can replace."""
-
-    def gateway_lag_seconds(self) -> float: ...
-
-
-@runtime_checkable
 class BatchesWrites(Protocol):
     """A system that may combine concurrent writes into one request."""
 

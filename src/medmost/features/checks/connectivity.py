@@ -25,16 +25,9 @@ from medmost.features.checks.time_zones import check_time_zones
 from medmost.features.mappings.coverage import absence_warning, coverage_of
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.channels import FederalRouter
-from medmost.systems.contract import (
-    Health,
-    MayHideDeletes,
-    MayHideOrders,
-    MayLagBehindGateway,
-    Page,
-    System,
-    complete_record,
-)
+from medmost.systems.contract import Health, MayHideDeletes, MayHideOrders, Page, System, complete_record
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -116,8 +109,8 @@ async def _check_system(
         return findings
     _check_token(findings, health)
     _check_clock(findings, health)
-    if isinstance(system, MayLagBehindGateway):
-        _check_gateway_clock(findings, system.gateway_lag_seconds())
+    if isinstance(system, DeclarativeSystem):
+        _check_gateway_clock(findings, system.remote_clock.lag_seconds)
     samples = [(FindingsBuilder(system.side), mapping) for mapping in mappings.values()]
     # Fetch the samples concurrently, so that an unresponsive system costs only one timeout.
     sample_sizes = await asyncio.gather(

@@ -108,6 +108,8 @@ async def test_deletion_with_a_constant_version_arrives(tmp_path, is_edited):
             await app.synchronize()
         clinic.server.remove("Immunization", "i")
         assert await shown(app, "vaccination") == []
+        clinic.server.now += timedelta(seconds=1)
+        await app.synchronize()  # the overlap lists the deletion again
         clinic.put(immunization())
         assert len(await shown(app, "vaccination")) == 1
 

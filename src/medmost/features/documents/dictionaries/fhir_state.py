@@ -44,6 +44,14 @@ class FhirState:
         side = Side.EMIAS.value
         return await self._database.read(lambda tx: record_refs.stored_versions(tx, kind, side, refs))
 
+    async def unpaired_tombstones(self, kind: str, refs: Sequence[str]) -> dict[str, StoredVersion]:
+        found = await self._database.read(lambda tx: record_refs.find(tx, kind, Side.EMIAS.value, refs))
+        return {
+            ref: StoredVersion(version, None, exists=False)
+            for ref, (pair_id, version) in found.items()
+            if pair_id is None and version is not None
+        }
+
     async def withheld_versions(self, kind: str, refs: Sequence[str]) -> dict[str, int]:
         def read(tx: Transaction) -> dict[str, int]:
             ids = record_refs.pair_ids(tx, kind, Side.EMIAS.value, refs)

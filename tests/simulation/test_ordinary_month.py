@@ -59,9 +59,11 @@ class OrdinaryMonth(SilentSimulation):
     process_class = DefaultProcess
     log_class = LogWithOptionalFields
     lag_seconds = 0.0
+    quick_seconds = 0.0
 
     def __init__(self, directory, daily_bookings):
-        super().__init__(replace(silent_plan(0), idle_seconds=0.0), directory)
+        plan = replace(silent_plan(0), idle_seconds=0.0, quick_seconds=self.quick_seconds)
+        super().__init__(plan, directory)
         self.daily_bookings = daily_bookings
         self.poll_interval = (300.0, 900.0)
         self.per_minute = 60_000
@@ -253,11 +255,15 @@ class MonthOfTwentyClinics(OrdinaryMonth):
         super()._release(refs, is_silent=is_silent)
 
 
+class MonthWithQuickReads(OrdinaryMonth):
+    quick_seconds = 5.0
+
+
 @pytest.mark.timeout(900 * DAYS)
 @pytest.mark.parametrize(
     "month_class",
-    seeds([OrdinaryMonth, LaggingMonth, MonthOfTwentyClinics], quick=2),
-    ids=["prompt", "lagging", "twenty"],
+    seeds([OrdinaryMonth, LaggingMonth, MonthOfTwentyClinics, MonthWithQuickReads], quick=2),
+    ids=["prompt", "lagging", "twenty", "quick"],
 )
 @pytest.mark.parametrize("daily_bookings", seeds([20, 240]), ids=["small clinic", "large clinic"])
 def test_ordinary_work_needs_no_operator(monkeypatch, daily_bookings, month_class):
@@ -266,4 +272,5 @@ def test_ordinary_work_needs_no_operator(monkeypatch, daily_bookings, month_clas
     with memory_directory() as directory:
         month = month_class(Path(directory), daily_bookings)
         assert not month.run().problems
+    assert bool(month.quick_reads["done"]) == bool(month.quick_seconds)
     assert month.cleared_count > month.deleted_count == DAYS * daily_bookings // 10

@@ -35,9 +35,9 @@ def tx():
         yield connection
 
 
-def write(description, pair=99, error=None):
+def write(description, pair=99, error=None, side=Side.GOSUSLUGI):
     op, kind = description.split()
-    request = replace(put_request(pair, kind), side=Side.GOSUSLUGI)
+    request = replace(put_request(pair, kind), side=side)
     request = replace(request, retracts=True) if op == "retract" else replace(request, op=op)
     return Outcome(request=request, result=SendResult.WAIT if error else SendResult.OK, error=error)
 
@@ -72,6 +72,21 @@ def test_success_excuses_failures(tx, count, failure, error, success, is_excused
     pairs = failing_after(tx, *(write(failure, pair, error) for pair in range(count)))
     assert len(pairs) == count
     assert failing_after(tx, write(success)) == ([] if is_excused else pairs)
+
+
+@pytest.mark.parametrize("side", list(Side))
+@pytest.mark.parametrize("op", ["create", "put"])
+def test_only_another_visit_excuses_a_failing_visit(tx, side, op):
+    failing_after(tx, write(f"{op} visit", 1, STATUS_500, side))
+    assert failing_after(tx, write("put policy", side=side)) == [1]
+    assert failing_after(tx, write("delete visit", side=side)) == []
+
+
+@pytest.mark.parametrize(("error", "failing"), [(STATUS_500, []), (STATUS_503, [1])])
+def test_open_breaker_does_not_change_whether_a_record_can_be_the_cause(tx, error, failing):
+    failing_after(tx, write("put result", 1, error))
+    failing_after(tx, write("put result", 1, Transient("MM-SYS-BREAKER", verbatim("open"))))
+    assert failing_after(tx, write("create slot")) == failing
 
 
 def test_third_bad_record_counts_even_in_the_batch_of_a_success(tx):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
-from medmost.domain.record import Fields, Observation, Side
+from medmost.domain.record import Fields, Observation
 from medmost.domain.rollout import double_entry
 from medmost.domain.rollout.criteria import ComparisonVerdict
 from medmost.domain.rollout.double_entry import RECORD
@@ -17,7 +17,7 @@ from medmost.store.controls.trials import Trial
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry.expected_write import close, compare_entry, invalid_field_names
 from medmost.sync.double_entry.false_matches import undo_false_match
-from medmost.sync.pairs.first_copies import is_disconnected
+from medmost.sync.pairs.first_copies import has_had_copy, is_disconnected
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -76,12 +76,12 @@ def record_entry(
         )
 
 
-def is_exempt(work: WorkingSet, row: PairRow, source: Side) -> bool:
-    """Return whether an entry needs no second entry, because the staff of a disconnected clinic made it.
+def is_exempt(work: WorkingSet, row: PairRow) -> bool:
+    """Return whether a record needs no second entry, because only a disconnected clinic has it.
 
-    A citizen's request is never exempt. The stage holds it, so it reaches the clinic only if staff enter it.
+    A record on Gosuslugi is never exempt. The stage holds its changes, so staff must enter them.
     """
-    return source is Side.EMIAS and is_disconnected(work, row)
+    return not has_had_copy(row.pair) and is_disconnected(work, row)
 
 
 def _predates(observation: Observation, moment: float) -> bool:
@@ -155,7 +155,7 @@ def _open_comparison(
         )
         if not names:
             return  # the update only made this record match the other one
-    if is_exempt(work, row, source):
+    if is_exempt(work, row):
         return
     comparison = EntryComparison(
         kind=observation.kind,

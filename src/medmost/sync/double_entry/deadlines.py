@@ -35,7 +35,7 @@ def close_due(tx: Transaction, context: Context) -> set[tuple[Side, str]]:
     for comparison in overdue:
         row = rows.get(comparison.pair)
         result = None
-        if row and _is_in_trial(work, row, comparison.source):
+        if row and _is_in_trial(work, row):
             result = compare_entry(context, row, comparison)
         if result is not None and result.differing and not _polled_since_deadline(tx, comparison):
             to_poll.add((comparison.target, comparison.kind))
@@ -53,9 +53,9 @@ def close_due(tx: Transaction, context: Context) -> set[tuple[Side, str]]:
     return to_poll
 
 
-def _is_in_trial(work: WorkingSet, row: PairRow, source: Side) -> bool:
+def _is_in_trial(work: WorkingSet, row: PairRow) -> bool:
     """Return whether staff still enter a record twice. The rollout may have changed since the first entry."""
-    return not (work.stages[row.pair.kind].stage.writes(row.bucket) or is_exempt(work, row, source))
+    return not (work.stages[row.pair.kind].stage.writes(row.bucket) or is_exempt(work, row))
 
 
 def _close_overdue(

@@ -290,3 +290,29 @@ async def test_double_entry_expects_only_citizens_requests_from_a_disconnected_c
         assert len(await staff.comparisons(WAITING)) == waiting
         await staff.expire_grace_period()
         assert sorted(comparison.organization for comparison in await staff.comparisons()) == overdue
+
+
+async def test_double_entry_expects_a_disconnected_clinics_changes_of_bookings(tmp_path: Path) -> None:
+    async with clerks(tmp_path) as staff:
+        env = staff.env
+        await register_patients(env)
+        await staff.stage("visit", "double-entry")
+        await City(env, ManualClock(), tmp_path).disconnect("others")
+        for side in (Side.GOSUSLUGI, Side.EMIAS):
+            for hour in (9, 10, 11):
+                env.systems[side].put("visit", visit(side, ANNA, hour, organization_oid=LATER))
+            await staff.read()
+        canceled, moved, deleted = env.emias.refs("visit")
+        env.emias.edit("visit", canceled, status="CANCELLED")
+        later = visit(Side.EMIAS, ANNA, 15)
+        env.emias.edit(
+            "visit", moved, **{name: later[name] for name in later if name.startswith(("start", "end"))}
+        )
+        env.emias.remove("visit", deleted)
+        await staff.read()
+        await staff.expire_grace_period()
+        assert sorted(entry.operation for entry in await staff.comparisons()) == [
+            "delete",
+            "update",
+            "update",
+        ]

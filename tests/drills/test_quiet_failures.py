@@ -72,8 +72,9 @@ async def test_denied_list_is_one_incident_that_ends_after_a_restart(site):
 
     async def after_restart():
         site.failures.clear()
-        await wait(site, 2)
+        await wait(site, 17)
         assert await site.app.notifier.open_incidents() == []
+        assert site.notified().count("MM-NTF-FRESH") == 1
 
     return after_restart
 

@@ -51,7 +51,8 @@ class ConsolePorts:
         receive_webhook: Handles a webhook and returns the HTTP status. Header names must be lowercase.
         metrics: Returns the Prometheus metrics.
         ready: Returns the reasons why medmost is not ready, or an empty list. May be sync or async.
-        attention: Returns the pauses, pending approvals and incomplete consents. May be sync or async.
+        attention: Returns the pauses, pending approvals, incomplete consents and failing lists. May be sync
+            or async.
         conditions: Returns the data for the banners and the menu. It is called for every page.
         coverage: Returns the number of records that linked citizens can see, and why they cannot see others.
         disconnected: Returns the totals for the clinics that are not connected, if there are any.

@@ -280,6 +280,21 @@ async def test_brief_page_error_is_not_reported() -> None:
     assert harness.sent == []
 
 
+@pytest.mark.parametrize("becomes_stale", [False, True])
+async def test_flapping_denial_of_a_list_has_one_recovery(becomes_stale: bool) -> None:
+    harness = NotifierHarness()
+    for event in ("page", "page-ok", "page", "page-ok", "page"):
+        await harness.emit(event, object_kind="slot", code="MM-SYS-DENIED")
+        await harness.advance(330)
+    assert len(harness.sent) == 1
+    for event in ("stale", "page-ok", "stale-ok") if becomes_stale else ("page-ok",):
+        await harness.emit(event, object_kind="slot")
+    await harness.advance(1000)
+    (recovery,) = harness.titles[1 + becomes_stale :]
+    assert "снова" in recovery
+    assert await harness.notifier.open_incidents() == []
+
+
 async def test_unchanged_state_is_not_saved() -> None:
     harness = NotifierHarness()
     for _ in range(100):

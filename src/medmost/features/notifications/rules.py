@@ -113,6 +113,7 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
     def tick(self, state: NotifierState, now: datetime) -> tuple[NotifierState, list[Notification]]:
         """Advance the state to `now`, and return the new state and the notifications that became due."""
         notifications: list[Notification] = []
+        state = _without_duplicate_recoveries(state)
         for key, incident in state.incidents.items():
             updated, new_notifications = self._advance(key.partition("|")[0], incident, now)
             notifications += new_notifications
@@ -161,7 +162,7 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
         if incident.recovered_at is not None:
             if now - incident.recovered_at < self._calm_period(incident):
                 return incident, []
-            recovery_text = "recovered" if incident.event.kind in ROUTE_EVENTS else _RECOVERY_TEXTS.get(group)
+            recovery_text = _recovery_text_key(group, incident.event)
             return None, [
                 self._build_notification(
                     recovery_text, group, incident.event, incident.recovered_at, over=True
@@ -174,9 +175,12 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
         return incident, []
 
     def _calm_period(self, incident: OngoingIncident) -> timedelta:
-        if incident.event.kind != "unreachable":
+        if _is_denied_list(incident.event):  # only the next polls can show a relapse
+            periods = _RELAPSE_CALM_PERIODS
+        elif incident.event.kind == "unreachable":
+            periods = _RELAPSE_CALM_PERIODS if incident.has_relapsed else _OUTAGE_CALM_PERIODS
+        else:
             return self.quiet
-        periods = _RELAPSE_CALM_PERIODS if incident.has_relapsed else _OUTAGE_CALM_PERIODS
         return max(self.quiet, min(self.quiet, _MAX_CALM_PERIOD) * periods)
 
     def _announce(
@@ -336,6 +340,25 @@ def _has_spread(announced: Event, event: Event) -> bool:
 
 def _text_key(group: str, start: Event) -> str:
     return "failing" if start.kind in ROUTE_EVENTS else group
+
+
+def _recovery_text_key(group: str, start: Event) -> str | None:
+    if start.kind in ROUTE_EVENTS:
+        return "recovered"
+    return "fresh" if _is_denied_list(start) else _RECOVERY_TEXTS.get(group)
+
+
+def _is_denied_list(start: Event) -> bool:
+    return (start.kind, start.code) == ("page", "MM-SYS-DENIED")
+
+
+def _without_duplicate_recoveries(state: NotifierState) -> NotifierState:
+    """Drop the ended denials of lists that have also become stale. That incident announces the recovery."""
+    for key, incident in state.incidents.items():
+        is_granted = _is_denied_list(incident.event) and incident.recovered_at is not None
+        if is_granted and _incident_key("stale", incident.event) in state.incidents:
+            state = _with_incident(state, key, None)
+    return state
 
 
 def _incident_key(group: str, event: Event) -> str:

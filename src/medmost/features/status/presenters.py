@@ -144,6 +144,7 @@ def build_overview(
     elif health == "healthy" and disconnected:
         label = "partly_connected"
     is_all_visible = disconnected is None and coverage.visible == coverage.total
+    is_all_read = all(concern.what != "unreadable_list" for concern in current_concerns)
     disconnected_kinds = disconnected.kinds if disconnected else []
     waiting = Label("Tasks waiting for a reply: {tasks}. Citizens affected: {citizens}.")
     return View(
@@ -156,7 +157,7 @@ def build_overview(
         if tasks.waiting
         else "",
         disconnected=describe_disconnected(disconnected, lang),
-        is_in_sync=running and is_all_visible and _is_everything_in_sync(status),
+        is_in_sync=running and is_all_read and is_all_visible and _is_everything_in_sync(status),
         updated=f"{now.astimezone(MOSCOW):%H:%M:%S}",
         systems=[
             _system_view(system_connection(status, side, lang), status.systems[side], now, lang)

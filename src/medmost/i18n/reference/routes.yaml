@@ -58,11 +58,11 @@ en: |
   If only one or two records fail while the service accepts other writes, medmost assumes that those records are bad, and opens no incident. There are two exceptions:
 
   - A record cannot cause status 503, denied SOAP access or a refused connection, so these errors still count.
-  - Writes of other data types never excuse a failing deletion or retraction of a patient's copy.
+  - Writes of other data types never excuse a failing write of a visit to either system, or a failing deletion or retraction of a patient's copy.
 
   These rules have limits:
 
-  - One bad record opens an incident if nothing else is written for 15 minutes. The next successful write to that service ends it.
+  - One bad record opens an incident if nothing else is written for 15 minutes. The next successful write to that service ends it, with the exceptions above.
   - Three bad corrections in a row are an incident until a correction of that data type succeeds.
   - If one write succeeds during an outage, the records that were already failing count as bad records. The incident opens again when another record fails.
 
@@ -78,7 +78,7 @@ en: |
 
   A failed health check is an outage only if the system serves no other request meanwhile. With default settings, the recovery is announced after five minutes without a failure, or after 15 if the outage has already returned once. Deliveries resume immediately.
 
-  If one list returns status 403 but the health check passes, medmost reports only that list (`MM-NTF-PAGE`).
+  If one list returns status 403 but the health check passes, medmost reports only that list (`MM-NTF-PAGE`). The overview shows a warning, but `medmost status` fails only when the list becomes stale. One recovery notification (`MM-NTF-FRESH`) follows after 15 minutes without a failure, or sooner if the list was stale.
 
   If only one worker has an outage or is denied access, the incident ends about five minutes after you stop that worker.
 ru: |
@@ -109,11 +109,11 @@ ru: |
   Если не передаются только одна или две записи, а остальные сервис принимает, medmost считает ошибочными сами записи и не открывает инцидент. Есть два исключения:
 
   - Запись не может вызвать код 503, отказ в доступе по SOAP или отказ в соединении, поэтому такие ошибки учитываются.
-  - Если не удаётся удалить или отозвать копию записи пациента, успешная передача данных других типов в расчёт не принимается.
+  - Если не удаётся передать запись на приём в любую из систем либо удалить или отозвать копию записи пациента, успешная передача данных других типов в расчёт не принимается.
 
   У этих правил есть ограничения:
 
-  - Одна ошибочная запись открывает инцидент, если 15 минут больше ничего не передавалось. Его завершает следующая успешная передача в этот сервис.
+  - Одна ошибочная запись открывает инцидент, если 15 минут больше ничего не передавалось. Его завершает следующая успешная передача в этот сервис, кроме указанных выше исключений.
   - Три ошибочных исправления подряд открывают инцидент, который длится до первого успешного исправления данных того же типа.
   - Если во время сбоя одна передача прошла, не переданные до неё записи считаются ошибочными. Инцидент откроется снова, когда не пройдёт ещё одна запись.
 
@@ -129,6 +129,6 @@ ru: |
 
   Неудачная проверка состояния означает недоступность, только если система тем временем не обслужила других запросов. По умолчанию о восстановлении сообщается через пять минут без ошибок или через 15, если сбой уже повторялся. Доставка возобновляется сразу.
 
-  Если один список возвращает код 403, а проверка состояния проходит, medmost сообщает только об этом списке (`MM-NTF-PAGE`).
+  Если один список возвращает код 403, а проверка состояния проходит, medmost сообщает только об этом списке (`MM-NTF-PAGE`). В обзоре появляется предупреждение, но `medmost status` сообщает о сбое, только когда данные устареют. Уведомление о восстановлении (`MM-NTF-FRESH`) приходит один раз: через 15 минут работы без ошибок или раньше, если данные успели устареть.
 
   Если система недоступна или отказывает в доступе только одному процессу, инцидент завершается примерно через пять минут после его остановки.

@@ -18,7 +18,7 @@ _STATE_LABELS: Final = {
     "inactive": Label("no recent changes"),
 }
 APPROVAL_EFFECT: Final = Label(
-    "Approving publishes these records and all later ones, unless they are restricted or invalid."
+    "Approving publishes these records and all later ones, unless they are restricted, invalid or recalled."
 )
 CONNECTION_FILTERS: Final[dict[str, Callable[[ClinicActivity], bool]]] = {
     "": lambda _: True,

@@ -63,6 +63,16 @@ async def test_overview_and_shift_report_count_a_disconnection_without_a_fault(c
     assert (await view_of(city)).disconnected.startswith("New clinics and records without a clinic")
 
 
+async def test_recalled_result_does_not_lower_the_visible_share(city: City) -> None:
+    city.enter("before", PILOT)
+    await city.sync()
+    await city.disconnect(PILOT)
+    city.enter("wrong", PILOT)
+    assert (await view_of(city)).mission[0].note == "1 of 2 records"
+    city.enter("wrong", PILOT, status="cancelled")
+    assert (await view_of(city)).mission[0].note == "1 of 1 records"
+
+
 async def test_proposal_counts_the_records_that_its_approval_publishes(city: City, capsys) -> None:
     await city.disconnect("others")
     disconnected_at = city.clock.at

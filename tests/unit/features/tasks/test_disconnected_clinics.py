@@ -64,12 +64,16 @@ async def test_rejected_record_returns_with_the_operators_work(city: City) -> No
     assert await run(city.app, ShowTask(before.task.id, values=True)) == before
 
 
-@pytest.mark.parametrize("event", ["correction", "withdrawal"])
+@pytest.mark.parametrize("event", ["correction", "other error", "withdrawal"])
 async def test_cause_that_has_ended_meanwhile_returns_as_new_work(city: City, event: str) -> None:
     before = await work_and_disconnect(city)
     if event == "correction":
         await edit_result(city, "a", issuedAt="2026-11-01T09:00:00+03:00")
         await edit_result(city, "a", **BAD_TIME)
+    elif event == "other error":
+        status = city.env.emias.doc("result", "a")["status"]
+        await edit_result(city, "a", issuedAt="2026-11-01T09:00:00+03:00", **BAD_CODE)
+        await edit_result(city, "a", status=status, **BAD_TIME)
     else:
         await operate(city.app, "link.revoke", {"id": 1})
         city.clock.at += 60

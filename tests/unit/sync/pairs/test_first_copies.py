@@ -86,6 +86,16 @@ async def test_result_canceled_during_a_recall_gets_no_copy_until_it_is_issued_a
     assert city.published == ["history", "wrong"]
 
 
+async def test_visit_canceled_while_it_waits_is_not_recalled(city: City) -> None:
+    await city.disconnect(PILOT)
+    ref = city.env.emias.put("visit", visit(Side.EMIAS, FIRST, 15, organization_oid=PILOT))
+    await city.sync()
+    city.env.emias.edit("visit", ref, status="CANCELLED")
+    await city.sync()
+    await city.connect(PILOT)
+    assert visits(city.env, Side.GOSUSLUGI) == [(FIRST, 15, "cancelled")]
+
+
 async def test_record_appears_when_it_moves_in_and_stays_current_when_it_moves_out(city: City) -> None:
     await city.disconnect(LATER)
     city.enter("moved", LATER)

@@ -361,3 +361,18 @@ async def test_nothing_is_booked_or_canceled_once_the_policy_is_quarantined(tmp_
         assert (await hub.book(second)).code != "SUCCESS"
         assert (await hub.cancel(booked.booking)).code != "SUCCESS"
         assert await statuses(env) == ["BOOKED"]
+
+
+async def test_slot_id_outlasts_a_schedule_that_is_entered_again(tmp_path):
+    async with booking_env(tmp_path, ManualClock()) as (env, hub):
+        await hub.identify(ANNA)
+        offered = await hub.free_times()
+        (deleted,) = env.emias.refs("schedule")
+        schedule = env.emias.doc("schedule", deleted)
+        env.emias.remove("schedule", deleted)
+        await env.synchronize()
+        assert (await hub.book(offered[0])).code == "APPOINT_TIME_IS_BUSY"
+        env.emias.put("schedule", schedule)
+        await env.synchronize()
+        assert offered[0] not in await hub.free_times()
+        assert (await hub.book(offered[0])).code == "SUCCESS"

@@ -21,6 +21,12 @@ _REFERENCE_PARAMETERS = {"has-member": "hasMember", "patient": "participant"} | 
 }
 
 
+def _with_ranges(parameters: list[tuple[str, str]]) -> dict[str, str]:
+    """Return the parameters by name. The limits of a repeated date are joined with `&`."""
+    dates = {name for name, __ in parameters} & {"date", "start"}
+    return dict(parameters) | {name: "&".join(v for n, v in parameters if n == name) for name in dates}
+
+
 class FhirServer:
     """A server that caches searches unless told not to, and adds an OperationOutcome to each page.
 
@@ -111,7 +117,7 @@ class FhirServer:
         if request.method == "POST":
             return self._create(orjson.loads(request.body or b""), request.headers.get("If-None-Exist", ""))
         if not rest:
-            return self._search(type_, parameters)
+            return self._search(type_, _with_ranges(parse_qsl(url.query)))
         if len(rest) == 3:
             versions = filter(None, self.versions.get((type_, rest[0]), []))
             version = next((r for r in versions if r["meta"]["versionId"] == rest[2]), None)
@@ -217,7 +223,9 @@ class FhirServer:
         if name == "_lastUpdated" and "since" not in self.ignores:
             updated = datetime.fromisoformat(resource["meta"]["lastUpdated"])
             return updated >= datetime.fromisoformat(value.removeprefix("ge"))
-        if name == "start" and value.startswith("ge"):
+        if name in ("date", "start") and "&" in value:
+            return all(self._matches(resource, name, limit) for limit in value.split("&"))
+        if name in ("date", "start") and value.startswith("ge"):
             return datetime.fromisoformat(resource["start"]) >= datetime.fromisoformat(value[2:])
         if name in ("date", "start") and value.startswith("lt"):
             return datetime.fromisoformat(resource["start"]) < datetime.fromisoformat(value[2:])

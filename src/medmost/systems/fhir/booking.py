@@ -108,7 +108,7 @@ class Bookings:
             with before_write():
                 slot = await self.slots.reserve(change.requested, owner, until)
                 if slot is None and (change.is_move or not self._has_ended(change.resource)):
-                    await self.slots.require_no_slots(change.requested, until)
+                    await self.slots.require_no_slots(change.requested, until, is_move=change.is_move)
             change.assign(slot)
         try:
             response = await self._in_transaction(change, owner, until)

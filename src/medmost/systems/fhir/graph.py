@@ -24,9 +24,10 @@ class Lookup(NamedTuple):
     """A query for resources of one type: by ID, version, identifier, beneficiary or another reference.
 
     `origin` is a query by ID for a resource that can restrict a result (see `normalize.origins`).
+    `deleted` is a query by ID for the last known state of a Slot or a Schedule that no longer exists.
     """
 
-    by: Literal["id", "origin", "version", "identifier", "beneficiary", "reference"]
+    by: Literal["id", "origin", "deleted", "version", "identifier", "beneficiary", "reference"]
     type: str
     value: str
     qualifier: str = ""  # the version, the identifier's system, or the member that contains the reference
@@ -105,6 +106,16 @@ class Graph:
         else:
             return None
         return found[0] if len(found) == 1 else None
+
+    def resolve_last(self, reference: Doc, container: Doc, type_: str) -> Doc:
+        """Return a Slot or a Schedule even if it was deleted. The result is empty if it is unknown."""
+        misses = self._misses
+        current = self.resolve(reference, container, type_)
+        target = self.target(reference)
+        if current or self._misses != misses or target is None or target.type != type_:
+            return current or {}
+        found = self.lookup(Lookup("deleted", type_, target.id))
+        return found[0] if len(found) == 1 else {}
 
     def type_of(self, reference: Doc, container: Doc) -> str:
         """Return the resource type that a Reference points to, without loading it."""

@@ -9,12 +9,15 @@ from collections.abc import Collection, Mapping
 from functools import partial
 
 from medmost.domain.errors import MedmostError, Refused
+from medmost.domain.record import Doc
 from medmost.systems.error_mapping import GatewayError, invalid_response_error
 from medmost.systems.fhir.bundles import UNUSED_ID
 from medmost.systems.fhir.client import FORBIDDEN, GONE, UNSUPPORTED, FhirClient
 from medmost.systems.fhir.graph import ORDER, Graph, Lookup
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.read_log import ReadLog
+from medmost.systems.fhir.versions import version_of
+from medmost.systems.http.urls import segment
 from medmost.systems.isolation import (
     MAX_WITNESSES,
     TOKEN_REJECTED,
@@ -108,7 +111,12 @@ class GraphLoader:
     async def _load_batch(self, graph: Graph, batch: list[Lookup], until: float) -> list[Lookup]:
         """Load lookups with one search, and return those that need a request of their own."""
         first = batch[0]
-        if first.by in ("identifier", "version"):
+        if (first.by, first.type) == ("deleted", "Slot"):  # clinics purge too many Slots to read each history
+            lookups = {f"Slot/{lookup.value}": lookup for lookup in batch}
+            for slot, schedule in await self.log.schedules_with(lookups):
+                graph.loaded[lookups[slot]].append({"schedule": {"reference": schedule}})
+            return []
+        if first.by in ("identifier", "version", "deleted"):
             return batch
         error = await attempt(partial(self._search, graph, until=until), batch)
         if isinstance(error, MedmostError):  # it must work if it has no match
@@ -154,12 +162,21 @@ class GraphLoader:
                 self._recent.add(lookup.type, lookup.value)
             elif response.status == GONE:
                 graph.deleted.add(lookup)
+        elif lookup.by == "deleted":
+            graph.loaded[lookup] = await self._last_schedule(lookup.value, until)
         elif lookup.by in ("identifier", "version"):
             graph.loaded[lookup] = await self._client.find(lookup, until, unsupported=_NOT_DENIED)
             for resource in graph.loaded[lookup]:
                 self._recent.add(lookup.type, str(resource.get("id")))
         else:
             await self._search(graph, [lookup], until)
+
+    async def _last_schedule(self, id_: str, until: float) -> list[Doc]:
+        """Return the last version of a deleted Schedule, if the server provides its history."""
+        page = await self._client.optional_page(f"/Schedule/{segment(id_)}/_history", {}, until)
+        versions = page.resources("Schedule") if page else []
+        complete = [version for version in versions if version.get("id") == id_ and "actor" in version]
+        return sorted(complete, key=lambda version: version_of(version, by_time=True) or 0, reverse=True)[:1]
 
     async def _is_available(self, errors: Mapping[Lookup, MedmostError], until: float) -> bool:
         """Return whether a type can be read in general. A server's own denial needs only an empty search."""

@@ -1,4 +1,4 @@
-"""A persistent set of the resource types, and of the Schedules with Slots, that this installation has read.
+"""A persistent set of the resource types, Schedules and Slots that this installation has read.
 
 It distinguishes resources that the server has stopped returning from those that it never had.
 """
@@ -6,6 +6,7 @@ It distinguishes resources that the server has stopped returning from those that
 from __future__ import annotations
 
 from collections.abc import Collection
+from datetime import datetime
 from typing import Protocol
 
 
@@ -16,9 +17,11 @@ class RowStore(Protocol):
 
     async def by_members(self, keys: Collection[str]) -> set[tuple[str, str]]: ...
 
+    async def by_owners(self, refs: Collection[str]) -> set[tuple[str, str]]: ...
+
 
 class ReadLog:
-    """Each entry is a row of the membership index that includes only itself."""
+    """Each entry is a row of the membership index. Resources are named by relative references."""
 
     def __init__(self) -> None:
         self.store: RowStore | None = None
@@ -38,9 +41,41 @@ class ReadLog:
     async def has_slots_of(self, schedules: Collection[str]) -> bool:
         return await self._has_any([f"slots:{schedule}" for schedule in schedules])
 
+    async def add_schedules(self, actors: Collection[tuple[str, str]]) -> None:
+        """Record pairs of a Schedule and one of its doctors."""
+        await self._add_rows({(f"actor:{doctor}", schedule) for schedule, doctor in actors})
+
+    async def schedules_of(self, doctors: Collection[str]) -> set[str]:
+        return await self._owners([f"actor:{doctor}" for doctor in doctors])
+
+    async def add_slots(self, slots: Collection[tuple[str, str, datetime]]) -> None:
+        """Record each Slot with its Schedule and its start."""
+        await self._add_rows({(f"{schedule}|{_hour(start)}", slot) for slot, schedule, start in slots})
+
+    async def slots_in(self, schedules: Collection[str], since: datetime, end: datetime) -> set[str]:
+        """Return the Slots that start in a period, which is extended to whole hours."""
+        hours = range(_hour(since), _hour(end) + 1)
+        return await self._owners([f"{schedule}|{hour}" for schedule in schedules for hour in hours])
+
+    async def schedules_with(self, slots: Collection[str]) -> set[tuple[str, str]]:
+        """Return pairs of a Slot and a Schedule to which it has belonged."""
+        rows = await self.store.by_owners(slots) if self.store is not None else set()
+        return {(slot, key.partition("|")[0]) for key, slot in rows}
+
     async def _add(self, keys: list[str]) -> None:
+        await self._add_rows({(key, key) for key in keys})
+
+    async def _add_rows(self, rows: set[tuple[str, str]]) -> None:
         if self.store is not None:
-            await self.store.add({(key, key) for key in keys})
+            await self.store.add(rows)
+
+    async def _owners(self, keys: list[str]) -> set[str]:
+        rows = await self.store.by_members(keys) if self.store is not None else set()
+        return {owner for __, owner in rows}
 
     async def _has_any(self, keys: list[str]) -> bool:
-        return self.store is not None and bool(await self.store.by_members(keys))
+        return bool(await self._owners(keys))
+
+
+def _hour(moment: datetime) -> int:
+    return int(moment.timestamp()) // 3600

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
 from urllib.parse import urlencode
 
@@ -11,24 +11,39 @@ import structlog
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
 from medmost.systems.error_mapping import may_be_rejection
-from medmost.systems.fhir.client import FhirClient
+from medmost.systems.fhir.client import UNSUPPORTED, FhirClient
 from medmost.systems.fhir.datatypes import descendants, instant
 from medmost.systems.fhir.graph import parse_reference
+from medmost.systems.fhir.read_log import ReadLog
 
 log = structlog.get_logger()
 MAX_VISIT = timedelta(hours=8)
 MAX_PAGES = 3
 PAGE_SIZE = 100
+MAX_VALUES_PER_URL = 40
 RETRACTED = "entered-in-error"
-_DOCTOR_TYPES = ("Practitioner", "PractitionerRole")
+DOCTOR_TYPES = ("Practitioner", "PractitionerRole")
+_Conditions = Sequence[tuple[str, str]]
 
 
 class RemovedSlots:
     """The lookups for one reservation, all limited to its doctor. `until` is a monotonic deadline."""
 
-    def __init__(self, client: FhirClient, until: float) -> None:
+    def __init__(self, client: FhirClient, read_log: ReadLog, until: float) -> None:
         self._client = client
+        self._read_log = read_log
         self._until = until
+        self._by_reference: dict[str, Doc] = {}
+
+    async def exclude_from(self, slots: list[Doc]) -> list[Doc]:
+        """Return the Slots that are neither retracted nor in an inactive Schedule."""
+        schedules = await self._targets(slots, "Schedule")
+        inactive = {_reference_to(schedule) for schedule in schedules if schedule.get("active") is False}
+        return [
+            slot
+            for slot in slots
+            if slot.get("status") != RETRACTED and inactive.isdisjoint(self._references(slot, "Schedule"))
+        ]
 
     async def is_occupied(self, slot: Doc, booking: Doc, is_rival: Callable[[Doc], bool]) -> bool:
         """Return whether a booking of `slot` overlaps a visit to the same doctor whose Slot was removed."""
@@ -36,39 +51,69 @@ class RemovedSlots:
         end = instant(booking.get("end") or slot.get("end"))
         if start is None or end is None:
             return False
-        schedules = self._references(slot.get("schedule"), "Schedule")
-        actors = [schedule.get("actor") for schedule in await self._existing("Schedule", schedules)]
-        doctors = self._references([actors, booking.get("participant")], *_DOCTOR_TYPES)
-        period = (f"ge{_utc(start - MAX_VISIT)}", f"lt{_utc(end)}")
-        dates = [("date", limit) for limit in period]
+        doctors = await self._doctors(slot, booking)
+        since = start - MAX_VISIT
+        dates = _between("date", since, end)
         visits = await self._referrers("Appointment", "actor", doctors, dates)
         # A visit may name its doctor only through its Slot.
-        schedules |= set(map(_reference_to, await self._referrers("Schedule", "actor", doctors, [])))
-        conditions = [("status", RETRACTED), *(("start", limit) for limit in period)]
-        slots = await self._referrers("Slot", "schedule", schedules, conditions)
-        retracted = {_reference_to(other) for other in slots if other.get("status") == RETRACTED}
-        visits += await self._referrers("Appointment", "slot", retracted, dates)
-        rivals = [visit for visit in visits if is_rival(visit) and _overlaps(visit, start, end)]
-        used = self._references([visit.get("slot") for visit in rivals], "Slot")
-        valid = [other for other in await self._existing("Slot", used) if other.get("status") != RETRACTED]
-        return bool(used - set(map(_reference_to, valid)))
+        others = await self._other_slots(slot, doctors, since, end)
+        visits += await self._referrers("Appointment", "slot", others, dates)
+        used = [visit.get("slot") for visit in visits if is_rival(visit) and _overlaps(visit, start, end)]
+        valid = await self.exclude_from(await self._targets(used, "Slot"))
+        return bool(self._references(used, "Slot") - set(map(_reference_to, valid)))
 
-    async def _existing(self, type_: str, references: set[str]) -> list[Doc]:
-        ids = sorted(reference.partition("/")[2] for reference in references)
-        return await self._client.search_any(type_, "_id", ids, self._until)
+    async def _doctors(self, slot: Doc, booking: Doc) -> set[str]:
+        """Return the references to the doctor as a Practitioner and in each PractitionerRole."""
+        actors = [schedule.get("actor") for schedule in await self._targets(slot, "Schedule")]
+        actors.append(booking.get("participant"))
+        people = self._references([actors, await self._targets(actors, "PractitionerRole")], "Practitioner")
+        roles = await self._referrers("PractitionerRole", "practitioner", people)
+        return self._references(actors, *DOCTOR_TYPES) | people | set(map(_reference_to, roles))
+
+    async def _other_slots(self, slot: Doc, doctors: set[str], since: datetime, end: datetime) -> set[str]:
+        """Return the doctor's Slots in a period that may be removed. No search finds the deleted ones."""
+        schedules = self._references(slot, "Schedule")
+        schedules |= set(map(_reference_to, await self._referrers("Schedule", "actor", doctors)))
+        listed = await self._referrers("Slot", "schedule", schedules, _between("start", since, end))
+        schedules |= await self._read_log.schedules_of(doctors)
+        known = await self._read_log.slots_in(schedules, since, end) | set(map(_reference_to, listed))
+        return known - set(map(_reference_to, await self.exclude_from(listed)))
+
+    async def _targets(self, value: object, type_: str) -> list[Doc]:
+        """Return the existing resources of a type that a value refers to."""
+        references = self._references(value, type_)
+        ids = {reference.partition("/")[2] for reference in references - self._by_reference.keys()}
+        await self._search(type_, "_id", ids)
+        return [self._by_reference[key] for key in sorted(references & self._by_reference.keys())]
 
     async def _referrers(
-        self, type_: str, name: str, targets: set[str], conditions: list[tuple[str, str]]
+        self, type_: str, name: str, targets: set[str], conditions: _Conditions = ()
     ) -> list[Doc]:
         """Return the resources that refer to a target. The server may ignore any of the parameters."""
-        if not targets or type_ in self._client.unavailable:
+        found = await self._search(type_, name, targets, conditions)
+        types = {target.partition("/")[0] for target in targets}
+        return [resource for resource in found if targets & self._references(resource, *types)]
+
+    async def _search(
+        self, type_: str, name: str, values: set[str], conditions: _Conditions = ()
+    ) -> list[Doc]:
+        capabilities = await self._client.capabilities(self._until)
+        if type_ in self._client.unavailable or not capabilities.has_type(type_):
             return []
-        parameters = [(name, ",".join(sorted(targets))), *conditions, ("_count", str(PAGE_SIZE))]
+        ordered = sorted(values)
+        found: list[Doc] = []
+        for offset in range(0, len(ordered), MAX_VALUES_PER_URL):
+            found += await self._pages(type_, name, ordered[offset : offset + MAX_VALUES_PER_URL], conditions)
+        self._by_reference |= {_reference_to(resource): resource for resource in found}
+        return found
+
+    async def _pages(self, type_: str, name: str, values: list[str], conditions: _Conditions) -> list[Doc]:
+        parameters = [(name, ",".join(values)), *conditions, ("_count", str(PAGE_SIZE))]
         link = "?" + urlencode(parameters)
         found: list[Doc] = []
         try:
             for __ in range(MAX_PAGES):
-                page = await self._client.follow(link, f"/{type_}", self._until)
+                page = await self._client.follow(link, f"/{type_}", self._until, UNSUPPORTED)
                 found += page.resources(type_)
                 if page.next is None:
                     break
@@ -81,8 +126,7 @@ class RemovedSlots:
                 search=f"{type_}?{name}",
                 code=error.code,
             )
-        types = {target.partition("/")[0] for target in targets}
-        return [resource for resource in found if targets & self._references(resource, *types)]
+        return found
 
     def _references(self, value: object, *types: str) -> set[str]:
         literals = (str(entry.get("reference")) for __, entry in descendants(value))
@@ -92,6 +136,10 @@ class RemovedSlots:
 
 def _reference_to(resource: Doc) -> str:
     return f"{resource.get('resourceType')}/{resource.get('id')}"
+
+
+def _between(name: str, since: datetime, end: datetime) -> _Conditions:
+    return [(name, f"ge{_utc(since)}"), (name, f"lt{_utc(end)}")]
 
 
 def _utc(moment: datetime) -> str:

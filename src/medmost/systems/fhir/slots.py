@@ -6,7 +6,7 @@ mark is a durable record of the intent, from which `finish` completes the work a
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
@@ -19,7 +19,7 @@ from medmost.systems.fhir.client import PER_REQUEST, FhirClient
 from medmost.systems.fhir.datatypes import descendants, instant
 from medmost.systems.fhir.graph import Target, parse_reference
 from medmost.systems.fhir.read_log import ReadLog
-from medmost.systems.fhir.removed_slots import RemovedSlots
+from medmost.systems.fhir.removed_slots import DOCTOR_TYPES, RemovedSlots
 from medmost.translation import gettext as _
 
 RESERVATION = "urn:medmost:booking"
@@ -44,9 +44,23 @@ class Slots:
         self._update = update
         self._log = log
 
-    async def record_schedules(self, slots: Iterable[Doc]) -> None:
-        """Record that the Schedules of these normalized Slots use Slots."""
-        await self._log.add_slots_of(self._schedule_names([slot.get("schedule") for slot in slots]))
+    async def record(self, resources: list[Doc]) -> None:
+        """Record the Schedules of normalized Slots and the doctors of normalized Schedules."""
+        await self._log.add_slots_of(self._schedule_names([slot.get("schedule") for slot in resources]))
+        slots = [
+            (f"Slot/{slot.get('id')}", f"Schedule/{schedule.id}", start)
+            for slot in resources
+            for schedule in self._targets(slot.get("schedule"), "Schedule")
+            if (start := instant(slot.get("start")))
+        ]
+        await self._log.add_slots(slots)
+        actors = [
+            (f"Schedule/{schedule.get('id')}", f"{type_}/{doctor.id}")
+            for schedule in resources
+            for type_ in DOCTOR_TYPES
+            for doctor in self._targets(schedule.get("actor"), type_)
+        ]
+        await self._log.add_schedules(actors)
 
     def _schedule_names(self, references: object) -> set[str]:
         """Return the literal references and the business identifiers, which outlast a deleted Schedule."""
@@ -60,7 +74,8 @@ class Slots:
         `owner` identifies the booking. Raises `Refused` with the meaning `slot_taken` if no Slot is free,
         and without a meaning if the appointment is longer than the free ones.
         """
-        slots = await self._candidates(appointment, until)
+        removed = RemovedSlots(self._client, self._log, until)
+        slots = await removed.exclude_from(await self._candidates(appointment, until))
         if not slots:
             return None
         taken = await self._taken([slot["id"] for slot in slots], appointment, owner, until)
@@ -71,7 +86,7 @@ class Slots:
         available = own + [slot for slot in usable if slot.get("status") == "free"]
         if fitting := [slot for slot in available if _fits(appointment, slot)]:
             is_rival = partial(_is_rival, appointment=appointment, owner=owner)
-            if await RemovedSlots(self._client, until).is_occupied(fitting[0], appointment, is_rival):
+            if await removed.is_occupied(fitting[0], appointment, is_rival):
                 raise self._taken_error()
             return _marked(freed(fitting[0]), RESERVATION, owner) | {"status": "busy"}
         if available:
@@ -90,10 +105,10 @@ class Slots:
                 return slot
         raise retry_later_error(self._side, None)
 
-    async def require_no_slots(self, appointment: Doc, until: float) -> None:
+    async def require_no_slots(self, appointment: Doc, until: float, *, is_move: bool) -> None:
         """Reject a request that has found no Slot, unless neither the visit nor its Schedule has had any."""
         if "Slot" not in self._client.unavailable and await self._uses_slots(appointment, until):
-            raise self._taken_error()
+            raise self._misfit_error() if is_move else self._taken_error()
 
     async def _uses_slots(self, appointment: Doc, until: float) -> bool:
         if self._targets(appointment.get("slot"), "Slot"):
@@ -218,9 +233,7 @@ class Slots:
         return [
             slot
             for slot in await self._client.search("Slot", parameters, until)
-            if instant(slot.get("start")) == start
-            and slot.get("status") != "entered-in-error"
-            and self._is_in(slot, schedules)
+            if instant(slot.get("start")) == start and self._is_in(slot, schedules)
         ]
 
     async def _taken(self, ids: list[str], appointment: Doc, owner: str, until: float) -> set[str]:

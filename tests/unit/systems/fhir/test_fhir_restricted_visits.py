@@ -144,3 +144,10 @@ async def test_earlier_copy_of_a_meeting_is_withdrawn(tmp_path: Path, action: st
         await app.synchronize()
         await verify(clinic, app, "visit")
         assert (shown(app), clinic.server.written, await app.states("visit")) == ([], [], {"withheld": 1})
+
+
+async def test_visit_with_an_informed_relative_is_no_doctors_meeting() -> None:
+    people = [participant("Patient/p"), participant("Patient/mother", required="information-only")]
+    clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment(participant=people))
+    record = await clinic.system.read("visit", "a")
+    assert not MAPPINGS["visit"].read(Side.EMIAS, record.doc).restricted

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain.errors import Refused
+from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Side
 from medmost.store.controls import safety_stops
 from support.memory.app import MemoryEnv
@@ -94,7 +94,7 @@ async def test_earlier_booking_moves_within_the_new_schedule() -> None:
     clinic = Clinic(*offices(), slot_of(1, "09:00"))
     created = await clinic.create("visit", BOOKING | place(1, "09:00"))
     enter_again(clinic, new_slot("09:10"))
-    with pytest.raises(Refused, check=lambda error: error.means == "slot_taken"):
+    with pytest.raises(Refused, check=lambda error: (error.said, error.means) == ("slot-misfit", None)):
         await clinic.update("visit", created.ref, **place(1, "09:30"))
     await clinic.update("visit", created.ref, **place(1, "09:10"))
     assert clinic.server.records["Appointment"][created.ref]["slot"] == [ref("Slot/new-s1-0910")]
@@ -139,8 +139,58 @@ async def test_past_visit_needs_no_slot() -> None:
     assert [resource["start"] for resource in clinic.server.written] == [past]
 
 
-async def test_server_that_rejects_the_search_for_visits_accepts_bookings() -> None:
+@pytest.mark.parametrize("status", [400, 501])
+async def test_server_that_rejects_the_search_for_visits_accepts_bookings(status: int) -> None:
     clinic = Clinic(*offices(), slot_of(1, "09:00"))
-    clinic.server.before = lambda r: clinic.server.reject(400, "no") if "date=lt" in r.url else None
+    clinic.server.before = lambda r: clinic.server.reject(status, "no") if "date=lt" in r.url else None
     await clinic.create("visit", BOOKING | place(1, "09:00"))
     assert clinic.server.written[-1]["slot"] == [ref("Slot/s1-0900")]
+
+
+async def test_booking_waits_while_the_search_for_visits_fails() -> None:
+    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic.server.before = lambda r: clinic.server.reject(500, "no") if "date=lt" in r.url else None
+    with pytest.raises(Transient):
+        await clinic.create("visit", BOOKING | place(1, "09:00"))
+    assert clinic.server.written == []
+
+
+@pytest.mark.parametrize(
+    ("in_schedule", "in_visit"),
+    [
+        ("Practitioner/d1", "PractitionerRole/a"),
+        ("PractitionerRole/a", "Practitioner/d1"),
+        ("PractitionerRole/a", "PractitionerRole/b"),
+        ("PractitionerRole/vacant", "PractitionerRole/vacant"),
+    ],
+)
+async def test_doctor_is_recognized_in_any_role(in_schedule: str, in_visit: str) -> None:
+    vacant = {"resourceType": "PractitionerRole", "id": "vacant"}
+    roles = [vacant | {"id": id_, "practitioner": ref("Practitioner/d1")} for id_ in "ab"]
+    clinic = Clinic(*offices(), vacant, *roles, *visit(participant(in_visit)))
+    enter_again(clinic, new_slot("09:00"), NEW_SCHEDULE | {"actor": [ref(in_schedule)]})
+    await assert_taken(clinic, "09:00", doctor_snils=None)
+
+
+async def test_visit_that_names_only_its_deleted_slot_is_unchanged_and_keeps_its_time(tmp_path: Path) -> None:
+    clinic = Clinic(*offices(), *visit())
+    async with clinic.synchronized(tmp_path) as app:
+        (before,) = shown_visits(app)
+        enter_again(clinic, new_slot("09:10"), new_slot("09:15"), slot_of(2, "09:00"))
+        await app.synchronize()
+        assert await verify(clinic, app, "visit") == 0
+        assert (shown_visits(app), await app.states("visit")) == ([before], {"level": 1})
+        await assert_taken(clinic, "09:10")
+        await clinic.create("visit", BOOKING | place(2, "09:00"))
+        await clinic.update("visit", "a", **place(1, "09:15"))
+        assert clinic.server.records["Appointment"]["a"]["slot"] == [ref("Slot/new-s1-0915")]
+
+
+@pytest.mark.parametrize("participants", [[DOCTOR], []])
+async def test_slots_of_an_inactive_schedule_are_removed(participants: list[dict]) -> None:
+    clinic = Clinic(*offices(), *visit(*participants), slot_of(1, "09:15"), slot_of(1, "09:30"))
+    clinic.put(schedule(1) | {"active": False}, NEW_SCHEDULE, new_slot("09:00"), new_slot("09:15"))
+    await assert_taken(clinic, "09:00")
+    await assert_taken(clinic, "09:30", schedule_id=None)
+    await clinic.create("visit", BOOKING | place(1, "09:15") | {"schedule_id": None})
+    assert clinic.server.written[-1]["slot"] == [ref("Slot/new-s1-0915")]

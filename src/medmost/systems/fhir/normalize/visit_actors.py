@@ -14,7 +14,7 @@ from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.identifiers import value_of
 from medmost.systems.fhir.normalize.participants import is_vacant_role, name_doctor
 from medmost.systems.fhir.normalize.places import name_room, of_type, workplaces
-from medmost.systems.fhir.normalize.references import identify
+from medmost.systems.fhir.normalize.references import business_identifier, identify
 from medmost.systems.fhir.normalize.visit_roles import Role, is_main, role_of
 
 
@@ -120,14 +120,19 @@ def _from_schedule(doc: Doc, graph: Graph) -> list[Doc]:
     """Add the Schedule of an appointment's Slot to the appointment, and return its doctor and place."""
     known = elements(doc, "supportingInformation")
     stated = of_type(known, "Schedule")
-    booked = graph.resolve(next(iter(elements(doc, "slot")), {}), doc, "Slot") or {}
+    booked = graph.resolve_last(next(iter(elements(doc, "slot")), {}), doc, "Slot")
     if link := copied(element(booked, "schedule")):
         identify(link, booked, graph, "Schedule")
         if not stated:
             doc["supportingInformation"] = [*known, link]
-        schedule = graph.resolve(link, booked, "Schedule") or {}
+        schedule = graph.resolve_last(link, booked, "Schedule")
     else:
-        schedule = graph.resolve(next((entry for entry in stated if "reference" in entry), {}), doc) or {}
+        link = next((entry for entry in stated if "reference" in entry), {})
+        schedule = graph.resolve_last(link, doc, "Schedule")
+    for entry in of_type([link, *stated], "Schedule") if schedule and "Schedule" in graph.systems else ():
+        if entry.get("reference") == link.get("reference"):  # `identify` finds no deleted Schedule
+            value = business_identifier(schedule, graph)
+            entry.setdefault("identifier", {"system": graph.systems["Schedule"], "value": value})
     actors: list[Doc] = copied(elements(schedule, "actor"))
     for actor in actors:
         identify(actor, schedule, graph)

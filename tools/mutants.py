@@ -25,7 +25,7 @@ ALIASES = {
     "reassignment": "sync/matching/reassignment",
     "reassignment_rules": "domain/reassignment",
     "absorb": "sync/inbound/ingest",
-    "settle": "sync/outbound/results",
+    "settle": "sync/outbound/*results sync/outbound/read_backs sync/outbound/write_errors",
     "visit_hours": "sync/waits/slot_waits",
     "new_policies": "sync/matching/link_extension",
     "quarantined": "sync/rereads/quarantine",
@@ -43,8 +43,8 @@ SUPPORT_DIRECTORIES = ("tests", "tools")
 
 
 def module_files(name: str) -> list[Path]:
-    for pattern in (ALIASES.get(name, name), f"domain/{name}", f"sync/*/{name}"):
-        if files := sorted(SOURCE.glob(f"{pattern}.py")):
+    for patterns in (ALIASES.get(name, name), f"domain/{name}", f"sync/*/{name}"):
+        if files := sorted(file for pattern in patterns.split() for file in SOURCE.glob(f"{pattern}.py")):
             return files
     raise argparse.ArgumentTypeError(f"{name!r} is not a module of medmost.domain or medmost.sync")
 

@@ -12,7 +12,7 @@ from medmost.domain.record import BOTH, Observation, Pair, Side
 from medmost.store.records import cursors
 from medmost.sync.inbound import poll, single_record
 from medmost.sync.matching import find_pair
-from medmost.sync.outbound import requests, results, send
+from medmost.sync.outbound import deferrals, requests, send, write_errors
 from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.pairs import authorization, planning, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -122,7 +122,7 @@ def timeout_treated_as_success(patch: Patch) -> None:
             target.sent = None
         original(attempt, *arguments)
 
-    wrap(patch, results, "_handle_transient_error", faulty)
+    wrap(patch, write_errors, "_handle_transient_error", faulty)
 
 
 # ---------------------------------------------------------------- merging
@@ -163,7 +163,7 @@ def writes_are_unconditional(patch: Patch) -> None:
 
 @violates("conflict", forced=(), **BUSY_POLICY)
 def sent_request_not_stored(patch: Patch) -> None:
-    def faulty(original: Any, claim: requests.Claim, *arguments: Any, **keywords: Any) -> Any:
+    def faulty(original: Any, claim: deferrals.Claim, *arguments: Any, **keywords: Any) -> Any:
         request = original(claim, *arguments, **keywords)
         claim.row.pair.side(claim.side).sent = None
         return request

@@ -26,7 +26,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.drift.held_fields import must_wait
-from medmost.sync.outbound.requests import wait_for_policy
+from medmost.sync.outbound.deferrals import wait_for_policy
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.first_copies import awaits_clinic

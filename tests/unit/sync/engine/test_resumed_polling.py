@@ -135,7 +135,7 @@ async def test_notice_that_was_pending_at_the_backup_does_not_loop(tmp_path, mon
         await restore(env, tmp_path)
         if waits_for_a_read:
             with monkeypatch.context() as patch:
-                patch.setattr(requests, "_defers_write", defer_forever)
+                patch.setattr(requests, "defers_write", defer_forever)
                 await clinic.wait_minutes(10)
             assert len(deferred) == len(set(deferred)) > 1
         await clinic.wait_minutes(10)

@@ -1,0 +1,133 @@
+"""Return a claimed delivery to the outbox if its write cannot be sent yet."""
+
+from __future__ import annotations
+
+from medmost.domain.merge import PlannedWrite
+from medmost.domain.record import Side
+from medmost.domain.rereads import MAX_WAIT_SECONDS
+from medmost.domain.states import DeliveryState, Presence
+from medmost.domain.wait_reasons import WaitReason
+from medmost.store.controls.held_changes import DELETES
+from medmost.store.records.deliveries import Delivery
+from medmost.store.records.pairs import PairRow
+from medmost.sync.drift.held_fields import must_wait
+from medmost.sync.drift.labels import missing_labels
+from medmost.sync.outbound.first_polls import FirstPolls
+from medmost.sync.pairs.owners import blocking_policy
+from medmost.sync.pairs.planning import Plan, plan_pair
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
+
+FIRST_POLL_RETRY_SECONDS = 30.0  # seconds; completing the first polling cycle ends the wait early
+STAGE_RETRY_SECONDS = 60.0
+
+
+class Claim:
+    """A delivery that has just been claimed, and the ways in which it continues without a request."""
+
+    def __init__(self, work: UnitOfWork, delivery: Delivery) -> None:
+        self.work = work
+        self.delivery = delivery
+        self.row = work.rows[delivery.pair]
+        self.side = Side(delivery.side)
+        self.planned: PlannedWrite | None = None  # the write at the time of the claim
+
+    def postpone(self, seconds: float, reason: str) -> None:
+        """Wait without counting an attempt."""
+        self.delivery.state = DeliveryState.WAITING
+        self.delivery.not_before = self.work.now + seconds
+        self.delivery.reason = reason
+        self.delivery.attempts -= 1
+        self.work.save_delivery(self.delivery)
+
+    def finish(self) -> None:
+        """End the delivery. Planning adds a new one if the side is still out of date.
+
+        A new delivery of the same write waits, because its claim would otherwise end here again at once.
+        """
+        work = self.work
+        work.drop_delivery(self.row.pair.id, self.side)
+        replan(work, self.row)
+        following = work.delivery(self.row.pair.id, self.side)
+        if following is None or self.planned is None:
+            return
+        # After a restore of medmost's database, a pending write could otherwise be deferred in a loop.
+        if plan_pair(work, self.row).merged.writes.get(self.side) == self.planned:
+            following.state = DeliveryState.WAITING
+            following.not_before = work.now + FIRST_POLL_RETRY_SECONDS
+            following.reason = WaitReason.UNVERIFIED
+            work.save_delivery(following)
+
+
+def defers_write(claim: Claim, plan: Plan, polls: FirstPolls) -> bool:
+    """Return a planned write to the outbox if it must wait, and return whether it does."""
+    write = plan.merged.writes[claim.side]
+    op = write.op
+    # An operator let an update pass a safety stop, and the source record was deleted afterward.
+    if op == "delete" and _revoke_exemption(claim):
+        return True
+    # A system has renamed or lost a field that this write needs (rule: held-field).
+    if not plan.retracts and must_wait(claim.work, claim.row.pair, claim.side, write):
+        claim.postpone(STAGE_RETRY_SECONDS, WaitReason.HELD_FIELD)
+        return True
+    # The record's counterpart may be in a list that polling has not read to the end yet.
+    if polls.may_miss_counterpart(claim.row, op):
+        claim.postpone(FIRST_POLL_RETRY_SECONDS, WaitReason.FIRST_READING)
+        return True
+    if claim.side is not Side.GOSUSLUGI:
+        return False
+    # A reread suggests that the clinic has deleted or reverted the record (rule: rereads-need-evidence).
+    if op == "create" and claim.row.pair.suspicion is not None:
+        claim.postpone(MAX_WAIT_SECONDS, WaitReason.UNVERIFIED)
+        return True
+    if plan.retracts or not _may_have_changed_unseen(claim, op, polls):
+        return False
+    _read_source_again(claim)
+    return True
+
+
+def _revoke_exemption(claim: Claim) -> bool:
+    """Revoke the safety stop exemption of a delivery that became a delete after it was exempted.
+
+    Return True if the exemption was revoked and the delivery was returned to the outbox.
+    """
+    exemptions = claim.delivery.let_through.split()
+    if not exemptions or DELETES in exemptions:
+        return False
+    claim.delivery.let_through = ""
+    claim.delivery.state = DeliveryState.DUE
+    claim.delivery.attempts -= 1
+    claim.work.save_delivery(claim.delivery)
+    return True
+
+
+def _may_have_changed_unseen(claim: Claim, op: str, polls: FirstPolls) -> bool:
+    """Return whether the clinic's record may have changed without a new version since it was stored.
+
+    After a recovery of medmost's database, the lost commits may have read and delivered such a change. A
+    label that was unreadable returns in the same way, and so does a code that the stored form omits.
+    """
+    pair = claim.row.pair
+    if op == "delete" or pair.emias.presence != Presence.HERE:
+        return False
+    # The record was read while the clinic's restriction labels were unreadable (rule: unreadable-labels).
+    has_waited = op == "create" and claim.delivery.reason == WaitReason.HELD_FIELD
+    may_have_label = has_waited and bool(missing_labels(claim.work.context, pair))
+    return may_have_label or polls.predates_recovery(claim.row) or polls.predates_mapping(claim.row)
+
+
+def _read_source_again(claim: Claim) -> None:
+    """End the delivery, which is planned again when the clinic's record has been read."""
+    state = claim.row.pair.emias
+    state.doc = state.current = None
+    claim.work.context.schema_watch.to_read.add(Side.EMIAS)
+    claim.finish()
+
+
+def wait_for_policy(work: WorkingSet, row: PairRow, side: Side, plan: Plan) -> str | None:
+    """Return a wait reason if the record would appear under another patient's policy."""
+    if plan.is_blocked or row.pair.side(side.other).presence != Presence.HERE:
+        return None  # the delivery can only read the record back or retract it
+    id_ = blocking_policy(work, row, side)
+    return None if id_ is None else f"{WaitReason.PREVIOUS_HOLDER}:{id_}"

@@ -68,6 +68,16 @@ async def test_note_on_a_specimen_is_shown_only_to_its_patient(members: dict, is
     assert ("Klebsiella" in str((await clinic.record("result", "r")).doc)) == is_shown
 
 
+@pytest.mark.parametrize("is_in_report", [True, False])
+async def test_local_id_names_the_patient_only_within_the_report(is_in_report: bool) -> None:
+    specimen = SPECIMEN | {"subject": ref("#p")}
+    of_donor = specimen | {"contained": [patient(identifier=[policy(OTHER_POLICY)])]}
+    contained = [patient(), specimen] if is_in_report else [patient()]
+    reference = ref("#u" if is_in_report else "Specimen/u")
+    fields = await result(of_donor, report(subject=ref("#p"), contained=contained, specimen=[reference]))
+    assert fields["conclusion"] == f"Примечание к биоматериалу: {TEXT if is_in_report else NOT_SHOWN}"
+
+
 async def test_notes_on_the_specimens_of_a_panel_and_its_member() -> None:
     fields = await result(
         SPECIMEN | {"type": {"text": "Кровь"}},

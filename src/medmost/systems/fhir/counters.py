@@ -58,7 +58,9 @@ class Counters:
 
     async def _has_different_numbers(self, own_type: str, until: float) -> bool:
         numbers: set[int] = set()
-        for type_ in dict.fromkeys((own_type, *OFTEN_EDITED)):
+        # A facade may count the versions of only some types, so no other type justifies a new booking.
+        other_types = () if own_type == "Appointment" else OFTEN_EDITED
+        for type_ in dict.fromkeys((own_type, *other_types)):
             if len(numbers | self._seen[type_]) < 2:  # a process that has just started has seen few resources
                 self.observe(await self._first_page(type_, f"/{type_}", {"_count": str(BATCH_SIZE)}, until))
             numbers |= self._seen[type_]

@@ -28,6 +28,7 @@ from medmost.mapping.preview import REASONS
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.channels import FederalRouter
 from medmost.systems.contract import Health, MayHideDeletes, MayHideOrders, Page, System, complete_record
+from medmost.systems.fhir.system import FhirSystem
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -122,6 +123,8 @@ async def _check_system(
         await asyncio.gather(*(_check_deletes(findings, system, mapping) for mapping in mappings.values()))
     if isinstance(system, MayHideOrders) and "result" in mappings:
         await _check_orders(findings, system)
+    if isinstance(system, FhirSystem) and "result" in mappings:
+        await _check_panels(findings, system)
     if subscribe is not None:
         await _check_webhooks(findings, system, subscribe)
     if limits:
@@ -170,6 +173,15 @@ async def _check_orders(findings: FindingsBuilder, system: MayHideOrders) -> Non
             findings.add("ORDERS", "warning", message, kind="result")
     except MedmostError as error:
         findings.add_error("ORDERS", error, _("orders (ServiceRequest) cannot be read"), kind="result")
+
+
+async def _check_panels(findings: FindingsBuilder, system: FhirSystem) -> None:
+    try:
+        if await system.ignores_panel_search():
+            findings.add("PANELS", "warning", _("the server ignores the has-member parameter"), kind="result")
+    except MedmostError as error:
+        message = _("the search Observation?has-member fails, so results are not synchronized")
+        findings.add_error("PANELS", error, message, kind="result")
 
 
 def _check_signer(findings: FindingsBuilder, health: Health, environment: str) -> None:

@@ -56,6 +56,7 @@ ADVICE: Final[dict[str, Message]] = {
         "if most records are invalid, change the data type's mapping in kinds/ (medmost mapping try)"
     ),
     "ORDERS": _("let medmost read and search ServiceRequest, or put labels and service codes on the results"),
+    "PANELS": _("enable the search Observation?has-member on the server, and allow it for medmost"),
     "DELETES": _(
         "enable _history on the server, or mark records as entered-in-error instead of deleting them"
     ),

@@ -9,6 +9,7 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.features.checks.connectivity import check
+from medmost.systems.fhir import client
 from medmost.systems.http.limits import request_purpose
 from support.memory.fhir_clinic import (
     BOOKING,
@@ -33,13 +34,15 @@ def at(hour):
     return {"start": f"2030-03-04T{hour}:00:00+03:00", "end": f"2030-03-04T{hour}:15:00+03:00"}
 
 
-def clinic_with(*resources, version_id=None, history="complete"):
+def clinic_with(*resources, version_id=None, history="complete", counted_types=()):
     """Return a clinic whose history is complete, has only the current version, or is missing."""
     clinic = Clinic()
     server = clinic.server
     next_meta = server._next_meta
 
     def constant_meta(type_, id_):
+        if type_ in counted_types:
+            return next_meta(type_, id_)
         if history == "current":
             server.versions.pop((type_, id_), None)
         return next_meta(type_, id_) | {"versionId": version_id}
@@ -72,6 +75,15 @@ async def test_edits_with_a_constant_version_arrive_and_book_nothing(tmp_path, v
         assert len(app.gosuslugi.refs("vaccination")) == 1
         clinic.put(immunization(status="entered-in-error"))
         assert await shown(app, "vaccination") == []
+        assert clinic.server.written == []
+
+
+async def test_counters_of_slots_do_not_make_an_edited_visit_a_lost_one(tmp_path):
+    resources = (slot(), slot(), slot(id="noon", **at(12)), appointment())
+    clinic = clinic_with(*resources, version_id="1", history="current", counted_types={"Slot"})
+    async with clinic.synchronized(tmp_path) as app:
+        clinic.put(appointment(**at(12), slot=[ref("Slot/noon")]))
+        assert await visits(app) == [("12:00", "Записан")]
         assert clinic.server.written == []
 
 
@@ -116,13 +128,14 @@ async def test_deletion_with_a_constant_version_arrives(tmp_path, is_edited):
 
 @pytest.mark.parametrize(("history", "members"), [("complete", {}), ("missing", OTHER_PATIENT)])
 async def test_restored_server_with_counters_gets_its_lost_visit_back(tmp_path, history, members):
-    clinic = clinic_with(slot(), slot(), slot(id="noon", **at(12)), appointment(), history=history)
+    edited = appointment(id="edited", status="cancelled", slot=None, **at(15), **OTHER_PATIENT)
+    clinic = clinic_with(slot(), slot(id="noon", **at(12)), edited, edited, appointment(), history=history)
     async with clinic.synchronized(tmp_path) as app:
         del clinic.server.versions["Appointment", "a"]
         clinic.put(appointment(**at(12), slot=[ref("Slot/noon")], **members))
         await app.synchronize()
         starts = [visit["start"][11:16] for visit in clinic.server.records["Appointment"].values()]
-        assert starts == ["12:00", "10:00"]
+        assert starts == ["15:00", "12:00", "10:00"]
 
 
 async def test_report_that_is_stored_again_right_after_an_undated_deletion_returns(tmp_path):
@@ -179,3 +192,40 @@ async def test_panel_that_was_stored_first_restricts_the_first_read_of_a_result(
         with request_purpose(purpose):
             (record,) = (await anext(clinic.system.everything("result"))).observations
         assert MAPPINGS["result"].read(Side.EMIAS, record.doc).restricted
+
+
+async def panel_findings(clinic):
+    findings = (await check({"result": MAPPINGS["result"]}, {Side.EMIAS: clinic.system})).findings
+    return [finding.severity for finding in findings if finding.code == "MM-CHECK-PANELS"]
+
+
+@pytest.mark.parametrize("status", [400, 403, 501])
+async def test_results_wait_while_the_search_for_panels_is_rejected(tmp_path, status):
+    clinic = clinic_with()
+    server = clinic.server
+    async with clinic.synchronized(tmp_path) as app:
+        server.before = lambda sent: server.reject(status, "no") if "has-member" in str(sent.body) else None
+        assert await panel_findings(clinic) == ["problem"]
+        clinic.put(observation(valueInteger=5), report("Observation/o"))
+        assert await shown(app, "result") == []
+        server.before = lambda _: None
+        assert await panel_findings(clinic) == []
+        assert len(await shown(app, "result")) == 1
+
+
+@pytest.mark.parametrize(("limit", "severity", "copies"), [(21, "warning", 1), (10, "problem", 0)])
+async def test_ignored_search_for_panels_is_read_only_if_short(
+    tmp_path, monkeypatch, limit, severity, copies
+):
+    monkeypatch.setattr(client, "MAX_UNFILTERED_OBSERVATIONS", limit)
+    clinic = clinic_with(*(observation(f"x{number}") for number in range(20)))
+    server = clinic.server
+    matches = server._matches
+    async with clinic.synchronized(tmp_path) as app:
+        server.page_size = 5
+        server._matches = lambda resource, name, value: name == "has-member" or matches(resource, name, value)
+        clinic.put(observation(valueInteger=5), report("Observation/o"))
+        assert len(await shown(app, "result")) == copies
+        assert await panel_findings(clinic) == [severity]
+        has_followed_links = any("has-member" in url for url in server.requested_urls)
+        assert has_followed_links == bool(copies)

@@ -106,9 +106,7 @@ class Bookings:
         owner = str(origin or change.origin or f"Appointment/{change.stored.get('id')}")
         if change.reserves:
             with before_write():
-                slot = await self.slots.reserve(change.requested, owner, until)
-                if slot is None and (change.is_move or not self._has_ended(change.resource)):
-                    await self.slots.require_no_slots(change.requested, until, is_move=change.is_move)
+                slot = await self.slots.reserve(change.requested, owner, until, is_move=change.is_move)
             change.assign(slot)
         try:
             response = await self._in_transaction(change, owner, until)
@@ -117,11 +115,6 @@ class Bookings:
             if change.reserves:
                 await self._release(_without_slots_of(change.resource, change.stored), owner, until)
             raise
-
-    def _has_ended(self, appointment: Doc) -> bool:
-        """Return whether a visit is history, as in a migration. Clinics purge their past Slots."""
-        end = instant(appointment.get("end") or appointment.get("start"))
-        return end is not None and end < self._client.server_time.now()
 
     async def _has_transactions(self, until: float) -> bool:
         requests = (self._system.create, self._system.change, self._system.delete)

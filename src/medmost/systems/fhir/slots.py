@@ -43,6 +43,7 @@ class Slots:
         self._client = client
         self._update = update
         self._log = log
+        self._expects_slots = True  # as in the last booking; decides only which search is sent first
 
     async def record(self, resources: list[Doc]) -> None:
         """Record the Schedules of normalized Slots and the doctors of normalized Schedules."""
@@ -68,14 +69,14 @@ class Slots:
         values = {str(value) for entry in typed if (value := member(entry, "identifier", "value"))}
         return values | {f"Schedule/{target.id}" for target in self._targets(references, "Schedule")}
 
-    async def _choose(self, appointment: Doc, owner: str, until: float) -> Doc | None:
+    async def _choose(self, appointment: Doc, schedules: set[str], owner: str, until: float) -> Doc | None:
         """Return the appointment's Slot as it must be stored, or None if there is no Slot at that time.
 
         `owner` identifies the booking. Raises `Refused` with the meaning `slot_taken` if no Slot is free,
         and without a meaning if the appointment is longer than the free ones.
         """
         removed = RemovedSlots(self._client, self._log, until)
-        slots = await removed.exclude_from(await self._candidates(appointment, until))
+        slots = await removed.exclude_from(await self._candidates(appointment, schedules, until))
         if not slots:
             return None
         taken = await self._taken([slot["id"] for slot in slots], appointment, owner, until)
@@ -93,10 +94,24 @@ class Slots:
             raise self._misfit_error()
         raise self._taken_error()
 
-    async def reserve(self, appointment: Doc, owner: str, until: float) -> Doc | None:
+    async def reserve(self, appointment: Doc, owner: str, until: float, *, is_move: bool) -> Doc | None:
+        """Reserve and return the appointment's Slot, or return None if it needs none."""
+        schedules = await self._schedules(appointment, until)
+        if not self._expects_slots and await self._uses_slots(appointment, schedules, until) is False:
+            return None
+        if slot := await self._reserve(appointment, schedules, owner, until):
+            self._expects_slots = True
+            return slot
+        is_required = is_move or not self._has_ended(appointment)
+        if is_required and await self._uses_slots(appointment, schedules, until):
+            raise self._misfit_error() if is_move else self._taken_error()
+        self._expects_slots = False
+        return None
+
+    async def _reserve(self, appointment: Doc, schedules: set[str], owner: str, until: float) -> Doc | None:
         """Store and return the result of `_choose`."""
         for __ in range(MAX_ATTEMPTS):
-            if (slot := await self._choose(appointment, owner, until)) is None:
+            if (slot := await self._choose(appointment, schedules, owner, until)) is None:
                 return None
             # Servers ignore an update without changes, so the time makes a retry renew the reservation.
             period = {"start": self._client.server_time.now().isoformat(timespec="seconds")}
@@ -105,22 +120,30 @@ class Slots:
                 return slot
         raise retry_later_error(self._side, None)
 
-    async def require_no_slots(self, appointment: Doc, until: float, *, is_move: bool) -> None:
-        """Reject a request that has found no Slot, unless neither the visit nor its Schedule has had any."""
-        if "Slot" not in self._client.unavailable and await self._uses_slots(appointment, until):
-            raise self._misfit_error() if is_move else self._taken_error()
+    def _has_ended(self, appointment: Doc) -> bool:
+        """Return whether a visit is history, as in a migration. Clinics purge their past Slots."""
+        end = instant(appointment.get("end") or appointment.get("start"))
+        return end is not None and end < self._client.server_time.now()
 
-    async def _uses_slots(self, appointment: Doc, until: float) -> bool:
+    async def _uses_slots(self, appointment: Doc, schedules: set[str], until: float) -> bool | None:
+        """Return whether a visit or its Schedules have had Slots, or None if the search is inconclusive."""
+        if "Slot" in self._client.unavailable:
+            return False
         if self._targets(appointment.get("slot"), "Slot"):
             return True
-        schedules = await self._schedules(appointment, until)
         names = self._schedule_names(appointment.get("supportingInformation"))
         if await self._log.has_slots_of(names | {f"Schedule/{id_}" for id_ in schedules}):
             return True
         if not schedules:
             return False
-        page = await self._client.page("/Slot", {"schedule": _references(schedules), "_count": 1}, until)
-        return any(self._is_in(slot, schedules) for slot in page.resources("Slot"))
+        try:
+            page = await self._client.page("/Slot", {"schedule": _references(schedules), "_count": 1}, until)
+        except Refused:  # access control denies the first Slot, but the requested one may be readable
+            return True
+        slots = page.resources("Slot")
+        if any(self._is_in(slot, schedules) for slot in slots):
+            return True
+        return None if slots or page.next else False  # a server can ignore `schedule`
 
     def _taken_error(self) -> Refused:
         reason = _("The slot is already taken").ru
@@ -223,10 +246,9 @@ class Slots:
     def _is_in(self, slot: Doc, schedules: set[str]) -> bool:
         return any(target.id in schedules for target in self._targets(slot.get("schedule"), "Schedule"))
 
-    async def _candidates(self, appointment: Doc, until: float) -> list[Doc]:
+    async def _candidates(self, appointment: Doc, schedules: set[str], until: float) -> list[Doc]:
         """Return the Slots at the appointment's start."""
         start = instant(appointment.get("start"))
-        schedules = await self._schedules(appointment, until)
         if start is None or not schedules:
             return []
         parameters = {"schedule": _references(schedules), "start": appointment["start"]}

@@ -194,3 +194,24 @@ async def test_slots_of_an_inactive_schedule_are_removed(participants: list[dict
     await assert_taken(clinic, "09:30", schedule_id=None)
     await clinic.create("visit", BOOKING | place(1, "09:15") | {"schedule_id": None})
     assert clinic.server.written[-1]["slot"] == [ref("Slot/new-s1-0915")]
+
+
+async def test_booking_without_slots_searches_for_them_once() -> None:
+    clinic = Clinic(*offices())
+    await clinic.create("visit", BOOKING | place(3, "11:00"), "mm-first")
+    clinic.server.requested_urls.clear()
+    await clinic.create("visit", BOOKING | place(1, "09:00"))
+    assert sum("/Slot" in url for url in clinic.server.requested_urls) == 1
+
+
+@pytest.mark.parametrize("is_denied", [False, True])
+async def test_slot_is_reserved_if_the_first_listed_one_is_foreign_or_denied(is_denied: bool) -> None:
+    clinic = Clinic(*offices(), slot_of(2, "08:00"), slot_of(1, "09:00"))
+    await clinic.create("visit", BOOKING | place(3, "11:00"), "mm-without-slot")
+    server = clinic.server
+    matches = server._matches
+    server._matches = lambda resource, name, value: name == "schedule" or matches(resource, name, value)
+    if is_denied:
+        server.reject_pages_with("Slot", {"s2-0800"}, 403)
+    created = await clinic.create("visit", BOOKING | place(1, "09:00"))
+    assert server.records["Appointment"][created.ref]["slot"] == [ref("Slot/s1-0900")]
